@@ -1,7 +1,8 @@
 //! Stores the payloads of one connection. Short ones share chunks of memory, because an allocation for each would take
-//! longer than the copy.
+//! longer than the copy. Payloads must be removed in the order in which they were added.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use super::uncached;
 
@@ -26,113 +27,125 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// The size of the stored payload.
+    /// Whether no bytes are stored.
     pub(super) const fn is_empty(self) -> bool {
         self.len == 0
     }
+
+    const fn is_long(self) -> bool {
+        self.len as usize >= LONG_BYTES
+    }
+
+    const fn range(self) -> Range<usize> {
+        self.offset as usize..self.offset as usize + self.len as usize
+    }
 }
 
+/// Short and long payloads have separate queues. In one queue, a shared chunk that fills slowly would keep the entries
+/// of all later chunks.
 #[derive(Default)]
+pub(super) struct Payloads {
+    short: Chunks,
+    long: Chunks,
+}
+
+impl Payloads {
+    /// The memory of all chunks.
+    pub(super) const fn memory_bytes(&self) -> usize {
+        self.short.memory_bytes + self.long.memory_bytes
+    }
+
+    /// Stores a copy of `payload`.
+    pub(super) fn push(&mut self, payload: &[u8]) -> Place {
+        let len = payload.len();
+        if len == 0 {
+            return Place::default();
+        }
+        if len >= LONG_BYTES {
+            self.long.add(len);
+            return self.long.push(payload, uncached::append);
+        }
+        let (used, capacity) = self.short.queue.back().map_or((0, 0), |last| (last.bytes.len(), last.bytes.capacity()));
+        if used + len > capacity {
+            self.short.add((2 * capacity).clamp(MIN_CHUNK_BYTES, MAX_CHUNK_BYTES).max(len));
+        }
+        self.short.push(payload, Vec::extend_from_slice)
+    }
+
+    /// Removes the oldest payload, which is at `place`. Its memory is freed with the last payload of its chunk.
+    pub(super) fn remove(&mut self, place: Place) {
+        if !place.is_empty() {
+            self.chunks_mut(place).remove(place);
+        }
+    }
+
+    pub(super) fn get(&self, place: Place) -> &[u8] {
+        if place.is_empty() {
+            return &[];
+        }
+        let chunks = if place.is_long() { &self.long } else { &self.short };
+        &chunks.queue[chunks.index_of(place)].bytes[place.range()]
+    }
+
+    pub(super) fn get_mut(&mut self, place: Place) -> &mut [u8] {
+        if place.is_empty() {
+            return &mut [];
+        }
+        let chunks = self.chunks_mut(place);
+        let index = chunks.index_of(place);
+        &mut chunks.queue[index].bytes[place.range()]
+    }
+
+    fn chunks_mut(&mut self, place: Place) -> &mut Chunks {
+        if place.is_long() { &mut self.long } else { &mut self.short }
+    }
+}
+
 struct Chunk {
     bytes: Vec<u8>,
     /// The number of payloads that are still needed.
     payloads: u32,
 }
 
+/// Chunks, oldest first.
 #[derive(Default)]
-pub(super) struct Payloads {
-    chunks: VecDeque<Chunk>,
-    /// The number of the first chunk in `chunks`.
+struct Chunks {
+    queue: VecDeque<Chunk>,
+    /// The number of the first chunk.
     first: u32,
-    /// The number of the chunk to which short payloads are added.
-    shared: Option<u32>,
     memory_bytes: usize,
 }
 
-impl Payloads {
-    /// The memory of all chunks.
-    pub(super) const fn memory_bytes(&self) -> usize {
-        self.memory_bytes
-    }
-
-    /// Stores a copy of `payload`.
-    pub(super) fn push(&mut self, payload: &[u8]) -> Place {
-        if payload.is_empty() {
-            return Place::default();
-        }
-        let chunk = if payload.len() >= LONG_BYTES { self.add(payload.len()) } else { self.shared(payload.len()) };
-        let Chunk { bytes, payloads } = &mut self.chunks[chunk.wrapping_sub(self.first) as usize];
-        let offset = bytes.len() as u32;
-        if payload.len() >= LONG_BYTES {
-            uncached::append(bytes, payload)
-        } else {
-            bytes.extend_from_slice(payload)
-        }
-        *payloads += 1;
-        Place { chunk, offset, len: payload.len() as u32 }
-    }
-
-    /// The number of a chunk with room for a short payload.
-    fn shared(&mut self, len: usize) -> u32 {
-        let mut capacity = MIN_CHUNK_BYTES;
-        if let Some(number) = self.shared {
-            let bytes = &self.chunks[number.wrapping_sub(self.first) as usize].bytes;
-            if bytes.capacity() - bytes.len() >= len {
-                return number;
-            }
-            capacity = (2 * bytes.capacity()).min(MAX_CHUNK_BYTES);
-            self.shared = None;
-            self.free_unused(number);
-        }
-        let number = self.add(capacity.max(len));
-        self.shared = Some(number);
-        number
-    }
-
-    fn add(&mut self, capacity: usize) -> u32 {
+impl Chunks {
+    fn add(&mut self, capacity: usize) {
         let bytes = Vec::with_capacity(capacity);
         self.memory_bytes += bytes.capacity() + CHUNK_OVERHEAD_BYTES;
-        self.chunks.push_back(Chunk { bytes, payloads: 0 });
-        self.first.wrapping_add(self.chunks.len() as u32 - 1)
+        self.queue.push_back(Chunk { bytes, payloads: 0 });
     }
 
-    /// Removes a payload. Its memory is freed with the last payload of its chunk.
-    pub(super) fn remove(&mut self, place: Place) {
-        if !place.is_empty() {
-            self.chunks[place.chunk.wrapping_sub(self.first) as usize].payloads -= 1;
-            self.free_unused(place.chunk);
-        }
+    /// Appends `payload` to the last chunk, which must have room for it.
+    fn push(&mut self, payload: &[u8], append: impl FnOnce(&mut Vec<u8>, &[u8])) -> Place {
+        let index = self.queue.len() - 1;
+        let Chunk { bytes, payloads } = &mut self.queue[index];
+        let offset = bytes.len() as u32;
+        append(bytes, payload);
+        *payloads += 1;
+        Place { chunk: self.first.wrapping_add(index as u32), offset, len: payload.len() as u32 }
     }
 
-    /// Frees a chunk if nothing in it is needed.
-    fn free_unused(&mut self, number: u32) {
-        let chunk = &mut self.chunks[number.wrapping_sub(self.first) as usize];
-        if chunk.payloads > 0 {
-            return;
-        }
-        if self.shared == Some(number) {
-            return chunk.bytes.clear();
-        }
-        self.memory_bytes -= chunk.bytes.capacity() + CHUNK_OVERHEAD_BYTES;
-        *chunk = Chunk::default();
-        while self.chunks.front().is_some_and(|chunk| chunk.bytes.capacity() == 0) {
-            self.chunks.pop_front();
+    fn remove(&mut self, place: Place) {
+        debug_assert_eq!(place.chunk, self.first, "expected the oldest payload");
+        let oldest = &mut self.queue[0];
+        oldest.payloads -= 1;
+        if oldest.payloads == 0 {
+            self.memory_bytes -= oldest.bytes.capacity() + CHUNK_OVERHEAD_BYTES;
+            self.queue.pop_front();
             self.first = self.first.wrapping_add(1);
         }
     }
 
-    pub(super) fn get(&self, Place { chunk, offset, len }: Place) -> &[u8] {
-        if len == 0 {
-            return &[];
-        }
-        &self.chunks[chunk.wrapping_sub(self.first) as usize].bytes[offset as usize..][..len as usize]
-    }
-
-    pub(super) fn get_mut(&mut self, Place { chunk, offset, len }: Place) -> &mut [u8] {
-        if len == 0 {
-            return &mut [];
-        }
-        &mut self.chunks[chunk.wrapping_sub(self.first) as usize].bytes[offset as usize..][..len as usize]
+    const fn index_of(&self, place: Place) -> usize {
+        place.chunk.wrapping_sub(self.first) as usize
     }
 }
 
@@ -160,11 +173,13 @@ mod tests {
                 }
                 // Unused memory: the rest of the shared chunk, and what was removed from the first ones.
                 let needed: usize = stored.iter().map(|(_, payload)| payload.len()).sum();
-                let chunks = payloads.chunks.len() * CHUNK_OVERHEAD_BYTES;
-                prop_assert!(payloads.memory_bytes() <= 2 * needed + chunks + 2 * MAX_CHUNK_BYTES);
+                let chunks = payloads.short.queue.len() + payloads.long.queue.len();
+                prop_assert!(chunks <= stored.len(), "a chunk without payloads is kept");
+                let overhead = chunks * CHUNK_OVERHEAD_BYTES;
+                prop_assert!(payloads.memory_bytes() <= 2 * needed + overhead + 2 * MAX_CHUNK_BYTES);
             }
             stored.drain(..).for_each(|(place, _)| payloads.remove(place));
-            prop_assert!(payloads.memory_bytes() <= MAX_CHUNK_BYTES + CHUNK_OVERHEAD_BYTES);
+            prop_assert_eq!(payloads.memory_bytes(), 0);
         }
     }
 }
