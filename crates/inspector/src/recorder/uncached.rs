@@ -7,26 +7,25 @@
 #[cfg(target_arch = "x86_64")]
 pub(super) fn append(target: &mut Vec<u8>, source: &[u8]) {
     use std::arch::x86_64::{__m128i, _mm_loadu_si128, _mm_sfence, _mm_stream_si128};
-    use std::mem::MaybeUninit;
+
+    const REGISTER: usize = size_of::<__m128i>();
 
     target.reserve(source.len());
-    let space = &mut target.spare_capacity_mut()[..source.len()];
-    // SAFETY: any bytes may be in a register, and in uninitialised memory.
-    let (start, registers, end) = unsafe { space.align_to_mut::<MaybeUninit<__m128i>>() };
-    let (first, rest) = source.split_at(start.len());
-    let (chunks, last) = rest.as_chunks::<{ size_of::<__m128i>() }>();
-    for (register, chunk) in registers.iter_mut().zip(chunks) {
-        // SAFETY: `chunk` is readable and has 16 bytes; `register` is writable and aligned.
-        unsafe { _mm_stream_si128(register.as_mut_ptr(), _mm_loadu_si128(chunk.as_ptr().cast())) };
+    let unaligned = target.as_ptr_range().end.addr().wrapping_neg() % REGISTER;
+    let (first, rest) = source.split_at(unaligned.min(source.len()));
+    let (chunks, last) = rest.as_chunks::<REGISTER>();
+    target.extend_from_slice(first);
+    for (space, chunk) in target.spare_capacity_mut().as_chunks_mut::<REGISTER>().0.iter_mut().zip(chunks) {
+        // SAFETY: both have 16 bytes. `space` is aligned, because `first` has filled the bytes up to a multiple of 16.
+        unsafe { _mm_stream_si128(space.as_mut_ptr().cast(), _mm_loadu_si128(chunk.as_ptr().cast())) };
     }
-    start.write_copy_of_slice(first);
-    end.write_copy_of_slice(last);
-    // SAFETY: the three parts are the space for `source`, and were written. The fence orders these writes before later
-    // ones for other threads; every x86-64 processor has it.
+    // SAFETY: room for all chunks was reserved, so all were written. The fence orders these writes before later ones
+    // for other threads; every x86-64 processor has it.
     unsafe {
         _mm_sfence();
-        target.set_len(target.len() + source.len());
+        target.set_len(target.len() + size_of_val(chunks));
     }
+    target.extend_from_slice(last);
 }
 
 #[cfg(not(target_arch = "x86_64"))]
