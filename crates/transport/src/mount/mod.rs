@@ -164,7 +164,8 @@ impl Routes {
             return Err(fail("a variable has no name"));
         }
         if self.patterns.iter().any(|(pattern, _)| are_same(pattern, tail)) {
-            return Err(fail("it is mounted already, possibly with other names of variables"));
+            // Not an error: applications that do this must keep starting.
+            tracing::warn!(path, "this mount gets no requests: an earlier one matches the same paths");
         }
         self.patterns.push((tail.to_owned(), mount));
         Ok(())
@@ -230,12 +231,10 @@ mod tests {
         for path in ["/socket", "/socket/websocket/", "/ws//websocket", "/ws/7/websocket/8", "", "/"] {
             assert_eq!(found(path), None, "{path}");
         }
-        for path in ["", "socket", "/a/:/b", "/socket/websocket", "/ws/:uid/websocket", "/ws/:user/websocket", "/:b/x"]
-        {
+        for path in ["", "socket", "/a/:/b", "/socket/websocket"] {
             assert!(routes.insert(path, Route::Socket(Arc::new(Nothing))).is_err(), "{path:?}");
         }
-        for path in ["/ws/:uid/longpoll", "/:one/:other", "/ws/x", "/:uid"] {
-            routes.insert(path, Route::Socket(Arc::new(Nothing))).expect(path);
-        }
+        routes.insert("/ws/:user/websocket", Route::Socket(Arc::new(Nothing))).expect("only a warning");
+        assert!(are_same("ws/:uid", "ws/:user") && !are_same("ws/:uid", "ws/uid") && !are_same("ws/:uid", "ws/:a/b"));
     }
 }
