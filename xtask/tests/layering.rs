@@ -127,6 +127,19 @@ const TRANSPORT_LAYERS: &[&[&str]] = &[
     &["config.rs", "error.rs", "http", "mount", "server"],
 ];
 
+/// The same for the channels crate.
+const CHANNELS_LAYERS: &[&[&str]] = &[
+    &["callback.rs", "limits", "params.rs", "payload.rs", "random.rs", "reason.rs", "sentence.rs", "serializers.rs"],
+    &["long_poll", "refusal.rs", "telemetry", "token"],
+    &["history", "pubsub"],
+    &["presence"],
+    &["handle"],
+    &["channel", "socket"],
+    &["multiplexer"],
+    &["endpoint", "error.rs", "mount"],
+    &["testing"],
+];
+
 const IMPURE: &[&str] = &["tokio", "mio::", "std::net", "std::thread", "std::fs", "Instant::now", "SystemTime::now"];
 
 fn metadata() -> Metadata {
@@ -218,10 +231,19 @@ fn is_test(file: &Path) -> bool {
 
 #[test]
 fn layers_of_the_transport_import_only_from_below() {
-    let imports = imports("crates/transport");
+    assert_layers("crates/transport", TRANSPORT_LAYERS);
+}
+
+#[test]
+fn layers_of_channels_import_only_from_below() {
+    assert_layers("crates/channels", CHANNELS_LAYERS);
+}
+
+fn assert_layers(folder: &str, layers: &[&[&str]]) {
+    let imports = imports(folder);
     let layer = |file: &str| {
         let is_there = |layer: &&[&str]| layer.iter().any(|part| file.split('/').next() == Some(part));
-        TRANSPORT_LAYERS.iter().position(is_there).unwrap_or_else(|| panic!("{file} is on no layer"))
+        layers.iter().position(is_there).unwrap_or_else(|| panic!("{file} is on no layer"))
     };
     for (file, imported) in imports.iter() {
         for other in imported {

@@ -9,10 +9,19 @@
 //! - **Every queue that a client can fill has a limit** ([`MountOptions`]), and the client gets an error when it is
 //!   full.
 //!
-//! `Handler::handle_message → Multiplexer → Serializer::decode → Actor → Channel::handle_in`, and back by
-//! [`Outcome`], [`Context::push`] or [`Context::broadcast`].
+//! # The path of a push
 //!
-//! Each layer knows only the layers below it:
+//! ```text
+//! multiplexer/mod           Handler::handle_message: decode the text
+//! multiplexer/admission     check the rate limits
+//! multiplexer/open_socket   find the channel of the topic
+//! multiplexer/callbacks     poll the callback, and send the reply in its Outcome
+//!   channel/joined            Channel::handle_in: the application
+//! ```
+//!
+//! # Layers
+//!
+//! Each layer knows only the layers below it. `xtask/tests/layering.rs` checks this.
 //!
 //! ```text
 //! endpoint, mount       what an application configures; from a request to a socket
