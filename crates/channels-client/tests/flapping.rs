@@ -54,14 +54,14 @@ struct Records {
     answers: HashMap<&'static str, usize>,
 }
 
-type Shared = Arc<Mutex<Records>>;
+type SharedRecords = Arc<Mutex<Records>>;
 
-fn lock(records: &Shared) -> MutexGuard<'_, Records> {
+fn lock(records: &SharedRecords) -> MutexGuard<'_, Records> {
     records.lock().unwrap()
 }
 
 /// Accepts or refuses each connection, serves it for a while, and ends it in a random way.
-async fn serve(mut server: Server, records: Shared, mut dice: Dice) {
+async fn serve(mut server: Server, records: SharedRecords, mut dice: Dice) {
     let table = Delays::reconnect().with_jitter(0.0);
     let mut outage = Instant::now();
     loop {
@@ -87,7 +87,7 @@ async fn serve(mut server: Server, records: Shared, mut dice: Dice) {
 }
 
 /// Replies to the client for a random time, then closes the connection, drops it, or stops answering.
-async fn serve_connection(stream: DuplexStream, records: &Shared, dice: &mut Dice) {
+async fn serve_connection(stream: DuplexStream, records: &SharedRecords, dice: &mut Dice) {
     let mut client = Client(support::Peer::accept(stream).await);
     let mut joined: HashMap<String, Instant> = HashMap::new();
     let most = if dice.roll(4) == 0 { 2_000 } else { 600_000 };
@@ -128,7 +128,7 @@ async fn serve_connection(stream: DuplexStream, records: &Shared, dice: &mut Dic
 }
 
 /// Pushes messages at random times, sometimes more than the client may buffer.
-async fn push_at_random(room: Channel, topic: &'static str, number: u64, records: Shared, mut dice: Dice) {
+async fn push_at_random(room: Channel, topic: &'static str, number: u64, records: SharedRecords, mut dice: Dice) {
     let mut n = number << 32;
     loop {
         sleep(dice.millis(60_000)).await;
@@ -180,7 +180,7 @@ fn a_day_on_an_unreliable_network() {
     runtime.block_on(async move {
         let (server, options) = Server::start();
         let options = options.with_reconnect(Delays::reconnect()).with_rejoin(Delays::rejoin()).with_seed(seed);
-        let records = Shared::default();
+        let records = SharedRecords::default();
         let socket = connect(options);
         let (on_close, on_message) = (records.clone(), records.clone());
         socket.on_close(move |_| {

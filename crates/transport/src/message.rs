@@ -15,12 +15,12 @@ use wingbeat_websocket::{Message, MessageKind, Opcode, OwnedMessage, encode_serv
 /// fresh context.
 #[derive(Clone, Debug)]
 pub struct EncodedMessage {
-    shared: Arc<Shared>,
+    frames: Arc<Frames>,
 }
 
 #[derive(Debug)]
-struct Shared {
-    frame: Bytes,
+struct Frames {
+    plain: Bytes,
     header_bytes: usize,
     /// Compressed frames, by window bits. An inner `None` means that the message is sent uncompressed.
     deflated: OnceLock<Box<[OnceLock<Option<Bytes>>; WINDOWS]>>,
@@ -73,22 +73,22 @@ impl EncodedMessage {
 
     fn from_frame(frame: Vec<u8>, payload_bytes: usize) -> Self {
         let header_bytes = frame.len() - payload_bytes;
-        Self { shared: Arc::new(Shared { frame: frame.into(), header_bytes, deflated: OnceLock::new() }) }
+        Self { frames: Arc::new(Frames { plain: frame.into(), header_bytes, deflated: OnceLock::new() }) }
     }
 
     /// The frame: header and payload.
     #[must_use]
     pub fn as_frame(&self) -> &Bytes {
-        &self.shared.frame
+        &self.frames.plain
     }
 
     /// The compressed frame for a window of `bits`; `None` if the message must be sent uncompressed, because
     /// compression does not make it smaller. The options of the first receiver, such as the level, decide for all.
     pub(crate) fn deflated(&self, bits: u8, pool: &mut DeflatePool) -> Option<&Bytes> {
-        let windows = self.shared.deflated.get_or_init(Box::default);
+        let windows = self.frames.deflated.get_or_init(Box::default);
         let deflated = windows.get(usize::from(bits.checked_sub(MIN_WINDOW_BITS)?))?;
         let deflate = || {
-            let (header, payload) = self.shared.frame.split_at(self.shared.header_bytes);
+            let (header, payload) = self.frames.plain.split_at(self.frames.header_bytes);
             let kind = if header[0] & 0x0F == Opcode::Text as u8 { MessageKind::Text } else { MessageKind::Binary };
             let mut frame = Vec::new();
             pool.encode_server_frame(kind, payload, bits, &mut frame).then(|| frame.into())
@@ -146,7 +146,7 @@ mod tests {
             };
             let written = EncodedMessage::try_with(MessageKind::Text, write).unwrap();
             assert_eq!(written.as_frame(), EncodedMessage::text(&text).as_frame(), "{len} bytes");
-            assert_eq!(written.shared.frame[written.shared.header_bytes..], *text.as_bytes(), "{len} bytes");
+            assert_eq!(written.frames.plain[written.frames.header_bytes..], *text.as_bytes(), "{len} bytes");
         }
         assert_eq!(EncodedMessage::try_with(MessageKind::Binary, |_| Err("nothing")).err(), Some("nothing"));
     }

@@ -18,7 +18,7 @@ pub use wingbeat_transport::Running;
 use wingbeat_transport::{Accept, HttpService, Mounted, Request, Server, SocketOptions};
 
 use crate::error::Error;
-use crate::handle::{EndpointHandle, Shared};
+use crate::handle::{EndpointHandle, EndpointState};
 use crate::history::History;
 use crate::long_poll::{LongPollMount, LongPollOptions, RawOpener};
 use crate::mount::SocketMount;
@@ -44,7 +44,7 @@ use config::Config;
 /// ```
 pub struct Endpoint<A = ()> {
     server: Server,
-    shared: Arc<Shared<A>>,
+    shared: Arc<EndpointState<A>>,
     /// Configuration errors. They are reported when the endpoint starts, so that the builder methods need no `?`.
     faults: Vec<Error>,
     observers: Vec<Arc<dyn Observer>>,
@@ -82,7 +82,7 @@ impl Endpoint {
         let (tokens, secret) = tokens(config.secret_key_base);
         let faults = secret.map_err(Error::from).err().into_iter().collect();
         let telemetry = Telemetry::new(config.transport.redaction.clone());
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(EndpointState {
             state: (),
             handle: EndpointHandle::new(tokens, telemetry),
             rate_limits: config.rate_limits,
@@ -99,7 +99,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     pub fn with_state<B: Send + Sync + 'static>(self, state: B) -> Endpoint<B> {
         let handle = self.shared.handle.clone();
         let rate_limits = self.shared.rate_limits.clone();
-        let shared = Arc::new(Shared { state, handle, rate_limits });
+        let shared = Arc::new(EndpointState { state, handle, rate_limits });
         let Self { server, faults, observers, sockets, histories, intercepting, .. } = self;
         Endpoint { server, shared, faults, observers, sockets, histories, intercepting }
     }

@@ -17,7 +17,7 @@ use crate::telemetry::{ChannelStats, Telemetry};
 use crate::token::Tokens;
 
 /// What all connections of an endpoint share.
-pub(crate) struct Shared<A> {
+pub(crate) struct EndpointState<A> {
     pub(crate) state: A,
     pub(crate) handle: EndpointHandle,
     /// The limits of mounts that do not set their own.

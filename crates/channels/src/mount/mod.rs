@@ -18,7 +18,7 @@ use wingbeat_transport::{Answer, CheckOrigin, Handler, Handshake, Mount, Request
 
 use crate::callback::{catch, poll_once};
 use crate::error::Error;
-use crate::handle::Shared;
+use crate::handle::EndpointState;
 use crate::limits::{CountedConnection, Limit, Limits};
 use crate::long_poll::{LongPollMount, Opened, Opener};
 use crate::multiplexer::listing::list;
@@ -52,7 +52,7 @@ impl<S: Socket> SocketMount<S> {
         self.0.routes.intercepting()
     }
 
-    pub(crate) fn new(options: MountOptions, endpoint: Arc<Shared<S::State>>) -> Result<Self, Error> {
+    pub(crate) fn new(options: MountOptions, endpoint: Arc<EndpointState<S::State>>) -> Result<Self, Error> {
         if options.is_unguarded() {
             return Err(Error::UnguardedSession);
         }

@@ -70,7 +70,7 @@ pub struct HubNode {
 
 impl HubNode {
     /// Delivers an envelope to all nodes for which `is_for` returns `true`.
-    fn carry(&self, is_for: impl Fn(&str) -> bool, envelope: &[u8]) -> Result<(), AdapterError> {
+    fn deliver(&self, is_for: impl Fn(&str) -> bool, envelope: &[u8]) -> Result<(), AdapterError> {
         let nodes = self.hub.read();
         if !self.is_connected.load(Ordering::Relaxed) {
             return Err(AdapterError::Closed);
@@ -99,11 +99,11 @@ impl Adapter for HubNode {
     }
 
     fn broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.carry(|name| *name != *self.name, &envelope)
+        self.deliver(|name| *name != *self.name, &envelope)
     }
 
     fn direct_broadcast(&self, node: &str, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.carry(|name| name == node, &envelope)
+        self.deliver(|name| name == node, &envelope)
     }
 
     fn shutdown(&self) {

@@ -9,7 +9,7 @@ use wingbeat_transport::{ConnectionHandle, SocketOptions};
 use super::options::MountOptions;
 use super::routes::Routes;
 use super::{Socket, Transport};
-use crate::handle::Shared;
+use crate::handle::EndpointState;
 use crate::limits::Limits;
 use crate::serializers::{SerializerId, Serializers};
 use crate::telemetry::{Tally, Telemetry};
@@ -25,7 +25,7 @@ pub(crate) struct Client<S: Socket> {
 }
 
 impl<S: Socket> Client<S> {
-    pub(crate) fn endpoint(&self) -> &Shared<S::State> {
+    pub(crate) fn endpoint(&self) -> &EndpointState<S::State> {
         &self.mounted.endpoint
     }
 
@@ -52,7 +52,7 @@ pub(crate) struct Mounted<S: Socket> {
     pub(crate) max_buckets: usize,
     pub(crate) limits: Limits,
     pub(crate) options: MountOptions,
-    pub(crate) endpoint: Arc<Shared<S::State>>,
+    pub(crate) endpoint: Arc<EndpointState<S::State>>,
     /// The endpoint's telemetry. It is also here for fast access, because every event needs it.
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) serializers: Arc<Serializers>,

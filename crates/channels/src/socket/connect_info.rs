@@ -11,14 +11,14 @@ use http::request::Parts;
 use http::uri::{Authority, Scheme};
 
 use super::session::Session;
-use crate::handle::{EndpointHandle, Shared};
+use crate::handle::{EndpointHandle, EndpointState};
 use crate::token::Tokens;
 
 /// Information about a client that wants to connect. Header fields that a page of another site could abuse, such as
 /// cookies and authorization, are left out on purpose (row C29). To find the logged-in user, use
 /// [`MountOptions::with_session`](crate::MountOptions::with_session).
 pub struct ConnectInfo<A> {
-    pub(crate) endpoint: Arc<Shared<A>>,
+    pub(crate) endpoint: Arc<EndpointState<A>>,
     pub(crate) head: Parts,
     pub(crate) peer_addr: Option<SocketAddr>,
     pub(crate) scheme: Scheme,

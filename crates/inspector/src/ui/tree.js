@@ -6,10 +6,10 @@ import { Fields, Numeral } from "./json.js";
 
 /** The number of entries that are shown at first. A button shows more. */
 const MAX_ENTRIES = 200;
-/** Branches at this depth and below are collapsed at first. */
-const UNFOLDED = 3;
+/** Branches at this depth or deeper are collapsed at first. */
+const COLLAPSED_FROM_DEPTH = 3;
 /** Branches with more entries are collapsed at first. */
-const MAX_UNFOLDED_ENTRIES = 50;
+const MAX_EXPANDED_ENTRIES = 50;
 
 /**
  * @param {unknown} value a plain JavaScript value or the result of `readJson`
@@ -31,7 +31,7 @@ export function tree(value, name, depth = 0) {
     if (branch.open && branch.childElementCount === 1) branch.append(...more(entries, depth));
   };
   branch.addEventListener("toggle", fill);
-  branch.open = depth < UNFOLDED && entries.length <= MAX_UNFOLDED_ENTRIES;
+  branch.open = depth < COLLAPSED_FROM_DEPTH && entries.length <= MAX_EXPANDED_ENTRIES;
   fill();
   return branch;
 }
