@@ -48,11 +48,14 @@ const WEBSOCKET: Spec = Spec {
 const CHANNELS: Spec = Spec {
     name: "channels",
     prefix: "ch",
-    waiting: &[Waiting { rows: &["L16"], feature: "several nodes", reason: "sessions stay on their node" }],
-    declined: &[Declined {
-        rows: &["A29"],
-        reason: "there is no garbage collector: memory is freed as soon as a socket no longer needs it",
-    }],
+    waiting: &[],
+    declined: &[
+        Declined { rows: &["L16"], reason: "long poll needs sticky sessions; docs/guide/nodes.md says why" },
+        Declined {
+            rows: &["A29"],
+            reason: "there is no garbage collector: memory is freed as soon as a socket no longer needs it",
+        },
+    ],
 };
 
 const CLIENTS: Spec = Spec {

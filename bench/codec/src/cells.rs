@@ -1,5 +1,5 @@
-//! Defines the measurements: which crates do what, with which messages. It checks each crate's result first, so that no
-//! crate is fast because it skips work.
+//! Defines the measurements: which crates do what, with which messages. Cells that read, echo or compress check each
+//! crate's result first, so that no crate is fast because it skips work.
 
 use std::hint::black_box;
 use std::sync::atomic::Ordering;
@@ -22,7 +22,7 @@ pub struct Cell {
     pub contestants: Vec<(&'static str, Pass)>,
 }
 
-/// All cells in order. Creating a cell checks the results of its crates.
+/// All cells in order.
 pub fn all() -> Vec<Cell> {
     let texts = [Payload::Ascii, Payload::Nonascii];
     let kinds = [Payload::Binary, Payload::Ascii, Payload::Nonascii];
@@ -51,7 +51,7 @@ fn bytes(size: usize) -> String {
     if size < 1024 { format!("{size} B") } else { format!("{} KiB", size >> 10) }
 }
 
-/// The number of repetitions per pass of an inner loop.
+/// How often a pass repeats its operation: for about 16 KiB, so that calling the pass costs little in comparison.
 fn repetitions(size: usize) -> usize {
     (16 << 10) / size.min(16 << 10)
 }
@@ -88,7 +88,7 @@ fn checking(text: Payload, size: usize) -> Cell {
         let pass = move || {
             for _ in 0..repetitions {
                 if !black_box(check(black_box(&text))) {
-                    return Err("this is text".into());
+                    return Err("valid UTF-8 was rejected".into());
                 }
             }
             Ok(repetitions)

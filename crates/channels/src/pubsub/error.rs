@@ -14,7 +14,8 @@ pub enum BroadcastError {
     #[error(transparent)]
     Payload(#[from] EncodeError),
     /// The event has a meaning in the protocol: `phx_join`, `phx_leave`, `phx_reply`, `phx_close`, `phx_error`,
-    /// `phx_kick`, `phx_history`, `phx_presence`, `phx_survey`; and `disconnect`, from a channel. Nobody got it.
+    /// `phx_kick`, `phx_history`, `phx_presence`, `phx_survey`. A channel may not broadcast `disconnect` either.
+    /// Nobody got it.
     #[error("the event {0} is reserved: it may not be broadcast from here")]
     Reserved(&'static str),
     /// It is too large for the adapter. Nobody got it.
@@ -23,8 +24,8 @@ pub enum BroadcastError {
     /// A worker has ended or its inbox is full. Members on other workers got the broadcast.
     #[error("not every worker took the broadcast: {0}")]
     Workers(#[from] SendError),
-    /// The log of the cluster did not confirm the broadcast in time. It may have it, and then everybody gets the
-    /// broadcast.
+    /// The broker did not confirm a broadcast to a topic with history in time. If the broker stored it nevertheless,
+    /// all members get it, so a retry can send it twice.
     #[error("the log of the cluster did not confirm the broadcast in time")]
     Unconfirmed,
     /// The adapter did not accept the broadcast. Everybody on this node got it, unless the topic has a

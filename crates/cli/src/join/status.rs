@@ -1,4 +1,5 @@
-//! Collects changes of the connection and the channel from the client's callbacks.
+//! Collects changes of the connection and the channel from the client's callbacks. These run in the socket's task, so
+//! they must never wait for room in the queue.
 
 use tokio::sync::mpsc;
 use wingbeat::channels_client::{Channel, ChannelError, CloseCode, PushError, Socket, SocketError};
@@ -8,7 +9,7 @@ use super::transcript::text;
 use crate::console::readable;
 use crate::exit::Failure;
 
-/// Capacity of the queue. It suffices because attempts to reconnect are ever further apart.
+/// Capacity of the queue. If it is full, new changes are dropped.
 const MAX_STATUS_CHANGES: usize = 64;
 
 #[derive(Debug)]
@@ -17,8 +18,8 @@ pub(super) enum StatusChange {
     Open,
     /// The channel is joined.
     Joined,
-    /// The channel has crashed on the server. Also reported while the channel is left, when no callback of the channel
-    /// reports it.
+    /// The channel has crashed on the server. Unlike `Lost`, this also comes between `phx_leave` and its reply, when the
+    /// channel's `on_error` is no longer called.
     Crashed,
     /// The connection or the channel is lost. The client restores it.
     Lost(String),
@@ -26,7 +27,7 @@ pub(super) enum StatusChange {
     JoinFailed(String),
     /// An attempt to connect failed.
     ConnectFailed(Failure),
-    /// The server closed the connection with 1000. The client does not reconnect.
+    /// The server closed the connection with 1000. The command ends.
     Closed,
 }
 
@@ -35,7 +36,6 @@ pub(super) fn subscribe(socket: &Socket, channel: &Channel) -> mpsc::Receiver<St
     let (sender, status) = mpsc::channel(MAX_STATUS_CHANGES);
     let new_sender = || {
         let sender = sender.clone();
-        // If the queue is full, this change is dropped.
         move |status| _ = sender.try_send(status)
     };
     let send = new_sender();

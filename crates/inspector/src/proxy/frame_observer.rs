@@ -1,5 +1,5 @@
 //! Finds the frames of one direction in the forwarded bytes, and records them. It must see each byte once and in order,
-//! because the proxy inserts its own frames where a frame ends here.
+//! because the proxy inserts its own frames only between two frames that were found here.
 
 use wingbeat_websocket::{FrameFinder, Opcode, RawFrame};
 
@@ -10,6 +10,7 @@ use crate::record::{Origin, Side, Timestamp};
 /// Records the frames of one direction.
 pub(super) struct FrameObserver {
     pub(super) from: Side,
+    /// Is told of each forwarded Close frame.
     pub(super) commands: Commands,
     /// `None` if the connection is not recorded.
     tape: Option<Tape>,
