@@ -40,7 +40,8 @@ impl Address {
         WebSocketUri::parse(&uri).map_err(invalid)?;
         let (path, query) = uri.split_once('?').unwrap_or((&uri, ""));
         let path = path.trim_end_matches('/');
-        let base = path.strip_suffix("/websocket").unwrap_or(path).to_owned();
+        // In `ws://websocket`, it is the host.
+        let base = path.strip_suffix("/websocket").filter(|base| !base.ends_with(":/")).unwrap_or(path).to_owned();
         let query = if query.is_empty() { String::new() } else { format!("{query}&") };
         Ok(Self { authorization, base, query })
     }
@@ -104,6 +105,7 @@ mod tests {
         let none = json!({});
         for (text, websocket, long_poll) in [
             ("ws://h/socket", "ws://h/socket/websocket?vsn=2.0.0", "http://h/socket/longpoll?vsn=2.0.0"),
+            ("ws://websocket", "ws://websocket/websocket?vsn=2.0.0", "http://websocket/longpoll?vsn=2.0.0"),
             ("https://h:8/s/", "wss://h:8/s/websocket?vsn=2.0.0", "https://h:8/s/longpoll?vsn=2.0.0"),
             ("WSS://h/s/websocket?a=1", "wss://h/s/websocket?a=1&vsn=2.0.0", "https://h/s/longpoll?a=1&vsn=2.0.0"),
         ] {
