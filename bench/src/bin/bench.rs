@@ -49,6 +49,10 @@ struct Arguments {
     /// and print `listening on ADDRESS`.
     #[arg(long, value_parser = other)]
     other: Vec<Other>,
+    /// A folder with the programs `echo` and `reference-app` of another version of Wingbeat. Each cell is then compared
+    /// with that version.
+    #[arg(long)]
+    baseline: Option<PathBuf>,
 }
 
 fn other(text: &str) -> Result<Other, String> {
@@ -82,6 +86,7 @@ fn main() -> ExitCode {
         },
         app: arguments.app,
         others: arguments.other,
+        baseline: arguments.baseline,
     };
     match suite.run(arguments.name) {
         Ok(true) => ExitCode::SUCCESS,

@@ -123,7 +123,7 @@ impl Cell {
             (Kind::Variant, variant) => variant == Some(program.name.as_str()),
             (_, Some(_)) => false,
             (Kind::Floor, None) => return self.floor.as_ref(),
-            (Kind::Ours | Kind::CommandLine, None) => true,
+            (Kind::Ours | Kind::Baseline | Kind::CommandLine, None) => true,
             (Kind::Recorded, None) => false,
             (Kind::Peer, None) => peers == Peers::All || self.criteria.has_peers,
         };

@@ -36,6 +36,7 @@ impl Comparison {
             Program::new(Kind::Floor, FLOOR, programs::build("floor", &[])?),
             Program::new(Kind::Ours, OURS, programs::build("echo", &["wingbeat-bench/servers"])?),
         ];
+        programs.extend(programs::baseline(suite, "echo"));
         if suite.peers != Peers::None {
             programs.extend(programs::build_peers()?);
         }
@@ -50,6 +51,7 @@ impl Comparison {
     /// Compares servers with channels: the floor and the reference app.
     pub(super) fn channels(name: &'static str, suite: &Suite, cells: Vec<Cell>) -> io::Result<Self> {
         let mut programs = vec![Program::new(Kind::Ours, OURS, programs::reference_app(suite)?)];
+        programs.extend(programs::baseline(suite, "reference-app"));
         if cells.iter().any(Cell::has_floor) {
             let floor = programs::build("floor", &[])?;
             programs.insert(0, Program::new(Kind::Floor, FLOOR, floor));
@@ -110,7 +112,8 @@ impl Comparison {
             (self.markdown)(&measured);
         }
         table.end(&measured);
-        let goals = (self.judge)(&measured);
+        let mut goals = (self.judge)(&measured);
+        goals.extend(measured.iter().filter_map(verdict::baseline));
         table.judge(&goals, &verdict::summary(&goals));
         Ok(has_succeeded)
     }

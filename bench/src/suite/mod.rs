@@ -119,6 +119,8 @@ pub struct Suite {
     pub app: Option<PathBuf>,
     /// More servers, for cells without channels.
     pub others: Vec<Other>,
+    /// A folder with the programs of another version of Wingbeat, to compare each cell with.
+    pub baseline: Option<PathBuf>,
 }
 
 impl Suite {

@@ -39,6 +39,8 @@ pub(super) enum Kind {
     Ours,
     /// Wingbeat with another transport or API. Printed, but not judged.
     Variant,
+    /// Another version of Wingbeat.
+    Baseline,
     /// Another crate.
     Peer,
     /// A server from the command line. Measured in the same cells as Wingbeat, but not judged.
@@ -86,6 +88,11 @@ pub(super) fn reference_app(suite: &Suite) -> io::Result<PathBuf> {
         Some(app) => Ok(app.clone()),
         None => build("reference-app", &[]),
     }
+}
+
+/// The program `bin` of the version to compare with, if the options name one.
+pub(super) fn baseline(suite: &Suite, bin: &str) -> Option<Program> {
+    Some(Program::new(Kind::Baseline, "baseline", suite.baseline.as_ref()?.join(bin)))
 }
 
 /// Builds the servers on other crates, always in release mode for a fair comparison.

@@ -18,6 +18,8 @@ const P99: f64 = 1.25;
 const FANOUT: f64 = 0.95;
 /// The largest memory per idle connection, in bytes.
 const IDLE_BYTES: f64 = 300.0;
+/// The smallest rate relative to another version of Wingbeat.
+const BASELINE: f64 = 0.97;
 
 /// A goal and its result.
 #[derive(Clone, Debug, Serialize)]
@@ -114,6 +116,18 @@ pub(super) fn channels(measured: &[CellResult]) -> Vec<Goal> {
     goals
 }
 
+/// Compares a cell with another version of Wingbeat: the rate, or else the memory.
+pub(super) fn baseline(measured: &CellResult) -> Option<Goal> {
+    let (ours, baseline) = (measured.of_kind(Kind::Ours).next()?, measured.of_kind(Kind::Baseline).next()?);
+    let cell = &measured.cell;
+    if let Some(rate) = measured.ratio(ours, baseline, |figures| figures.rate) {
+        return Some(Goal::new(format!("{cell}: {BASELINE} of the baseline"), format!("{rate:.3}"), rate >= BASELINE));
+    }
+    let bytes = |result| CellResult::median(result, |figures| figures.bytes_each).map(f64::round);
+    let (now, before) = (bytes(ours)?, bytes(baseline)?);
+    Some(Goal::new(format!("{cell}: at most the baseline's {before} bytes"), format!("{now} bytes"), now <= before))
+}
+
 /// A goal that all values are at most `most`. The result tells how many are, and the worst.
 fn all_below(found: &[CellRatio<'_>], most: f64, what: String) -> Option<Goal> {
     let (worst, cell) = found.iter().max_by(|one, other| one.0.total_cmp(&other.0))?;
@@ -191,6 +205,16 @@ mod tests {
             server_result("yawc", Kind::Peer, &[(peer, 10.0)]),
         ];
         CellResult { cell: name.into(), criteria, servers }
+    }
+
+    #[test]
+    fn a_cell_may_be_three_percent_slower_than_the_baseline() {
+        for (rate, is_met) in [(48.0, false), (49.0, true)] {
+            let mut measured = cell("a", Criteria::default(), (rate, 10.0), 1.0);
+            assert!(baseline(&measured).is_none());
+            measured.servers.push(server_result("baseline", Kind::Baseline, &[(50.0, 10.0)]));
+            assert_eq!(baseline(&measured).unwrap().is_met, is_met, "{rate}");
+        }
     }
 
     #[test]
