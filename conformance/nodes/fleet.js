@@ -77,7 +77,7 @@ class ReceivedNumbers {
   /** @param {number} n */
   take(n) {
     this.heard.push(n);
-    if (this.heard.length >= this.#enough) this.#hasEnough();
+    if (n >= this.#enough) this.#hasEnough();
   }
 
   /** @param {string} state */
@@ -86,12 +86,12 @@ class ReceivedNumbers {
     this.#look();
   }
 
-  /** Waits until the client has received this many numbers. @param {number} count */
-  hears(count) {
-    this.#enough = count;
+  /** Waits until the client has received the number `last`, or a higher one. @param {number} last */
+  hears(last) {
+    this.#enough = last;
     return new Promise((resolve) => {
       this.#hasEnough = () => resolve(undefined);
-      if (this.heard.length >= count) resolve(undefined);
+      if (this.heard.some((n) => n >= last)) resolve(undefined);
     });
   }
 
@@ -108,11 +108,15 @@ class ReceivedNumbers {
   /**
    * Describes the first difference from the expected numbers, 1 to `last`. Returns undefined if there is none.
    * @param {number} last
+   * @param {number} [unconfirmed] a number that may be missing
    */
-  fault(last) {
-    const at = this.heard.findIndex((n, index) => n !== index + 1);
+  fault(last, unconfirmed) {
+    const all = Array.from({ length: last }, (_, index) => index + 1);
+    const expected = all.filter((n) => n !== unconfirmed || this.heard.includes(n));
+    const at = this.heard.findIndex((n, index) => n !== expected[index]);
     if (at >= 0) return `${this.name} heard ${this.heard.slice(Math.max(0, at - 2), at + 3)} of ${this.topic}`;
-    if (this.heard.length !== last) return `${this.name} heard ${this.heard.length} of ${last} in ${this.topic}`;
+    const count = this.heard.length;
+    if (count !== expected.length) return `${this.name} heard ${count} of ${last} in ${this.topic}`;
     return this.states.includes("gap") ? `${this.name} was told of a gap in ${this.topic}` : undefined;
   }
 }
@@ -173,6 +177,9 @@ export class RustListener extends ReceivedNumbers {
 /** The maximum number of topics for one connection. */
 const TOPICS_EACH = 100;
 
+/** The timeout of a message, in milliseconds: longer than the 45 s for which a node waits for its engine. */
+const CONFIRMED_WITHIN = 60_000;
+
 /** Sends messages to all topics, through one node. */
 export class Speaker {
   /** @type {Socket[]} */
@@ -199,6 +206,6 @@ export class Speaker {
 
   /** @param {string} topic @param {number} n */
   say(topic, n) {
-    return answered(this.#channels.get(topic).push("say", { n }));
+    return answered(this.#channels.get(topic).push("say", { n }, CONFIRMED_WITHIN));
   }
 }

@@ -1,0 +1,59 @@
+// Kills a node or the engine under load. The tests hold the table "What happens when something fails" in
+// docs/guide/nodes.md.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { ENGINES } from "./engines.js";
+import { Load } from "./load.js";
+
+/** How many messages each topic gets before and after a kill. */
+const MESSAGES = 5;
+
+const options = (engine) => ({ skip: ENGINES.find(({ name }) => name === engine).skip, timeout: 180_000 });
+
+/** Starts the load, then kills the engine while messages are under way, and starts it again. */
+async function restartUnderLoad(t, name) {
+  const load = await Load.start(t, name);
+  await load.sends(MESSAGES);
+  await load.engine.kill();
+  await load.engine.start();
+  return load;
+}
+
+for (const { name } of ENGINES) {
+  test(`a killed node on ${name} loses only what it has not confirmed`, options(name), async (t) => {
+    const load = await Load.start(t, name);
+    const node = await load.sends(MESSAGES);
+    await Promise.all([node.stop("SIGKILL"), load.avoid(node)]);
+    await load.sends(MESSAGES);
+    await load.finish();
+    assert.deepEqual(load.faults(), []);
+    assert.ok(load.recovered > load.listeners.length / 6, `${load}`);
+    t.diagnostic(`${load}`);
+  });
+}
+
+test("a killed NATS with files loses and doubles nothing", options("nats"), async (t) => {
+  const load = await restartUnderLoad(t, "nats");
+  await load.sends(MESSAGES);
+  await load.finish();
+  assert.deepEqual(load.faults(), []);
+  assert.equal(load.unconfirmed.size, 0);
+  t.diagnostic(`${load}`);
+});
+
+test("after a killed Redis without files, all are told of a gap and get what follows", options("redis"), async (t) => {
+  const load = await restartUnderLoad(t, "redis");
+  await Promise.all(load.listeners.map((listener) => listener.isTold("gap")));
+  const before = new Map(load.said);
+  await load.sends(MESSAGES);
+  await load.finish();
+  for (const { name, topic, heard } of load.listeners) {
+    const after = before.get(topic);
+    const expected = Array.from({ length: load.said.get(topic) - after }, (_, index) => after + 1 + index);
+    const later = heard.filter((n) => n > after);
+    assert.deepEqual(later, expected, name);
+  }
+  t.diagnostic(`${load}`);
+});
