@@ -323,7 +323,7 @@ impl Output {
 
     /// The range of the cork with all queued bytes, unless some are in the backlog.
     pub(crate) fn corked_only(&self) -> Option<Range<usize>> {
-        self.backlog.is_none().then(|| self.corked.start as usize..self.corked.end as usize)
+        self.backlog.is_none().then_some(self.corked.start as usize..self.corked.end as usize)
     }
 
     /// Calls `each` with the queued bytes, piece by piece.
