@@ -6,11 +6,11 @@ import { test } from "node:test";
 import { beginning, editedText } from "../held.js";
 
 /** The value that a textarea returns for this text (HTML §4.10.11, "API value"). @param {string} text */
-const valueOf = (text) => text.replaceAll("\r\n", "\n").replaceAll("\r", "\n");
+const textareaValue = (text) => text.replaceAll("\r\n", "\n").replaceAll("\r", "\n");
 
 test("cl_in15_a_message_that_nobody_has_edited_passes_as_it_is", () => {
   for (const text of ["", "a", "a\nb", "a\r\nb\r\n", "a\rb", "\r\n\n\r"]) {
-    assert.equal(editedText(text, valueOf(text)), null, JSON.stringify(text));
+    assert.equal(editedText(text, textareaValue(text)), null, JSON.stringify(text));
   }
 });
 
