@@ -45,6 +45,9 @@ class Guest {
   async connect(changed) {
     this.#socket = new WebSocket(`ws://${server.address}/socket/websocket?vsn=2.0.0`, { perMessageDeflate: false });
     await new Promise((resolve, reject) => this.#socket.once("open", resolve).once("error", reject));
+    // On a busy machine, the test takes longer than the minute after which the server closes a silent connection.
+    const pongs = setInterval(() => this.#socket.pong(), 10_000).unref();
+    this.#socket.on("close", () => clearInterval(pongs));
     this.#socket.on("message", (text) => {
       Guest.messages += 1;
       const [, , , event, payload] = JSON.parse(text);
