@@ -6,7 +6,7 @@
 use std::future::poll_fn;
 use std::task::{Context as TaskContext, Poll, ready};
 
-use futures_util::StreamExt;
+use futures_util::{FutureExt as _, StreamExt};
 use tokio::sync::{mpsc, oneshot};
 use wingbeat_websocket::{CloseCode, Fragment, Message, MessageKind, OwnedMessage};
 
@@ -198,10 +198,8 @@ where
         let handle = cx.handle();
         let serving = serve(WebSocket { handle, messages, closed, stage: Stage::Open(None), subprotocol });
         let guard = TaskGuard::new(cx.turn());
-        tokio::spawn(async move {
-            let _guard = guard;
-            serving.await;
-        });
+        // An `async` block would have room for the application's future twice: as a capture, and while it is awaited.
+        tokio::spawn(serving.map(|()| drop(guard)));
     }
 
     fn handle_message(&mut self, message: Message<'_>, cx: &mut Context<'_>) {
