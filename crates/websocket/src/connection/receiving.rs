@@ -46,6 +46,16 @@ impl Connection {
         {
             return self.take_whole(frame, input);
         }
+        self.handle_any(input, output)
+    }
+
+    /// Not inlined, so that the caller's loop over small frames needs no register for the closure.
+    #[inline(never)]
+    fn handle_any<'a>(
+        &mut self,
+        input: &'a mut [u8],
+        output: &mut Vec<u8>,
+    ) -> Result<(usize, Option<Received<'a>>), ProtocolError> {
         self.handle_input_lending(input, output, &mut |_| Vec::new())
     }
 
