@@ -3,7 +3,8 @@
 //! Long text is checked with AVX2 by the algorithm of Keiser and Lemire, "Validating UTF-8 In Less Than One Instruction
 //! Per Byte". It compares each byte with the three bytes before it. `simdutf8` does the same, but shifts these into
 //! place within registers, which limits its speed. Here they are loaded from memory again: 16 KiB take 0.8 instead of
-//! 1.06 us.
+//! 1.06 us. This needs bytes that are already unmasked. A single pass that unmasks and checks has to shift, and takes a
+//! fifth longer than the two passes.
 
 #![allow(unsafe_code)]
 
