@@ -5,9 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use wingbeat_websocket::deflate::{Compression, DeflateParams};
-use wingbeat_websocket::{
-    CloseCode, Limits, Message, MessageKind, Opcode, encode_server_frame, encode_server_frame_with,
-};
+use wingbeat_websocket::{CloseCode, Limits, Message, MessageKind, Opcode, encode_server_frame};
 
 use crate::closed::Cause;
 use crate::connection::deadlines::{NEVER, ticks};
@@ -17,7 +15,7 @@ use crate::connection::{Connection, ConnectionMut, Phase};
 use crate::handle::ConnectionHandle;
 use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
-use crate::output::answers::HEADER_BYTES;
+use crate::output::answers::{HEADER_BYTES, try_append_frame};
 use crate::output::policy::Policy;
 use crate::send_error::SendError;
 use crate::worker::inbox::has_commands;
@@ -172,19 +170,17 @@ impl Context<'_> {
         kind: MessageKind,
         write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
     ) -> Result<Result<(), E>, SendError> {
+        let state = &mut self.turn.state;
+        if !has_commands() && state.answers.have_room_for_header() {
+            return Ok(state.answers.push_with(kind, &mut state.cork, write));
+        }
         let mut connection = self.prepare();
         connection.make_room(HEADER_BYTES, Policy::Keep)?;
         if connection.pool.is_some() {
             return send_compressed_with(&mut connection, kind, write);
         }
         let mut written = Ok(());
-        connection.write_corked(1, |_, cork| {
-            let start = cork.len();
-            encode_server_frame_with(kind.into(), cork, |output| written = write(output));
-            if written.is_err() {
-                cork.truncate(start);
-            }
-        });
+        connection.write_corked(1, |_, cork| written = try_append_frame(kind, cork, write));
         Ok(written)
     }
 

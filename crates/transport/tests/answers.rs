@@ -5,7 +5,7 @@
 use std::io::Write;
 use std::time::Duration;
 
-use wingbeat_transport::{Cause, Context, EncodedMessage, Message, SendError};
+use wingbeat_transport::{Cause, Context, EncodedMessage, Message, MessageKind, SendError};
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::support::{BINARY, FIN, PATIENCE, echo, masked, options, probe_server};
@@ -29,11 +29,16 @@ fn messages(count: u32) -> Vec<Vec<u8>> {
     (0..count).map(|index| payload(index, SIZES[index as usize % SIZES.len()])).collect()
 }
 
+/// Sends bytes as channels send their replies.
+fn send_in_place(bytes: &[u8], cx: &mut Context<'_>) -> Result<(), SendError> {
+    cx.try_send_with(MessageKind::Binary, |output| output.write_all(bytes)).map(|written| written.expect("a vector"))
+}
+
 /// Answers a message, in one of the possible ways.
 fn answer(bytes: &[u8], cx: &mut Context<'_>) {
     let index = u32::from_be_bytes(*bytes.first_chunk().expect("a number"));
     let (message, note) = (Message::Binary(bytes), EncodedMessage::binary(&index.to_le_bytes()));
-    match index % 11 {
+    match index % 13 {
         0 | 1 => cx.send(message),
         2 => cx.send_encoded(&note).and_then(|()| cx.send(message)),
         3 => cx.send(message).and_then(|()| cx.send_encoded(&note)),
@@ -50,6 +55,16 @@ fn answer(bytes: &[u8], cx: &mut Context<'_>) {
             assert!(cx.turn().send_to(id, &note));
             sent.and_then(|()| cx.send(message))
         }
+        10 => cx.handle().send(note).and_then(|()| send_in_place(bytes, cx)),
+        11 => {
+            let sent = cx.send(message);
+            let failed = cx.try_send_with(MessageKind::Binary, |output| {
+                output.push(1);
+                Err("on purpose")
+            });
+            assert_eq!(failed, Ok(Err("on purpose")));
+            sent.and_then(|()| send_in_place(bytes, cx))
+        }
         _ => {
             let sent = cx.send(message);
             cx.pause();
@@ -65,9 +80,9 @@ fn expected_answers(bytes: &[u8]) -> Vec<Received<'static>> {
     let index = u32::from_be_bytes(*bytes.first_chunk().expect("a number"));
     let binary = |bytes: &[u8]| Received::Binary(bytes.to_vec().into());
     let (message, note) = (binary(bytes), binary(&index.to_le_bytes()));
-    match index % 11 {
+    match index % 13 {
         0 | 1 => vec![message],
-        2 | 4 => vec![note, message],
+        2 | 4 | 10 => vec![note, message],
         3 | 5 => vec![message, note],
         6 => vec![message.clone(), Received::Ping(b"between".to_vec().into()), message],
         7 => vec![message, Received::Text("!".into())],
@@ -83,7 +98,7 @@ fn ws_sec10_answers_keep_their_order_in_whatever_way_they_are_sent() {
         answer(message.as_bytes(), cx);
     });
     let mut peer = server.open("/");
-    let messages = messages(7 * 11 * 12);
+    let messages = messages(7 * 13 * 12);
     for batch in messages.chunks(12) {
         peer.write(&frames(batch));
         for message in batch {
@@ -120,7 +135,12 @@ fn what_was_answered_before_a_panic_is_said_before_the_close() {
     let (server, events) =
         probe_server(options().with_close_timeout(PATIENCE), |message: Message<'_>, cx: &mut Context<'_>| {
             cx.send(message).expect("open");
-            assert!(message.as_bytes().len() != 16_388, "on purpose");
+            if message.as_bytes().len() == 16_388 {
+                let _ = cx.send_text_with(|text| {
+                    text.push(b'!');
+                    panic!("on purpose, within a frame");
+                });
+            }
         });
     let mut peer = server.open("/");
     let messages: Vec<_> =
@@ -135,14 +155,20 @@ fn what_was_answered_before_a_panic_is_said_before_the_close() {
 
 #[test]
 fn ws_l9_answers_are_bounded_as_all_output_is() {
+    assert_bounded::<false>();
+    assert_bounded::<true>();
+}
+
+fn assert_bounded<const IS_IN_PLACE: bool>() {
     let (server, events) =
         probe_server(options().with_max_output(100_000, 1024), |message: Message<'_>, cx: &mut Context<'_>| {
             let mut taken = 0;
-            while cx.send(message) != Err(SendError::Full) {
+            let mut send = || if IS_IN_PLACE { send_in_place(message.as_bytes(), cx) } else { cx.send(message) };
+            while send() != Err(SendError::Full) {
                 taken += message.as_bytes().len();
                 assert!(taken < 64 << 20, "what waits is bounded");
             }
-            assert_eq!(cx.send(message), Err(SendError::Closed));
+            assert_eq!(send(), Err(SendError::Closed));
         });
     let mut peer = server.open("/").rude();
     peer.write(&frames(&[payload(0, 16_384)]));

@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use wingbeat_websocket::{Message, encode_server_frame, encode_server_header};
+use wingbeat_websocket::{Message, MessageKind, encode_server_frame, encode_server_frame_with, encode_server_header};
 
 use crate::output::SHARED_FROM_BYTES;
 
@@ -68,6 +68,26 @@ impl Answers {
         encode_server_frame(message.kind().into(), payload, cork);
         self.count(size);
         true
+    }
+
+    /// Whether [`push_with`](Self::push_with) may be called.
+    #[inline]
+    pub(crate) fn have_room_for_header(&self) -> bool {
+        self.room >= HEADER_BYTES
+    }
+
+    /// Adds the answer that `write` appends. Its size is known only afterwards: if it exceeds the room, the run ends.
+    #[inline]
+    pub(crate) fn push_with<E>(
+        &mut self,
+        kind: MessageKind,
+        cork: &mut Vec<u8>,
+        write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let start = cork.len();
+        try_append_frame(kind, cork, write)?;
+        self.count(self.room.min(cork.len() - start));
+        Ok(())
     }
 
     #[inline(never)]
@@ -172,5 +192,30 @@ impl Answers {
     fn clear(&mut self) {
         self.lent.clear();
         (self.room, self.low, self.messages) = (0, 1, 0);
+    }
+}
+
+/// Appends a frame with the payload that `write` appends. If `write` fails or panics, the cork stays as it was: the part
+/// of a frame would be sent with the answers before it.
+#[inline]
+pub(crate) fn try_append_frame<E>(
+    kind: MessageKind,
+    cork: &mut Vec<u8>,
+    write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
+) -> Result<(), E> {
+    let (mut guard, mut written) = (TruncateOnDrop { len: cork.len(), cork }, Ok(()));
+    encode_server_frame_with(kind.into(), guard.cork, |output| written = write(output));
+    written.map(|()| guard.len = guard.cork.len())
+}
+
+struct TruncateOnDrop<'a> {
+    cork: &'a mut Vec<u8>,
+    len: usize,
+}
+
+impl Drop for TruncateOnDrop<'_> {
+    #[inline]
+    fn drop(&mut self) {
+        self.cork.truncate(self.len);
     }
 }
