@@ -12,9 +12,10 @@ const MANY = 1000;
 const LEAVING = 300;
 /**
  * The maximum number of messages to all clients together, for joins, diffs and leaves. If each client received each
- * change separately, there would be a million.
+ * change separately, there would be 700,000 to a million. Changes are collected by time, so a busy machine sends more
+ * messages. `cargo xtask bench presence` holds the goal of 100,000 on an idle one.
  */
-const MOST_MESSAGES = 100_000;
+const MOST_MESSAGES = 300_000;
 /** The test takes twenty seconds on two cores. The machine may be busy with other work. */
 const limit = { timeout: 300_000 };
 
