@@ -4,6 +4,7 @@ use std::io;
 
 use crate::connection::timers::End;
 use crate::connection::{ConnectionMut, Phase};
+use crate::stream::Input;
 
 /// The size of the first read after a large message, because another one may follow. It is enough for the protocol to
 /// provide memory for the rest of the message, which then does not go through the shared buffer. The protocol does this
@@ -11,9 +12,8 @@ use crate::connection::{ConnectionMut, Phase};
 const FIRST_READ_BYTES: usize = 72 << 10;
 
 impl ConnectionMut<'_> {
-    /// If a large message is arriving, reads its rest directly into its own memory. Returns the result of the read and
-    /// the size of that memory.
-    pub(crate) fn read_payload(&mut self) -> Option<(io::Result<usize>, usize)> {
+    /// If a large message is arriving, reads its rest directly into its own memory.
+    pub(crate) fn read_payload(&mut self) -> Option<io::Result<Input>> {
         let connection = &mut *self.connection;
         // Observers, fragments and rate limits need all input in the shared buffer.
         if !connection.protocol.is_receiving() || connection.is_metered() || self.turn.watcher.is_on() {
@@ -22,31 +22,29 @@ impl ConnectionMut<'_> {
         let buffers = &mut self.turn.large_buffers;
         let space = connection.protocol.payload_space(&mut |bytes| buffers.take(bytes))?;
         connection.receives_large = true;
-        Some((connection.stream.read(space), space.len()))
+        Some(connection.stream.read(space))
     }
 
     /// Reads into the shared `buffer`, after the input that is left from the last read. `buffer` must be longer than
     /// that input: a read of no bytes would look like the end of the stream.
-    pub(crate) fn read_shared(&mut self, buffer: &mut [u8]) -> (io::Result<usize>, usize) {
+    pub(crate) fn read_shared(&mut self, buffer: &mut [u8]) -> io::Result<Input> {
         let connection = &mut *self.connection;
         let (rest, mut space) = buffer.split_at_mut(connection.rest.len());
         rest.copy_from_slice(&connection.rest);
         if std::mem::take(&mut connection.receives_large) && space.len() > FIRST_READ_BYTES {
             space = &mut space[..FIRST_READ_BYTES];
         }
-        (connection.stream.read(space), space.len())
+        connection.stream.read(space)
     }
 
-    /// Records a read of `count` bytes, of at most `asked`. Returns whether the socket is empty now.
-    pub(crate) fn note_read(&mut self, count: usize, asked: usize) -> bool {
-        self.turn.stats.bytes_received += count as u64;
+    /// Records a read.
+    pub(crate) fn note_read(&mut self, input: Input) {
+        self.turn.stats.bytes_received += input.count as u64;
         let connection = &mut *self.connection;
-        let is_drained = connection.stream.is_drained(count, asked);
-        connection.readable = !is_drained || connection.hung_up;
+        connection.readable = !input.is_drained || connection.hung_up;
         if connection.phase == Phase::Open {
             connection.note_heard(self.turn.deadlines.now);
         }
-        is_drained
     }
 
     /// Keeps the input that cannot be decoded yet.

@@ -30,6 +30,7 @@ use crate::server::handshake::{self, Handshakes};
 use crate::server::publisher::Publisher;
 use crate::server::shutdown::{Order, Shutdown};
 use crate::server::spin::Spin;
+use crate::stream::Input;
 use crate::worker::inbox::{Command, InTurn, Inbox, InboxReceiver};
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::{Activity, Watchdog};
@@ -261,21 +262,21 @@ impl EventLoop {
         let kept = connection.rest.len();
         let payload = connection.read_payload();
         let is_payload = payload.is_some();
-        let (read, asked) = payload.unwrap_or_else(|| connection.read_shared(&mut self.buffer));
-        let count = match read {
-            Ok(count) if count > 0 => count,
-            Err(error) if error.kind() == ErrorKind::Interrupted => return true,
-            Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                connection.readable = false;
-                return false;
-            }
-            read => {
-                let end = connection.handle_end(read.err());
-                self.turn.context(index).into_iter().for_each(|cx| cx.end(end));
-                return false;
-            }
-        };
-        let is_drained = connection.note_read(count, asked);
+        let input @ Input { count, is_drained } =
+            match payload.unwrap_or_else(|| connection.read_shared(&mut self.buffer)) {
+                Ok(input) if input.count > 0 => input,
+                Err(error) if error.kind() == ErrorKind::Interrupted => return true,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    connection.readable = false;
+                    return false;
+                }
+                read => {
+                    let end = connection.handle_end(read.err());
+                    self.turn.context(index).into_iter().for_each(|cx| cx.end(end));
+                    return false;
+                }
+            };
+        connection.note_read(input);
         if is_payload {
             self.turn.context(index).into_iter().for_each(|mut cx| cx.take_payload(count));
             self.keep_input(index, &[]);

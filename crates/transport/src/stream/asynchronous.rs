@@ -7,6 +7,7 @@ use std::task::{Context, Poll, ready};
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
+use tokio::task::coop;
 
 use super::{Stream, TlsStream};
 
@@ -15,7 +16,14 @@ use super::{Stream, TlsStream};
 pub(crate) enum AsyncStream {
     Tcp(TcpStream),
     Unix(UnixStream),
-    Tls(AsyncFd<Box<TlsStream>>),
+    Tls(AsyncTls),
+}
+
+/// A TLS session that tokio polls.
+pub(crate) struct AsyncTls {
+    stream: AsyncFd<Box<TlsStream>>,
+    /// The last read has [drained](super::Input::is_drained) the stream, so the next one waits for the socket.
+    is_drained: bool,
 }
 
 impl AsyncStream {
@@ -24,7 +32,7 @@ impl AsyncStream {
         match stream {
             Stream::Tcp(stream) => TcpStream::from_std(stream.into()).map(Self::Tcp),
             Stream::Unix(stream) => UnixStream::from_std(stream.into()).map(Self::Unix),
-            Stream::Tls(stream) => AsyncFd::new(stream).map(Self::Tls),
+            Stream::Tls(stream) => AsyncFd::new(stream).map(|stream| Self::Tls(AsyncTls { stream, is_drained: false })),
             // Polled streams come from hyper, and are never given to it.
             Stream::Polled(_) => Err(ErrorKind::Unsupported.into()),
         }
@@ -35,50 +43,53 @@ impl AsyncStream {
         Ok(match self {
             Self::Tcp(stream) => Stream::Tcp(mio::net::TcpStream::from_std(stream.into_std()?)),
             Self::Unix(stream) => Stream::Unix(mio::net::UnixStream::from_std(stream.into_std()?)),
-            Self::Tls(stream) => Stream::Tls(stream.into_inner()),
+            Self::Tls(tls) => Stream::Tls(tls.stream.into_inner()),
         })
     }
 }
 
-/// Calls `attempt` when the socket is writable, until it no longer returns `WouldBlock`.
-fn poll_writable<R>(
-    stream: &mut AsyncFd<Box<TlsStream>>,
-    cx: &mut Context<'_>,
-    mut attempt: impl FnMut(&mut TlsStream) -> io::Result<R>,
-) -> Poll<io::Result<R>> {
-    loop {
-        let mut guard = ready!(stream.poll_write_ready_mut(cx))?;
-        if let Ok(result) = guard.try_io(|stream| attempt(stream.get_mut())) {
-            return Poll::Ready(result);
+impl AsyncTls {
+    fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        // A peer that sends without a pause must leave time for the other tasks.
+        let budget = ready!(coop::poll_proceed(cx));
+        loop {
+            if self.is_drained {
+                ready!(self.stream.poll_read_ready(cx))?.clear_ready();
+            }
+            match self.stream.get_mut().read(buffer.initialize_unfilled()) {
+                Ok(input) => {
+                    self.is_drained = input.is_drained;
+                    buffer.advance(input.count);
+                    budget.made_progress();
+                    return Poll::Ready(Ok(()));
+                }
+                Err(error) if error.kind() == ErrorKind::WouldBlock => self.is_drained = true,
+                Err(error) => return Poll::Ready(Err(error)),
+            }
+        }
+    }
+
+    /// Calls `attempt` when the socket is writable, until it no longer returns `WouldBlock`.
+    fn poll_writable<R>(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut attempt: impl FnMut(&mut TlsStream) -> io::Result<R>,
+    ) -> Poll<io::Result<R>> {
+        loop {
+            let mut guard = ready!(self.stream.poll_write_ready_mut(cx))?;
+            if let Ok(result) = guard.try_io(|stream| attempt(stream.get_mut())) {
+                return Poll::Ready(result);
+            }
         }
     }
 }
 
 impl AsyncRead for AsyncStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let stream = match self.get_mut() {
-            Self::Tcp(stream) => return Pin::new(stream).poll_read(cx, buffer),
-            Self::Unix(stream) => return Pin::new(stream).poll_read(cx, buffer),
-            Self::Tls(stream) => stream,
-        };
-        let unfilled = buffer.initialize_unfilled();
-        // Decrypted data needs no socket, and the socket may not report readiness for it again.
-        let count = if stream.get_ref().has_input() {
-            stream.get_mut().read(unfilled)
-        } else {
-            loop {
-                let mut guard = ready!(stream.poll_read_ready_mut(cx))?;
-                if let Ok(result) = guard.try_io(|stream| stream.get_mut().read(unfilled)) {
-                    break result;
-                }
-            }
-        };
-        match count {
-            Ok(count) => {
-                buffer.advance(count);
-                Poll::Ready(Ok(()))
-            }
-            Err(error) => Poll::Ready(Err(error)),
+        match self.get_mut() {
+            Self::Tcp(stream) => Pin::new(stream).poll_read(cx, buffer),
+            Self::Unix(stream) => Pin::new(stream).poll_read(cx, buffer),
+            Self::Tls(tls) => tls.poll_read(cx, buffer),
         }
     }
 }
@@ -89,7 +100,7 @@ impl AsyncWrite for AsyncStream {
             Self::Tcp(stream) => Pin::new(stream).poll_write(cx, bytes),
             Self::Unix(stream) => Pin::new(stream).poll_write(cx, bytes),
             Self::Tls(_) if bytes.is_empty() => Poll::Ready(Ok(0)),
-            Self::Tls(stream) => poll_writable(stream, cx, |stream| stream.write(&[IoSlice::new(bytes)])),
+            Self::Tls(tls) => tls.poll_writable(cx, |stream| stream.write(&[IoSlice::new(bytes)])),
         }
     }
 
@@ -102,7 +113,7 @@ impl AsyncWrite for AsyncStream {
             Self::Tcp(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
             Self::Unix(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
             Self::Tls(_) if slices.iter().all(|slice| slice.is_empty()) => Poll::Ready(Ok(0)),
-            Self::Tls(stream) => poll_writable(stream, cx, |stream| stream.write(slices)),
+            Self::Tls(tls) => tls.poll_writable(cx, |stream| stream.write(slices)),
         }
     }
 
@@ -114,8 +125,8 @@ impl AsyncWrite for AsyncStream {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_flush(cx),
             Self::Unix(stream) => Pin::new(stream).poll_flush(cx),
-            Self::Tls(stream) if !stream.get_ref().has_unsent() => Poll::Ready(Ok(())),
-            Self::Tls(stream) => poll_writable(stream, cx, |stream| {
+            Self::Tls(tls) if !tls.stream.get_ref().has_unsent() => Poll::Ready(Ok(())),
+            Self::Tls(tls) => tls.poll_writable(cx, |stream| {
                 stream.flush()?;
                 if stream.has_unsent() { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
             }),
@@ -126,9 +137,14 @@ impl AsyncWrite for AsyncStream {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
             Self::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
-            Self::Tls(stream) => poll_writable(stream, cx, |stream| {
-                if stream.shutdown_write() { Ok(()) } else { Err(ErrorKind::WouldBlock.into()) }
-            }),
+            Self::Tls(tls) => {
+                tls.poll_writable(
+                    cx,
+                    |stream| {
+                        if stream.shutdown_write() { Ok(()) } else { Err(ErrorKind::WouldBlock.into()) }
+                    },
+                )
+            }
         }
     }
 }

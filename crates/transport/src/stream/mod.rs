@@ -2,18 +2,19 @@
 //!
 //! A [`Socket`] is a plain TCP or Unix socket. TLS works over both. A stream that other code reads and writes, such as
 //! an HTTP/2 stream or [`memory`], is [`Polled`]. A connection does not know which of these it uses. Readiness is
-//! edge-triggered: a stream that may have more data or room does not report it again, so callers must heed `is_drained`
-//! and `has_unsent`.
+//! edge-triggered: a stream that may have more data or room does not report it again, so callers must heed
+//! [`Input::is_drained`] and `has_unsent`.
 
 mod asynchronous;
 pub(crate) mod delivery;
+mod input;
 pub(crate) mod memory;
 pub(crate) mod memory_limits;
 mod polled;
 mod socket;
 mod tls;
 
-use std::io::{self, IoSlice, Read, Write};
+use std::io::{self, IoSlice, Write};
 use std::net::{Shutdown, SocketAddr};
 use std::os::fd::AsFd;
 use std::task::Waker;
@@ -24,6 +25,7 @@ use rustix::net::{RecvFlags, SendFlags};
 
 pub(crate) use self::asynchronous::AsyncStream;
 use self::delivery::{Delivery, delivery};
+pub(crate) use self::input::Input;
 pub(crate) use self::polled::Polled;
 pub(crate) use self::socket::Socket;
 pub(crate) use self::tls::TlsStream;
@@ -65,23 +67,13 @@ impl Stream {
         }
     }
 
-    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+    #[inline]
+    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Input> {
         match self {
             Self::Tcp(stream) => recv(stream, buffer),
-            Self::Unix(stream) => stream.read(buffer),
+            Self::Unix(stream) => recv(stream, buffer),
             Self::Tls(stream) => stream.read(buffer),
             Self::Polled(stream) => stream.read(buffer),
-        }
-    }
-
-    /// Whether a read of `count` bytes, of at most `asked`, has emptied the stream, so that it will report readiness
-    /// again. For a plain socket, a short read means this. For the others it does not.
-    #[inline]
-    pub(crate) fn is_drained(&self, count: usize, asked: usize) -> bool {
-        match self {
-            Self::Tcp(_) | Self::Unix(_) => count < asked,
-            Self::Tls(stream) => stream.is_drained(),
-            Self::Polled(stream) => stream.is_empty,
         }
     }
 
@@ -178,9 +170,10 @@ impl From<Socket> for Stream {
 /// Like the stream's own method, but without the C library. With threads, the library makes each call a cancellation
 /// point, which costs four atomic operations a turn.
 #[inline]
-fn recv(stream: impl AsFd, buffer: &mut [u8]) -> io::Result<usize> {
+fn recv(stream: impl AsFd, buffer: &mut [u8]) -> io::Result<Input> {
+    let asked = buffer.len();
     let (count, _) = rustix::net::recv(stream, buffer, RecvFlags::empty())?;
-    Ok(count)
+    Ok(Input::from_socket(count, asked))
 }
 
 #[inline]

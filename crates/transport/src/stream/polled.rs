@@ -12,6 +12,8 @@ use std::task::{Context, Poll, Waker};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::input::Input;
+
 /// The maximum size of one write. hyper buffers up to three writes for each HTTP/2 stream, whatever their size.
 const MAX_PIECE_BYTES: usize = 16 << 10;
 
@@ -25,8 +27,6 @@ pub(crate) struct Polled {
     pub(super) peer_addr: Option<SocketAddr>,
     /// Called when the stream is ready.
     pub(super) waker: Waker,
-    /// The last read found no more data. The waker is called when there is some.
-    pub(super) is_empty: bool,
     /// The written data is not completely flushed.
     pub(super) has_unsent: bool,
     /// Dropped together with the stream.
@@ -36,13 +36,12 @@ pub(crate) struct Polled {
 impl Polled {
     pub(crate) fn new(io: impl Io, peer_addr: Option<SocketAddr>, guard: Option<Box<dyn Send>>) -> Self {
         let (io, waker) = (Box::pin(io), Waker::noop().clone());
-        Self { io, peer_addr, waker, is_empty: false, has_unsent: false, _guard: guard }
+        Self { io, peer_addr, waker, has_unsent: false, _guard: guard }
     }
 
-    /// Reads until the buffer is full or the stream has no more data.
-    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+    /// Reads until the buffer is full or the stream has no more data. Then the waker is called when there is some.
+    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Input> {
         let mut buffer = ReadBuf::new(buffer);
-        self.is_empty = false;
         while buffer.remaining() > 0 {
             let before = buffer.filled().len();
             match self.poll(|io, cx| io.poll_read(cx, &mut buffer)) {
@@ -51,16 +50,11 @@ impl Polled {
                 // Return the data first. The next read finds the error.
                 Poll::Ready(Err(_)) if before > 0 => break,
                 Poll::Ready(Err(error)) => return Err(error),
-                Poll::Pending => {
-                    self.is_empty = true;
-                    if before == 0 {
-                        return Err(ErrorKind::WouldBlock.into());
-                    }
-                    break;
-                }
+                Poll::Pending if before == 0 => return Err(ErrorKind::WouldBlock.into()),
+                Poll::Pending => return Ok(Input { count: before, is_drained: true }),
             }
         }
-        Ok(buffer.filled().len())
+        Ok(Input { count: buffer.filled().len(), is_drained: false })
     }
 
     /// Writes until everything is written or the stream accepts no more. After a short write, the waker is called when

@@ -14,6 +14,7 @@ use rustls::ServerConfig;
 use rustls::server::{ServerConnectionData, UnbufferedServerConnection};
 use rustls::unbuffered::{ConnectionState, EncodeError, EncodeTlsData, EncryptError, UnbufferedStatus, WriteTraffic};
 
+use super::input::Input;
 use super::socket::Socket;
 use super::{recv, send};
 
@@ -59,8 +60,6 @@ pub(crate) struct TlsStream {
     is_raw: bool,
     /// `incoming` may hold complete records.
     is_behind: bool,
-    /// The last read from the socket was short, so the socket is empty.
-    is_empty: bool,
     /// The peer's close_notify has arrived.
     is_closed: bool,
     /// The server has sent its close_notify, or it waits in `unsent`.
@@ -85,19 +84,18 @@ impl TlsStream {
             unsent: Vec::new(),
             is_raw: has_preamble,
             is_behind: false,
-            is_empty: false,
             is_closed: false,
             is_shut: false,
             is_failed: false,
         })
     }
 
-    /// Reads plaintext. `Ok(0)` means that the peer has sent close_notify.
+    /// Reads plaintext. A count of 0 means that the peer has sent close_notify.
     ///
     /// # Errors
     /// `WouldBlock` if the socket has no data; `UnexpectedEof` if the TCP connection ended without close_notify, so
     /// that data may have been cut off; `InvalidData` if the peer broke the protocol.
-    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Input> {
         SCRATCH.with_borrow_mut(|scratch| self.read_with(buffer, &mut scratch.incoming))
     }
 
@@ -109,12 +107,10 @@ impl TlsStream {
         self.is_behind = !early.is_empty();
     }
 
-    fn read_with(&mut self, buffer: &mut [u8], incoming: &mut [u8]) -> io::Result<usize> {
+    fn read_with(&mut self, buffer: &mut [u8], incoming: &mut [u8]) -> io::Result<Input> {
         if self.is_raw {
             let most = buffer.len().min(RAW_BYTES);
-            let count = recv(&self.socket, &mut buffer[..most])?;
-            self.is_empty = count < most;
-            return Ok(count);
+            return recv(&self.socket, &mut buffer[..most]);
         }
         loop {
             if !self.plain.is_empty() {
@@ -124,29 +120,27 @@ impl TlsStream {
                 if self.plain.is_empty() {
                     self.plain = Vec::new();
                 }
-                return Ok(count);
+                return Ok(Input { count, is_drained: false });
             }
             let kept = self.incoming.len();
             incoming[..kept].copy_from_slice(&self.incoming);
-            let mut filled = kept;
+            let mut ciphertext = Input { count: 0, is_drained: false };
             if !self.is_behind {
                 if self.is_failed {
                     return Err(ErrorKind::InvalidData.into());
                 } else if self.is_closed {
-                    return Ok(0);
+                    return Ok(Input { count: 0, is_drained: false });
                 } else if kept == incoming.len() {
                     return Err(self.fail(&rustls::Error::General("a message of the handshake is too long".into())));
                 }
-                let count = recv(&self.socket, &mut incoming[kept..])?;
-                if count == 0 {
+                ciphertext = recv(&self.socket, &mut incoming[kept..])?;
+                if ciphertext.count == 0 {
                     return Err(ErrorKind::UnexpectedEof.into());
                 }
-                self.is_empty = count < incoming.len() - kept;
-                filled += count;
             }
-            let count = self.take_records(&mut incoming[..filled], buffer);
+            let count = self.take_records(&mut incoming[..kept + ciphertext.count], buffer);
             if count > 0 {
-                return Ok(count);
+                return Ok(Input { count, is_drained: ciphertext.is_drained && !self.holds_input() });
             }
         }
     }
@@ -242,14 +236,8 @@ impl TlsStream {
         ErrorKind::InvalidData.into()
     }
 
-    /// Whether the next read would find nothing, as far as this is known without a read.
-    #[inline]
-    pub(crate) fn is_drained(&self) -> bool {
-        self.is_empty && self.plain.is_empty() && !self.is_behind && !self.is_failed && !self.is_closed
-    }
-
-    /// Whether a read has a result without using the socket.
-    pub(crate) fn has_input(&self) -> bool {
+    /// Whether the session holds something for the next read: data, its end or an error.
+    fn holds_input(&self) -> bool {
         !self.plain.is_empty() || self.is_behind || self.is_failed || self.is_closed
     }
 

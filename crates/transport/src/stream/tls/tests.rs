@@ -51,7 +51,7 @@ fn connected() -> (TlsStream, Client) {
     (stream, client)
 }
 
-fn would_block(result: io::Result<usize>) -> bool {
+fn would_block<T>(result: io::Result<T>) -> bool {
     matches!(result, Err(error) if error.kind() == ErrorKind::WouldBlock)
 }
 
@@ -109,9 +109,8 @@ fn both_sides_hear_each_other_and_idle_sessions_hold_no_buffer() {
     let (mut stream, mut client) = connected();
     client.send(b"hello");
     let mut buffer = [0; 100];
-    assert_eq!(stream.read(&mut buffer).expect("it is there"), 5);
+    assert_eq!(stream.read(&mut buffer).expect("it is there"), Input { count: 5, is_drained: true });
     assert_eq!(&buffer[..5], b"hello");
-    assert!(stream.is_drained());
     assert!(would_block(stream.read(&mut buffer)));
     assert_eq!(stream.write(&[IoSlice::new(b"wor"), IoSlice::new(b""), IoSlice::new(b"ld")]).expect("room"), 5);
     client.pump();
@@ -133,11 +132,14 @@ fn input_may_come_in_pieces_of_any_size_and_be_asked_for_so() {
             let mut buffer = [0; 4096];
             loop {
                 match stream.read(&mut buffer) {
-                    Ok(count) => received.extend_from_slice(&buffer[..count]),
+                    Ok(Input { count, is_drained }) => {
+                        received.extend_from_slice(&buffer[..count]);
+                        if is_drained {
+                            break assert!(would_block(stream.read(&mut buffer)));
+                        }
+                    }
                     Err(error) => break assert_eq!(error.kind(), ErrorKind::WouldBlock),
                 }
-                // If the stream is not drained, either it has input without the socket, or the socket has more data.
-                assert!(stream.is_drained() || stream.has_input() || !stream.is_empty);
             }
         }
         assert!(received == sent, "pieces of {piece}");
@@ -145,8 +147,29 @@ fn input_may_come_in_pieces_of_any_size_and_be_asked_for_so() {
     client.socket.write_all(&records).expect("room");
     let mut buffer = [0; 1];
     for byte in &sent[..100] {
-        assert_eq!(stream.read(&mut buffer).expect("it is there"), 1);
+        assert_eq!(stream.read(&mut buffer).expect("it is there").count, 1);
         assert_eq!(buffer[0], *byte);
+    }
+}
+
+/// The readiness for the second message is reported while the first is read, and not again.
+#[test]
+fn a_read_of_held_input_does_not_drain_the_stream() {
+    for first in [&["one record"][..], &["two r", "ecords"]] {
+        let (mut stream, mut client) = connected();
+        first.iter().for_each(|record| client.send(record.as_bytes()));
+        let mut received = vec![0; 3];
+        assert_eq!(stream.read(&mut received).expect("it is there"), Input { count: 3, is_drained: false });
+        client.send(b", and more");
+        let mut buffer = [0; 99];
+        loop {
+            let Input { count, is_drained } = stream.read(&mut buffer).expect("more is there");
+            received.extend_from_slice(&buffer[..count]);
+            if is_drained {
+                break;
+            }
+        }
+        assert_eq!(String::from_utf8(received).expect("text"), first.concat() + ", and more");
     }
 }
 
@@ -177,7 +200,7 @@ fn ws_sec_tls_a_clean_end_is_told_from_a_truncated_one() {
     let (mut stream, mut client) = connected();
     client.session.send_close_notify();
     client.send(b"");
-    assert_eq!(stream.read(&mut [0; 9]).expect("a clean end"), 0);
+    assert_eq!(stream.read(&mut [0; 9]).expect("a clean end").count, 0);
     assert_eq!(stream.write(&[IoSlice::new(b"still")]).expect("room"), 5, "we may go on");
     assert!(stream.shutdown_write());
     assert!(client.pump());
@@ -187,7 +210,7 @@ fn ws_sec_tls_a_clean_end_is_told_from_a_truncated_one() {
     let (mut stream, mut client) = connected();
     client.session.send_close_notify();
     client.send(b"");
-    assert_eq!(stream.read(&mut [0; 9]).expect("a clean end"), 0);
+    assert_eq!(stream.read(&mut [0; 9]).expect("a clean end").count, 0);
     drop(stream);
     assert!(client.pump() && client.has_goodbye(), "whoever says goodbye is answered");
 
@@ -225,8 +248,7 @@ fn what_came_before_a_broken_record_is_still_told() {
     records[start + 8] ^= 1;
     client.socket.write_all(&records).expect("room");
     let mut buffer = [0; 99];
-    assert_eq!(stream.read(&mut buffer).expect("the first record"), 4);
-    assert!(!stream.is_drained());
+    assert_eq!(stream.read(&mut buffer).expect("the first record"), Input { count: 4, is_drained: false });
     assert_eq!(stream.read(&mut buffer).expect_err("the second").kind(), ErrorKind::InvalidData);
 }
 
@@ -240,7 +262,7 @@ fn writing_between_the_halves_of_anything_does_no_harm() {
     let mut buffer = [0; 99];
     for (at, byte) in records.iter().enumerate() {
         client.socket.write_all(&[*byte]).expect("room");
-        if let Ok(count) = stream.read(&mut buffer) {
+        if let Ok(Input { count, .. }) = stream.read(&mut buffer) {
             received.extend_from_slice(&buffer[..count]);
         }
         assert_eq!(stream.write(&[IoSlice::new(&[at as u8])]).expect("room"), 1);
