@@ -4,6 +4,7 @@
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its own part")]
 
 pub mod client;
+pub mod poller;
 pub mod room;
 pub mod stay;
 
