@@ -52,6 +52,11 @@ impl Reason {
         }
     }
 
+    /// Whether the client has lost its right to be in the topic.
+    pub(crate) fn is_dismissal(&self) -> bool {
+        matches!(self, Self::Kicked | Self::Expired)
+    }
+
     /// The reason in a `phx_error`. Phoenix always sends `channel_crash`.
     pub(crate) fn error(&self) -> &'static str {
         match self {

@@ -5,12 +5,16 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::channel;
+use std::time::Duration;
 
 use serde_json::json;
-use wingbeat_channels::MountOptions;
+use tokio::sync::Semaphore;
+use wingbeat_channels::{Config, Endpoint, MountOptions, PresenceOptions, Tracked, not_found};
 
 use crate::support::client::upgrade;
-use crate::support::{Client, serve, serve_with};
+use crate::support::room::RoomSocket;
+use crate::support::{App, Client, serve, serve_with};
 
 const SENDERS: usize = 8;
 const MEMBERS: usize = 100;
@@ -206,4 +210,29 @@ fn ch_r28_the_join_reply_precedes_broadcasts_under_load() {
             }
         }
     });
+}
+
+/// The diff with the join waits in the worker's inbox while the worker itself publishes the leave.
+#[test]
+fn a_presence_does_not_leave_before_it_has_joined() {
+    let endpoint = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1))
+        .with_state(App { gate: Semaphore::new(0).into(), log: channel().0 })
+        .socket::<RoomSocket>("/socket")
+        .presence("room:*", PresenceOptions::new().with_window(Duration::ZERO));
+    let handle = endpoint.handle();
+    let running = endpoint.start(not_found()).expect("a loopback port");
+    let mut client = Client::connect(running.local_addr(), "/socket/websocket?vsn=2.0.0");
+    client.join("1", "room:a");
+    let ((begun, has_begun), (give, take)) = (channel(), channel::<Tracked>());
+    let untrack = move |_: &mut _| {
+        begun.send(()).expect("the test waits");
+        drop(take.recv());
+    };
+    running.workers().run(running.workers().ids().next().expect("one worker"), untrack).expect("it takes the job");
+    has_begun.recv().expect("the job runs");
+    give.send(handle.track("room:a", "bot", json!({})).expect("it may")).expect("the job waits");
+    for side in ["joins", "leaves"] {
+        let diff = client.recv();
+        assert!(diff.contains(&format!(r#""{side}":{{"bot""#)), "{diff}");
+    }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use wingbeat_channels::{
     Channel, ChannelHandle, Context, Info, Joined, Outcome, Payload, RawEvent, Reason, Refusal, Topic,
 };
@@ -117,6 +118,10 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
     }
 
     async fn handle_in(&mut self, RawEvent { event, payload }: RawEvent, cx: &mut Cx<A>) -> Outcome {
+        // Events that have waited for a callback come before the timer's info.
+        if self.expiry.as_ref().is_some_and(|expiry| expiry.at <= Instant::now()) {
+            return shut_down_expired(cx);
+        }
         match event.as_str() {
             BROADCAST => self.broadcaster.handle(payload, self.grants, cx),
             "presence" => self.presence.handle(&payload, self.grants, cx),
@@ -144,9 +149,7 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
                 self.presence.show_state(cx).await;
                 Outcome::NoReply
             }
-            Ok(ChannelInfo::Expired(hash)) if hash == self.token_hash => {
-                shut_down(cx, &TokenError::Expired(0).to_string())
-            }
+            Ok(ChannelInfo::Expired(hash)) if hash == self.token_hash => shut_down_expired(cx),
             Ok(ChannelInfo::Expired(_)) => Outcome::NoReply,
             Err(info) => {
                 if let (Some(replay), Ok(broadcast)) = (&mut self.replay, info.take()) {
@@ -184,7 +187,9 @@ impl<A: Send + Sync + 'static> RealtimeChannel<A> {
             Err(error) => return shut_down(cx, &error.to_string()),
         };
         if is_private(cx.topic()) {
-            let grants = authorize(&claims, cx).await;
+            // The timer's info would wait for this callback, and the client would get broadcasts meanwhile.
+            let left = self.expiry.as_ref().map_or(Duration::MAX, |expiry| expiry.at.duration_since(Instant::now()));
+            let Ok(grants) = timeout(left, authorize(&claims, cx)).await else { return shut_down_expired(cx) };
             if grants.lost_reading(self.grants) {
                 let name = name_of(cx.topic());
                 let message = format!("You no longer have permission to read from this Channel topic: {name}");
@@ -262,26 +267,33 @@ pub(crate) fn shut_down<A: Send + Sync + 'static>(cx: &mut Cx<A>, message: &str)
     Outcome::stop(Reason::Normal)
 }
 
+fn shut_down_expired<A: Send + Sync + 'static>(cx: &mut Cx<A>) -> Outcome {
+    shut_down(cx, &TokenError::Expired(0).to_string())
+}
+
 /// A task that reports the expiry of a token. Dropping this value cancels it.
-struct ExpiryTimer(AbortHandle);
+struct ExpiryTimer {
+    at: Instant,
+    task: AbortHandle,
+}
 
 impl ExpiryTimer {
     /// Starts the timer. Returns `None` if the claims never expire.
     fn of<A: Send + Sync + 'static>(claims: &Claims, token_hash: u64, cx: &Cx<A>) -> Option<Self> {
-        let after = cx.socket().dialect.keys.remaining(claims)?;
+        let at = Instant::now().checked_add(cx.socket().dialect.keys.remaining(claims)?)?;
         let channel: ChannelHandle = cx.handle();
         let task = tokio::spawn(async move {
-            tokio::time::sleep(after).await;
+            sleep_until(at).await;
             while let Err(wingbeat_transport::SendError::Busy) = channel.info(ChannelInfo::Expired(token_hash)) {
-                tokio::time::sleep(RETRY_DELAY).await;
+                sleep(RETRY_DELAY).await;
             }
         });
-        Some(Self(task.abort_handle()))
+        Some(Self { at, task: task.abort_handle() })
     }
 }
 
 impl Drop for ExpiryTimer {
     fn drop(&mut self) {
-        self.0.abort();
+        self.task.abort();
     }
 }

@@ -211,6 +211,7 @@ impl Policy for SlowPolicy {
         tokio::time::sleep(Duration::from_secs(1)).await;
         match (claims.sub(), name) {
             (Some("7"), _) => Grants::ALL,
+            (Some("undecided"), _) => std::future::pending().await,
             (Some("8"), _) => Grants::READ,
             (Some("9"), _) => Grants::READ.with_broadcast(false, true),
             _ => Grants::NONE,
@@ -275,6 +276,43 @@ async fn a_token_that_expires_ends_its_channel() {
     assert_push!(channel, "system", { "extension": "system", "status": "error", "channel": "a" }, within = Duration::from_secs(120));
     assert_push!(channel, "phx_close", {});
     refute_push!(stays, "phx_close");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_expiry_does_not_wait_for_the_policy() {
+    let endpoint = serve(supabase().with_policy(SlowPolicy));
+    let socket = connect(&endpoint, "sb_publishable_1").await;
+    let (_, channel) = socket.join("realtime:a", private(&token("7", 60))).await.expect("admitted");
+    channel.push("access_token", json!({ "access_token": token("undecided", 600) }));
+    assert_push!(channel, "system", { "message": "Token has expired 0 seconds ago" }, within = Duration::from_secs(61));
+    assert_push!(channel, "phx_close", {});
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_that_has_waited_beyond_the_expiry_is_not_handled() {
+    let endpoint = serve(supabase());
+    let (one, other) = (connect(&endpoint, "sb_publishable_1").await, connect(&endpoint, "sb_publishable_1").await);
+    let (_, ada) = one.join("realtime:a", params(json!({}), Some(&token("7", 60)))).await.expect("admitted");
+    let bob = join(&other, "a", json!({})).await;
+    // The worker does not run meanwhile, and then finds the event before the timer's info.
+    ada.push(BROADCAST, broadcast(1));
+    tokio::time::advance(Duration::from_secs(61)).await;
+    assert_push!(ada, "phx_close", {});
+    refute_push!(bob, BROADCAST);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disconnect_does_not_wait_for_the_policy() {
+    let endpoint = serve(supabase().with_policy(SlowPolicy));
+    let socket = connect(&endpoint, &token("7", 600)).await;
+    let (_, ada) = socket.join("realtime:a", private(&token("7", 600))).await.expect("admitted");
+    let tracked = ada.push("presence", track(json!({})));
+    assert_reply!(ada, tracked, "ok", {});
+    let renewed = ada.push("access_token", json!({ "access_token": token("undecided", 600) }));
+    refute_reply!(ada, renewed, "ok");
+    endpoint.handle().disconnect("user_socket:7").expect("the worker takes it");
+    endpoint.run(tokio::time::sleep(Duration::from_millis(1))).await;
+    assert_eq!(endpoint.handle().presence_count(&private_topic("a")).keys, 0);
 }
 
 #[tokio::test(start_paused = true)]

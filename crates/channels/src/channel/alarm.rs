@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::task::AbortHandle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use wingbeat_transport::{ConnectionHandle, SendError};
 
 use super::command::ChannelCommand;
@@ -25,7 +25,8 @@ pub(crate) struct Alarms {
 /// A running alarm. Dropping it cancels it.
 pub(crate) struct Alarm {
     task: AbortHandle,
-    _alive: Arc<()>,
+    /// When it goes off; `None` for never. [`FiredAlarm::alive`] refers to this.
+    due: Arc<Option<Instant>>,
 }
 
 /// Which alarm went off.
@@ -41,20 +42,24 @@ pub(crate) struct FiredAlarm {
     pub(crate) instance: u32,
     pub(crate) kind: AlarmKind,
     /// Belongs to the [`Alarm`], and shows whether it still exists.
-    pub(crate) alive: Weak<()>,
+    pub(crate) alive: Weak<Option<Instant>>,
 }
 
 impl Alarm {
     pub(crate) fn set(connection: ConnectionHandle, instance: u32, kind: AlarmKind, after: Duration) -> Self {
-        let alive = Arc::new(());
-        let fired = FiredAlarm { instance, kind, alive: Arc::downgrade(&alive) };
+        let due = Arc::new(Instant::now().checked_add(after));
+        let fired = FiredAlarm { instance, kind, alive: Arc::downgrade(&due) };
         let task = tokio::spawn(async move {
             sleep(after).await;
             while let Err(SendError::Busy) = connection.info(ChannelCommand::HandleAlarm(fired.clone())) {
                 sleep(RETRY).await;
             }
         });
-        Self { task: task.abort_handle(), _alive: alive }
+        Self { task: task.abort_handle(), due }
+    }
+
+    pub(crate) fn is_due(&self) -> bool {
+        self.due.is_some_and(|due| due <= Instant::now())
     }
 }
 

@@ -13,6 +13,7 @@ use super::Channel;
 use super::alarm::{Alarm, AlarmKind, Alarms};
 use super::handle::{ChannelHandle, SocketRef};
 use super::outcome::Outcome;
+use super::task::is_dismissed;
 use crate::handle::EndpointHandle;
 use crate::history::Author;
 use crate::payload::{object_or_panic, payload_or_panic};
@@ -108,8 +109,9 @@ impl<C: Channel> Context<C> {
     /// To renew the credentials without a new join, see [`Channel::reauth`]. All callbacks may call this, including
     /// `join` and `reauth`.
     ///
-    /// If a callback is waiting at that time, it gets [`MountOptions::shutdown_grace`](crate::MountOptions) to end. A
-    /// `reauth` in the queue behind it is too late.
+    /// From that time on, no message of the client is handled, and the channel's presences are gone. A callback that is
+    /// waiting gets [`MountOptions::shutdown_grace`](crate::MountOptions) to end, and its pushes are dropped. A `reauth`
+    /// in the queue behind it is too late.
     pub fn expire_at(&mut self, at: SystemTime) {
         self.expire_in(at.duration_since(SystemTime::now()).unwrap_or_default());
     }
@@ -133,6 +135,11 @@ impl<C: Channel> Context<C> {
 
     pub(crate) fn expires(&self) -> bool {
         self.rare.as_ref().is_some_and(|rare| rare.alarms.expiry.is_some())
+    }
+
+    /// Whether the credentials have expired, even if the alarm for this has not arrived yet.
+    pub(crate) fn has_expired(&self) -> bool {
+        self.rare.as_ref().and_then(|rare| rare.alarms.expiry.as_ref()).is_some_and(Alarm::is_due)
     }
 
     /// Returns a reference to the message being handled. Any task can reply to it later.
@@ -188,19 +195,25 @@ impl<C: Channel> Context<C> {
         let payload = payload.into_payload().map_err(EncodeError::from)?;
         let (join_ref, topic) = (self.join_ref.as_ref(), self.topic.as_str());
         let outgoing = Outgoing::Push { join_ref, topic, event, payload: &payload };
-        match self.client.connection.reply(encode(self.client.serializer(), &outgoing)?) {
-            Err(error @ SendError::Busy) => Err(error.into()),
-            // A closed connection ends this channel through `terminate`.
+        Ok(self.try_send(encode(self.client.serializer(), &outgoing)?)?)
+    }
+
+    /// Fails only if the worker's inbox is full. A closed connection ends this channel through `terminate`.
+    fn try_send(&self, message: EncodedMessage) -> Result<(), SendError> {
+        if is_dismissed() {
+            return Ok(());
+        }
+        match self.client.connection.reply(message) {
+            Err(SendError::Busy) => Err(SendError::Busy),
             _ => Ok(()),
         }
     }
 
     /// Sends a message that may not be dropped. If the worker's inbox is full, this panics and so ends the channel,
-    /// because the client would otherwise miss a message without knowing it. A closed connection is no error here: it
-    /// ends the channel through `terminate`.
+    /// because the client would otherwise miss a message without knowing it.
     #[track_caller]
     pub(super) fn send(&self, message: EncodedMessage) {
-        if let Err(error @ SendError::Busy) = self.client.connection.reply(message) {
+        if let Err(error) = self.try_send(message) {
             panic!("a push cannot be sent: {error}");
         }
     }
@@ -208,7 +221,9 @@ impl<C: Channel> Context<C> {
     /// As [`send`](Self::send), for messages that may be dropped if the client reads too slowly.
     #[track_caller]
     fn send_droppable(&self, message: EncodedMessage, shedding: Shedding) {
-        if let Err(error @ SendError::Busy) = self.client.connection.send_shed(message, self.instance, shedding) {
+        if !is_dismissed()
+            && let Err(error @ SendError::Busy) = self.client.connection.send_shed(message, self.instance, shedding)
+        {
             panic!("a broadcast cannot be sent: {error}");
         }
     }
@@ -347,7 +362,7 @@ impl<C: Channel> Context<C> {
         Watched { telemetry, connection, channel: type_name::<C>(), topic: &self.topic }
     }
 
-    fn member(&self) -> MemberId {
+    pub(super) fn member(&self) -> MemberId {
         MemberId { connection: self.client.connection.id(), instance: self.instance }
     }
 

@@ -108,8 +108,13 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         payload: PayloadRef<'_>,
         message_ref: RefBuf,
     ) -> Result<Activation, Box<dyn Actor>> {
-        if self.cx.expires() && name.as_str() == Some(events::REAUTH) {
-            return Ok(self.reauth(payload.to_payload(), message_ref));
+        if self.cx.expires() {
+            if self.cx.has_expired() {
+                return Ok(Box::pin(std::future::ready(Done::Handled(self, Outcome::stop(Reason::Expired)))));
+            }
+            if name.as_str() == Some(events::REAUTH) {
+                return Ok(self.reauth(payload.to_payload(), message_ref));
+            }
         }
         // This may run the application's own `Deserialize`, which may panic.
         let event = match catch_unwind(AssertUnwindSafe(|| C::In::from_event(name, payload))) {

@@ -12,6 +12,17 @@ use super::command::ChannelCommand;
 use crate::callback::{discard, poll_once};
 use crate::reason::Reason;
 
+tokio::task_local! {
+    static IS_DISMISSED: bool;
+}
+
+/// Whether the current callback finishes its work for a client that was [dismissed](Reason::is_dismissal) meanwhile.
+/// The callback has borrowed its context, so only its task can tell it.
+#[inline]
+pub(super) fn is_dismissed() -> bool {
+    IS_DISMISSED.try_with(|is_dismissed| *is_dismissed).unwrap_or(false)
+}
+
 /// What a task reports to the multiplexer that started it.
 pub(crate) struct Finished {
     pub(crate) instance: u32,
@@ -105,14 +116,15 @@ async fn run(mut activation: Activation, cancelled: &mut oneshot::Receiver<Reaso
     };
     let reason = tokio::select! {
         biased;
-        done = &mut activation => return done,
         reason = cancelled => reason.unwrap_or(Reason::Closed),
+        done = &mut activation => return done,
         () = limit => {
             discard(activation);
             return Done::JoinTimedOut;
         }
     };
-    if let Some(actor) = run_within(activation, limits.grace).await.and_then(Done::into_actor) {
+    let done = IS_DISMISSED.scope(reason.is_dismissal(), run_within(activation, limits.grace)).await;
+    if let Some(actor) = done.and_then(Done::into_actor) {
         run_within(actor.terminate(reason), limits.grace).await;
     }
     Done::Terminated
@@ -125,11 +137,11 @@ pub(crate) async fn run_within(mut activation: Activation, grace: Duration) -> O
     done
 }
 
-/// Runs the last callback of a channel, without waiting for it.
-pub(crate) fn detach(mut terminate: Activation, grace: Duration) {
-    if poll_once(&mut terminate).is_pending()
-        && let Ok(runtime) = tokio::runtime::Handle::try_current()
-    {
+/// Runs the last callback of a channel, without waiting for it. Returns whether it still runs.
+pub(crate) fn detach(mut terminate: Activation, grace: Duration) -> bool {
+    let is_running = poll_once(&mut terminate).is_pending();
+    if is_running && let Ok(runtime) = tokio::runtime::Handle::try_current() {
         runtime.spawn(run_within(terminate, grace));
     }
+    is_running
 }

@@ -5,6 +5,7 @@ use std::fmt::Display;
 
 use wingbeat_phoenix::{IntoPayload, Outgoing};
 
+use super::task::is_dismissed;
 use super::{Channel, Context};
 use crate::presence::{
     Listed, Meta, PRESENCE_COUNT, PRESENCE_STATE, PhxRef, PresenceCount, PresenceMode, Presences, PublishWhen,
@@ -37,7 +38,12 @@ impl<C: Channel> Context<C> {
         if mine.len() >= max {
             return Err(TrackError::TooManyKeys(max));
         }
-        let (tracked, phx_ref) = service.track(self.topic.clone(), key, meta, self.after_callback())?;
+        let (tracked, phx_ref) = service.track(self.topic.clone(), key, meta, Some(self.member()))?;
+        // The client was sent away while this callback waited, so nobody may see the presence.
+        if is_dismissed() || self.client.is_logged_out() {
+            tracked.untrack_when(self.after_callback());
+            return Ok(phx_ref);
+        }
         let mine = &mut self.rare.get_or_insert_default().tracked;
         if mine.len() == mine.capacity() {
             // Most channels track only one key.
@@ -145,10 +151,11 @@ impl<C: Channel> Context<C> {
         found.next().ok_or(TrackError::NotTracked { topic: self.topic.clone(), key })
     }
 
-    /// Ends the presences of a channel that ends. If the client did not leave on purpose, they linger first.
+    /// Ends the presences of a channel that ends. If the client has only lost its connection, they linger first.
     pub(super) fn end_tracked(&mut self, reason: &Reason) {
         let Some(rare) = &mut self.rare else { return };
-        let may_come_back = matches!(reason, Reason::Closed | Reason::Inactive | Reason::Duplicate);
+        let may_come_back =
+            matches!(reason, Reason::Closed | Reason::Inactive | Reason::Duplicate) && !self.client.is_logged_out();
         for tracked in std::mem::take(&mut rare.tracked) {
             if may_come_back {
                 tracked.linger();

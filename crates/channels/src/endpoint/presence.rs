@@ -6,9 +6,7 @@ use wingbeat_phoenix::{IntoPayload, Topic};
 
 use super::Endpoint;
 use crate::handle::EndpointHandle;
-use crate::presence::{
-    Listed, Presence, PresenceCount, Presences, PublishWhen, ReplicationOptions, TrackError, Tracked, Tracker,
-};
+use crate::presence::{Listed, Presence, PresenceCount, Presences, ReplicationOptions, TrackError, Tracked, Tracker};
 
 /// Presence.
 impl<A: Send + Sync + 'static> Endpoint<A> {
@@ -80,7 +78,7 @@ impl EndpointHandle {
         key: impl Display,
         meta: impl IntoPayload,
     ) -> Result<Tracked, TrackError> {
-        self.presence_service().track(topic.into(), key, meta, PublishWhen::Now).map(|(tracked, _)| tracked)
+        self.presence_service().track(topic.into(), key, meta, None).map(|(tracked, _)| tracked)
     }
 
     /// Lists the presences in `topic` on all nodes, with the data that [`fetch`](Presence::fetch) adds (row T12).

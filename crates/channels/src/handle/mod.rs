@@ -246,6 +246,9 @@ impl EndpointHandle {
     /// Closes all connections whose [`Socket::id`](crate::Socket::id) is `id` with 1001, on all nodes. Clients then
     /// reconnect and run through [`Socket::connect`](crate::Socket::connect) again (rows C16, R23).
     ///
+    /// This holds at once, even for a client that is far from reading the Close: its channels and presences end, and its
+    /// further messages are ignored. It still gets what was queued for it.
+    ///
     /// # Errors
     /// As [`broadcast`](Self::broadcast): some may still be connected.
     pub fn disconnect(&self, id: &str) -> Result<(), BroadcastError> {

@@ -9,6 +9,7 @@ use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Activity, Busy, Ending, JoinRef, Stage};
 use crate::callback::poll_once;
 use crate::channel::{Actor, Done};
+use crate::pubsub::MemberId;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::Socket;
@@ -36,6 +37,7 @@ impl<S: Socket> OpenSocket<S> {
         cx: &mut transport::Context<'_>,
     ) {
         let topic = self.slots[index].topic.clone();
+        self.hide_if_dismissed(&topic, busy.instance, &reason);
         let waiting = if reason == Reason::Kicked { busy.mailbox.take_joins() } else { Vec::new() };
         let error_to = match busy.activity {
             Activity::Handling(join, _) => {
@@ -72,6 +74,15 @@ impl<S: Socket> OpenSocket<S> {
         self.slots[index].stage = Stage::Busy(busy);
     }
 
+    /// Call this for a channel that ends, but still runs a callback. If its client was kicked, has expired or was
+    /// logged out, its presences do not wait for the callback.
+    pub(super) fn hide_if_dismissed(&self, topic: &Topic, instance: u32, reason: &Reason) {
+        if reason.is_dismissal() || self.client.is_logged_out() {
+            let channel = MemberId { connection: self.client.connection.id(), instance };
+            self.client.endpoint().handle.presence_service().untrack_channel(topic, channel);
+        }
+    }
+
     /// Refuses joins that have waited. The close event stops the client from trying again.
     fn refuse_joins(&self, topic: &Topic, joins: &[MessageBuf], cx: &mut transport::Context<'_>) {
         for join in joins {
@@ -97,6 +108,7 @@ impl<S: Socket> OpenSocket<S> {
         if poll_once(&mut terminating).is_ready() {
             return self.fail(index, &join.join_ref, error, cx);
         }
+        self.hide_if_dismissed(&self.slots[index].topic, join.instance, &reason);
         let limit = Some(self.client.mounted.options.shutdown_grace);
         let ending = Ending { reason, error_to: Some(join.join_ref) };
         self.slots[index].stage =

@@ -232,8 +232,9 @@ impl<S: Socket> OpenSocket<S> {
         self.unsubscribe(index, join, cx);
         let slot = self.slots.remove(index);
         self.send(&Outgoing::Close { join_ref: join.join_ref.given(), topic: &slot.topic }, cx);
-        let mut terminating = actor.terminate(reason);
+        let mut terminating = actor.terminate(reason.clone());
         if poll_once(&mut terminating).is_pending() {
+            self.hide_if_dismissed(&slot.topic, join.instance, &reason);
             let token = self.rare().ending.get_or_insert_default().clone();
             let grace = self.client.mounted.options.shutdown_grace;
             tokio::spawn(async move {

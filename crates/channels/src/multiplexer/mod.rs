@@ -27,6 +27,7 @@ mod slots;
 
 use std::any::Any;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use admission::Admission;
 use mailbox::Notification;
@@ -61,8 +62,8 @@ pub(crate) struct Multiplexer<S: Socket> {
 enum Phase<S: Socket> {
     Opening(Option<Box<AcceptedClient<S>>>),
     Open(OpenSocket<S>),
-    /// The client broke a rule or has disconnected, and its messages are ignored. `Some` until telemetry has counted
-    /// the disconnect.
+    /// The client broke a rule, was logged out or has disconnected, and its messages are ignored. `Some` until
+    /// telemetry has counted the disconnect.
     Closed(Option<Arc<Telemetry>>),
 }
 
@@ -132,6 +133,10 @@ impl<S: Socket> Handler for Multiplexer<S> {
             Ok(SocketCommand::HandleInfo(instance, broadcast)) => (instance, Notification::Info(Info::new(broadcast))),
             Ok(SocketCommand::HandleOut(instance, intercepted)) => (instance, Notification::Broadcast(intercepted)),
             Ok(SocketCommand::Kick(topic)) => return open.kick(&topic, cx),
+            Ok(SocketCommand::Disconnect) => {
+                open.client.logged_out.store(true, Ordering::Relaxed);
+                return self.disconnect(CloseCode::GOING_AWAY, "", cx);
+            }
             Err(_) => return,
         };
         open.notify(instance, notification, cx);
@@ -189,7 +194,8 @@ impl<S: Socket> Multiplexer<S> {
         self.disconnect(code, "", cx);
     }
 
-    /// Closes the connection of a client that broke a rule, and ignores its further messages.
+    /// Closes the connection, ends its channels at once, and ignores further messages. The client may be far from
+    /// reading the Close.
     fn disconnect(&mut self, code: CloseCode, reason: &str, cx: &mut transport::Context<'_>) {
         let Phase::Open(open) = &mut self.phase else { return };
         cx.close(code, reason);

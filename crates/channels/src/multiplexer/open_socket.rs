@@ -60,7 +60,8 @@ impl<S: Socket> OpenSocket<S> {
             let member = Member { id: id_of_socket, serializer, lane: Lane::FAST };
             cx.turn().local::<Registry>().subscribe(&Topic::from(id), member)
         });
-        let client = Client { socket, id: id.map(Into::into), serializer, transport, connection, mounted };
+        let (id, logged_out) = (id.map(Into::into), false.into());
+        let client = Client { socket, id, serializer, transport, logged_out, connection, mounted };
         let rare = counted.map(|counted| Box::new(RareState { _counted: Some(counted), ..RareState::default() }));
         let (client, slots, joins) = (Arc::new(client), Slots::default(), Bucket::default());
         Self { client, slots, instances: SOCKET, member_index, joins, rare }
@@ -178,12 +179,15 @@ impl<S: Socket> OpenSocket<S> {
                 }
                 Stage::Idle(join, actor) => {
                     self.leave_topic(&slot.topic, &join, cx);
-                    detach(actor.terminate(reason.clone()), grace);
+                    if detach(actor.terminate(reason.clone()), grace) {
+                        self.hide_if_dismissed(&slot.topic, join.instance, reason);
+                    }
                 }
                 Stage::Busy(mut busy) => {
                     if let Activity::Handling(join, _) = &busy.activity {
                         self.leave_topic(&slot.topic, join, cx);
                     }
+                    self.hide_if_dismissed(&slot.topic, busy.instance, reason);
                     busy.task.cancel(reason.clone());
                 }
                 Stage::Vacant => {}

@@ -1,7 +1,7 @@
 //! Changes of presences: a [`Section`] is sent to other nodes, a [`Diff`] is what clients and trackers get. The clocks
 //! in a section must ascend, because messages store only their differences, and merging relies on the order.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
@@ -64,17 +64,21 @@ impl<M> Diff<M> {
         self.joins.is_empty() && self.leaves.is_empty()
     }
 
-    /// Presences that joined and left, but left more often: their last change was a leave. `name` identifies a
-    /// presence.
-    pub(crate) fn gone<N: Eq + Hash>(&self, name: impl Fn(&M) -> N) -> HashSet<N> {
+    /// Cancels joins against leaves of the same presence, so that their order no longer matters. The joins and leaves
+    /// of a presence alternate, so at most one change of each remains. `name` identifies a presence.
+    pub(crate) fn cancel_out<N: Eq + Hash>(&mut self, name: impl Fn(&M) -> N) {
         if self.joins.is_empty() || self.leaves.is_empty() {
-            return HashSet::new();
+            return;
         }
-        let mut balance: HashMap<N, (i32, i32)> = HashMap::new();
-        self.joins.iter().for_each(|change| balance.entry(name(&change.meta)).or_default().0 += 1);
-        self.leaves.iter().for_each(|change| balance.entry(name(&change.meta)).or_default().1 += 1);
-        let is_gone = |(joins, leaves): &(i32, i32)| *joins > 0 && leaves > joins;
-        balance.into_iter().filter(|(_, balance)| is_gone(balance)).map(|(name, _)| name).collect()
+        let mut balance: HashMap<N, i32> = HashMap::new();
+        self.joins.iter().for_each(|change| *balance.entry(name(&change.meta)).or_default() += 1);
+        self.leaves.iter().for_each(|change| *balance.entry(name(&change.meta)).or_default() -= 1);
+        for (changes, sign) in [(&mut self.joins, 1), (&mut self.leaves, -1)] {
+            changes.retain(|change| {
+                let name = name(&change.meta);
+                balance.get(&name) == Some(&sign) && balance.remove(&name).is_some()
+            });
+        }
     }
 
     pub(crate) fn append(&mut self, mut later: Self) {
@@ -88,13 +92,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_left_last_has_gone() {
+    fn joins_and_leaves_of_a_presence_cancel_out() {
         let changes = |metas: &[u32]| {
             let change = |meta: &u32| Change { topic: "t".into(), key: "k".into(), meta: *meta, is_back: false };
             metas.iter().map(change).collect()
         };
-        // 1 was down, came up and was removed; 2 was down and came up; 3 came and went; 4 has gone.
-        let diff = Diff { joins: changes(&[1, 2, 3, 5]), leaves: changes(&[1, 2, 4, 1, 3]) };
-        assert_eq!(diff.gone(|meta| *meta), HashSet::from([1]));
+        // 1 went down, came up and was removed; 2 came up and was removed; 3 came, went down and came up; 4 has gone.
+        let mut diff = Diff { joins: changes(&[1, 2, 3, 3, 5]), leaves: changes(&[1, 2, 4, 1, 3]) };
+        diff.cancel_out(|meta| *meta);
+        assert_eq!(diff, Diff { joins: changes(&[3, 5]), leaves: changes(&[1, 4]) });
     }
 }

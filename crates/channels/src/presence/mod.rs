@@ -141,3 +141,6 @@ pub trait Tracker: Send + 'static {
     /// [`PresenceOptions::callback_timeout`] it is dropped at its `await`.
     fn handle_diff(&mut self, diff: &PresenceDiff, presences: &Presences) -> impl Future<Output = ()> + Send;
 }
+
+#[cfg(test)]
+mod client;

@@ -2,6 +2,7 @@
 //! presences shard by shard, so all of them must put a topic into the same shard.
 
 use std::fmt;
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -23,7 +24,7 @@ use super::replication::ReplicationOptions;
 use super::shard::{Moment, Shard, Tracking};
 use super::state::State;
 use super::tracked::Tracked;
-use crate::pubsub::PubSub;
+use crate::pubsub::{MemberId, PubSub};
 
 /// The default number of shards. Most machines have fewer cores, and the heartbeats of so few shards cost next to
 /// nothing. Nodes with different numbers ignore each other's presences, so a release with another default could not
@@ -47,7 +48,9 @@ pub(crate) struct Service {
     /// Set once, before the shards are made.
     shard_count: OnceLock<usize>,
     refs: Refs,
+    /// The number of owners that are not channels.
     owners: AtomicU64,
+    hasher: RandomState,
     /// The options for replication between nodes, if they were set.
     pub(crate) replication: OnceLock<ReplicationOptions>,
     /// Dropped with the service. The replication tasks end then.
@@ -63,6 +66,7 @@ impl Service {
             shard_count: OnceLock::new(),
             refs: Refs::new(),
             owners: AtomicU64::new(0),
+            hasher: RandomState::new(),
             replication: OnceLock::new(),
             alive: watch::Sender::new(()),
         }
@@ -151,13 +155,20 @@ impl Service {
         }
     }
 
-    /// Tracks `key` in `topic` until the returned [`Tracked`] is dropped.
+    /// The owner of a channel's presences. It is a hash, because a [`MemberId`] would make each presence larger. With
+    /// the highest bit set, it differs from the owners that are counted.
+    fn owner_of(&self, channel: MemberId) -> u64 {
+        self.hasher.hash_one(channel) | 1 << 63
+    }
+
+    /// Tracks `key` in `topic` until the returned [`Tracked`] is dropped. The change of a `channel` is published after
+    /// its callback.
     pub(crate) fn track(
         self: &Arc<Self>,
         topic: Topic,
         key: impl fmt::Display,
         meta: impl IntoPayload,
-        when: PublishWhen,
+        channel: Option<MemberId>,
     ) -> Result<(Tracked, PhxRef), TrackError> {
         let rule = self.rules.of(&topic);
         let key = Key::from(key.to_string());
@@ -166,8 +177,11 @@ impl Service {
             return Err(TrackError::KeyTooLong { bytes: key.len(), max });
         }
         let object = Object::new(meta, rule.options.max_meta_bytes)?;
-        let owner = self.owners.fetch_add(1, Ordering::Relaxed) + 1;
-        let (owner, key, phx_ref) = self.change(&topic, when, |shard, moment| {
+        let (owner, when) = match channel {
+            Some(channel) => (self.owner_of(channel), PublishWhen::AfterCallback(channel.connection.worker())),
+            None => (self.owners.fetch_add(1, Ordering::Relaxed) + 1, PublishWhen::Now),
+        };
+        let (key, phx_ref) = self.change(&topic, when, |shard, moment| {
             let tracking = Tracking { topic: &topic, key, object, owner };
             shard.track(tracking, &rule, &self.refs, moment)
         })?;
@@ -191,6 +205,12 @@ impl Service {
 
     pub(super) fn untrack(self: &Arc<Self>, topic: &Topic, key: &Key, owner: u64, lingers: bool, when: PublishWhen) {
         self.change(topic, when, |shard, moment| shard.untrack(topic, owner, key, lingers, moment));
+    }
+
+    /// Ends the presences of a channel, while one of its callbacks still holds them.
+    pub(crate) fn untrack_channel(self: &Arc<Self>, topic: &Topic, channel: MemberId) {
+        let (owner, when) = (self.owner_of(channel), PublishWhen::AfterCallback(channel.connection.worker()));
+        self.change(topic, when, |shard, moment| shard.untrack_all(topic, owner, moment));
     }
 
     pub(super) fn meta(&self, topic: &Topic, key: &Key, owner: u64) -> Option<Meta> {

@@ -32,7 +32,7 @@ struct ActiveTopic {
     rule: Arc<Rule>,
     consumers: Arc<[Arc<Consumer>]>,
     window: Window,
-    /// The number of presences has changed. Used if only the count is published.
+    /// The number of presences may have changed. Used if only the count is published.
     is_dirty: bool,
     /// Changes are collected until then.
     quiet_until: Instant,
@@ -45,7 +45,7 @@ struct ActiveTopic {
     /// The cached list of presences; `None` after a change.
     listing: Option<Presences>,
     lingering: Lingering,
-    /// The count that clients got last, if only the count is published.
+    /// The count that all clients have, if only the count is published.
     last_count: Option<PresenceCount>,
     /// When the topic is due, if it is on the agenda.
     due_at: Option<Instant>,
@@ -84,18 +84,19 @@ impl Shard {
         Self { state, active_topics: HashMap::new(), agenda: Agenda::default() }
     }
 
-    /// Tracks a presence. If it takes over a lingering one, the returned owner is that of the lingering one.
+    /// Tracks a presence, or takes over a lingering one. Returns the key as it is stored.
     pub(super) fn track(
         &mut self,
         tracking: Tracking<'_>,
         rule: &Rule,
         refs: &Refs,
         moment: Moment<'_>,
-    ) -> Result<(u64, Key, PhxRef), TrackError> {
+    ) -> Result<(Key, PhxRef), TrackError> {
         let Tracking { topic, key, object, owner } = tracking;
-        if let Some((key, owner)) = self.take_lingering(topic, &key, &object) {
+        if let Some((key, old_owner)) = self.take_lingering(topic, &key, &object) {
+            self.state.hand_over(topic, &key, old_owner, owner);
             let phx_ref = self.take_over(topic, &key, owner, &object, refs, moment);
-            return Ok((owner, key, phx_ref));
+            return Ok((key, phx_ref));
         }
         let max = rule.options.max_metas_per_topic;
         if self.state.member_count(topic) >= max {
@@ -110,7 +111,7 @@ impl Shard {
             return Err(TrackError::AlreadyTracked { topic: topic.clone(), key: key.to_string() });
         }
         self.record_change(topic, moment, |window| window.join(&key, &meta));
-        Ok((owner, key, meta.phx_ref()))
+        Ok((key, meta.phx_ref()))
     }
 
     /// Takes over a lingering presence. It counts as updated if its data has changed.
@@ -166,9 +167,17 @@ impl Shard {
         }
     }
 
+    /// Untracks all presences of `owner` in `topic`. This searches the topic.
+    pub(super) fn untrack_all(&mut self, topic: &Topic, owner: u64, moment: Moment<'_>) {
+        let owned = self.state.list(topic).filter(|(_, members)| members.iter().any(|member| member.owner == owner));
+        for key in owned.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+            self.untrack(topic, owner, &key, false, moment);
+        }
+    }
+
     /// Applies changes from other nodes. Returns their topics.
-    pub(super) fn handle_diff(&mut self, diff: Diff<Meta>, moment: Moment<'_>) -> Vec<Topic> {
-        let has_gone = diff.gone(Meta::phx_ref);
+    pub(super) fn handle_diff(&mut self, mut diff: Diff<Meta>, moment: Moment<'_>) -> Vec<Topic> {
+        diff.cancel_out(Meta::phx_ref);
         let Diff { joins, leaves } = diff;
         let mut topics: Vec<Topic> = Vec::new();
         let mut touch = |topic: &Topic| {
@@ -182,10 +191,6 @@ impl Shard {
         }
         for change in joins {
             touch(&change.topic);
-            // Its last leave came after its last join.
-            if has_gone.contains(&change.meta.phx_ref()) {
-                continue;
-            }
             self.record_change(&change.topic, moment, |window| window.join(&change.key, &change.meta));
             // Only a new presence can be a user that has moved to the other node.
             if !change.is_back && change.meta.phx_ref_prev().is_none() {
@@ -207,7 +212,8 @@ impl Shard {
 
     /// All presences of a topic.
     pub(super) fn list(&mut self, topic: &Topic, moment: Moment<'_>) -> Presences {
-        if self.state.member_count(topic) == 0 {
+        // An empty topic gets no entry. If it has one, its window must know of the list.
+        if self.state.member_count(topic) == 0 && !self.active_topics.contains_key(topic) {
             return Presences::default();
         }
         let listing = self
@@ -237,8 +243,13 @@ impl Shard {
         listed(&Key::from(key), self.state.members(topic, key)).into_iter().collect()
     }
 
-    pub(super) fn count(&self, topic: &str) -> PresenceCount {
-        PresenceCount { keys: self.state.key_count(topic), metas: self.state.member_count(topic) }
+    /// The number of presences. A client may get it, so the next count is published even if it equals the last one.
+    pub(super) fn count(&mut self, topic: &str) -> PresenceCount {
+        let count = PresenceCount { keys: self.state.key_count(topic), metas: self.state.member_count(topic) };
+        if let Some(active) = self.active_topics.get_mut(topic) {
+            active.last_count.take_if(|last| *last != count);
+        }
+        count
     }
 
     /// Whether the caller has to publish the changes of `topic` now. Nobody else does so before
@@ -269,7 +280,8 @@ impl Shard {
             return None;
         }
         let listing = || active.listing.clone().unwrap_or_else(|| self.listed(topic));
-        let (count, listed) = (self.count(topic), (!active.consumers.is_empty()).then(listing));
+        let listed = (!active.consumers.is_empty()).then(listing);
+        let count = self.count(topic);
         let active = self.active_topics.get_mut(topic)?;
         active.listing = listed.clone().or(active.listing.take());
         active.quiet_until = moment.now + active.window_of(moment);
@@ -352,9 +364,9 @@ impl Shard {
         let active = self.active_topic(topic, moment);
         active.listing = None;
         let mode = active.rule.options.mode;
-        match active.consumers.is_empty() && mode != PresenceMode::Full {
-            true => active.is_dirty = mode == PresenceMode::CountOnly,
-            false => change(&mut active.window),
+        active.is_dirty = mode == PresenceMode::CountOnly;
+        if mode == PresenceMode::Full || !active.consumers.is_empty() {
+            change(&mut active.window);
         }
         self.update_agenda(topic, moment.now);
     }

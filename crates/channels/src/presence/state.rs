@@ -152,6 +152,13 @@ impl<M: Clone> State<M> {
         Some(replaced.meta)
     }
 
+    /// Gives the presence that `owner` tracks as `key` to `new_owner`. Other nodes do not know owners.
+    pub(crate) fn hand_over(&mut self, topic: &str, key: &str, owner: u64, new_owner: u64) {
+        let Some(member) = self.own(topic, owner, key).cloned() else { return };
+        let (_, roster) = self.rosters[self.topics[topic] as usize].as_mut().expect("a topic has a roster");
+        roster.replace(hash(&self.hasher, key), member.dot, Member { owner: new_owner, ..member });
+    }
+
     /// Every key of a topic with its members, the oldest first (row T10).
     pub(crate) fn list(&self, topic: &str) -> impl Iterator<Item = (&Key, &[Member<M>])> {
         self.roster(topic).into_iter().flat_map(Roster::iter)

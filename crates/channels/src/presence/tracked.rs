@@ -86,7 +86,7 @@ impl Tracked {
     }
 
     fn end(&mut self, lingers: bool, when: PublishWhen) {
-        // Owners are numbered from 1. 0 means that the presence has ended.
+        // No owner is 0, so this means that the presence has ended.
         let owner = std::mem::take(&mut self.owner);
         if owner != 0 {
             self.service.untrack(&self.topic, &self.key, owner, lingers, when);

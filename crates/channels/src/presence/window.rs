@@ -70,10 +70,6 @@ impl Window {
             self.joins.remove(meta.phx_ref());
             return;
         }
-        // It has left already, because its node was down. Now the node itself reports the leave.
-        if self.leaves.places.contains_key(&meta.phx_ref()) {
-            return;
-        }
         self.leaves.insert(Change { key: key.clone(), meta: meta.clone(), lists: Some(self.lists) });
     }
 
@@ -142,51 +138,11 @@ impl Changes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::presence::client::{Client, View, view};
     use crate::presence::meta::{Object, Refs};
     use proptest::prelude::*;
     use proptest::sample::Index;
     use serde_json::json;
-    use std::collections::BTreeMap;
-
-    /// The presences by key.
-    type View = BTreeMap<Key, Vec<PhxRef>>;
-
-    /// A client that merges state and diffs (`docs/guide/protocol.md`, "Presence").
-    #[derive(Default)]
-    struct Client {
-        view: Option<View>,
-        waiting: Vec<(View, View)>,
-    }
-
-    impl Client {
-        fn handle_state(&mut self, state: View) {
-            self.view = Some(state);
-            for (joins, leaves) in std::mem::take(&mut self.waiting) {
-                self.handle_diff(joins, leaves);
-            }
-        }
-
-        fn handle_diff(&mut self, joins: View, leaves: View) {
-            let Some(view) = &mut self.view else { return self.waiting.push((joins, leaves)) };
-            for (key, joined) in joins {
-                let metas = view.entry(key).or_default();
-                metas.retain(|known| !joined.contains(known));
-                metas.extend(joined);
-            }
-            for (key, left) in leaves {
-                let Some(metas) = view.get_mut(&key) else { continue };
-                metas.retain(|known| !left.contains(known));
-                if metas.is_empty() {
-                    view.remove(&key);
-                }
-            }
-        }
-    }
-
-    fn view(presences: &Presences) -> View {
-        let refs = |listed: &Listed| listed.metas().iter().map(Meta::phx_ref).collect();
-        presences.iter().map(|listed| (Key::from(listed.key()), refs(listed))).collect()
-    }
 
     /// A topic: its actual presences, the changes to publish, and its clients.
     struct Topic {
@@ -205,7 +161,7 @@ mod tests {
         fn truth(&self) -> View {
             let mut truth = View::new();
             for (key, meta) in &self.present {
-                truth.entry(key.clone()).or_default().push(meta.phx_ref());
+                truth.entry(key.clone()).or_default().insert(meta.phx_ref());
             }
             truth
         }
@@ -255,11 +211,6 @@ mod tests {
         }
     }
 
-    fn sorted(mut view: View) -> View {
-        view.values_mut().for_each(|refs| refs.sort_unstable());
-        view
-    }
-
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(2000))]
 
@@ -275,22 +226,11 @@ mod tests {
             topic.tell();
             prop_assert!(topic.window.is_empty());
             for client in &topic.clients {
-                if let Some(view) = &client.view {
-                    prop_assert_eq!(sorted(view.clone()), sorted(topic.truth()));
+                if let Some(view) = client.view() {
+                    prop_assert_eq!(view, &topic.truth());
                 }
             }
         }
-    }
-
-    #[test]
-    fn who_has_left_twice_and_is_back_has_not_left() {
-        let meta = Meta::new(Refs::new().next(), None, &Object::new(json!({}), 10).expect("an object"));
-        let (mut window, key) = (Window::default(), Key::from("a"));
-        window.leave(&key, &meta);
-        window.leave(&key, &meta);
-        window.join(&key, &meta);
-        let JoinsAndLeaves { joins, leaves } = window.take();
-        assert!(joins.is_empty() && leaves.is_empty());
     }
 
     #[test]

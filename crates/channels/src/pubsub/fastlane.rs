@@ -3,6 +3,7 @@
 //! topic, are woken.
 
 use std::cell::OnceCell;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use wingbeat_phoenix::{Topic, events};
@@ -23,6 +24,8 @@ pub(crate) enum SocketCommand {
     HandleOut(u32, Arc<Intercepted>),
     /// Ends the client's channel in this topic.
     Kick(Topic),
+    /// Ends all channels of the client, whose connection is closing.
+    Disconnect,
 }
 
 /// Sends `broadcast` to the members of one worker.
@@ -61,7 +64,9 @@ fn deliver_to(broadcast: &Broadcast, excluded: Option<&Excluded<'_>>, turn: &mut
         }
         if *broadcast.event() == *events::DISCONNECT {
             for member in members.iter().filter(|member| member.id.instance == SOCKET) {
+                // Further broadcasts may be delivered before the command, so close the connection here.
                 turn.close(member.id.connection, CloseCode::GOING_AWAY, "");
+                turn.info(member.id.connection, Box::new(SocketCommand::Disconnect));
             }
         }
     });
@@ -76,11 +81,17 @@ fn deliver_to(broadcast: &Broadcast, excluded: Option<&Excluded<'_>>, turn: &mut
 /// Sends a kick to the sockets with this id.
 fn kick(broadcast: &Broadcast, turn: &mut Turn) {
     let Ok(KickPayload { topic }) = broadcast.payload().parse() else { return };
-    turn.local::<Registry>().visit(broadcast.topic(), |members| {
-        for member in members.iter().filter(|member| member.id.instance == SOCKET) {
-            turn.info(member.id.connection, Box::new(SocketCommand::Kick(Topic::from(&*topic))));
-        }
+    let (registry, topic) = (turn.local::<Registry>(), Topic::from(topic));
+    let kicked = registry.visit(broadcast.topic(), |members| {
+        let sockets = members.iter().filter(|member| member.id.instance == SOCKET);
+        sockets.map(|socket| socket.id.connection).collect::<HashSet<_>>()
     });
+    let Some(kicked) = kicked else { return };
+    // Further broadcasts may be delivered before the commands.
+    registry.mute(&topic, |member| member.instance != SOCKET && kicked.contains(&member.connection));
+    for connection in kicked {
+        turn.info(connection, Box::new(SocketCommand::Kick(topic.clone())));
+    }
 }
 
 /// The payload of a kick.

@@ -8,6 +8,7 @@ use wingbeat_transport::{SendError, Workers};
 use super::broadcast::{Broadcast, BroadcastContext, SubscriberId};
 use super::envelope::Envelope;
 use super::fastlane;
+use super::in_order::InOrder;
 use super::subscription::Subscribers;
 
 /// The event of presence messages between nodes.
@@ -29,6 +30,7 @@ pub(crate) struct Local {
     pub(super) presence: OnceLock<PresenceInbox>,
     /// Handles surveys of other nodes.
     pub(super) surveys: OnceLock<SurveyInbox>,
+    in_order: InOrder,
 }
 
 /// Takes a survey of another node, or its answer. Must not block.
@@ -45,6 +47,7 @@ impl Local {
             context: Arc::new(context),
             presence: OnceLock::new(),
             surveys: OnceLock::new(),
+            in_order: InOrder::default(),
         }
     }
 
@@ -61,6 +64,12 @@ impl Local {
     pub(super) fn deliver(&self, broadcast: &Broadcast) -> Result<(), SendError> {
         self.subscribers.deliver(broadcast);
         self.deliver_to_workers(broadcast)
+    }
+
+    /// As [`deliver`](Self::deliver), but behind all earlier broadcasts of this method, whichever threads made them.
+    pub(super) fn deliver_in_order(&self, broadcast: &Broadcast) -> Result<(), SendError> {
+        self.subscribers.deliver(broadcast);
+        self.workers.get().map_or(Ok(()), |workers| self.in_order.deliver(broadcast, workers))
     }
 
     /// Delivers several broadcasts, in this order. Each worker gets all of them in one job.

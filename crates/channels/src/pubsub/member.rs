@@ -30,6 +30,8 @@ pub(crate) struct Lane(pub(super) u16);
 impl Lane {
     /// All broadcasts go directly to the connection.
     pub(crate) const FAST: Self = Self(0);
+    /// No broadcast reaches the member.
+    pub(super) const MUTED: Self = Self(u16::MAX);
 }
 
 /// There may be millions of members, so their size matters.

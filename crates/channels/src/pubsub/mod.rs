@@ -19,6 +19,7 @@ mod fastlane;
 mod frames;
 mod hub;
 mod hub_log;
+mod in_order;
 mod inbound;
 mod intercept;
 mod local;
@@ -293,6 +294,19 @@ impl PubSub {
         except: Option<SubscriberId>,
     ) -> Result<(), BroadcastError> {
         self.deliver(topic, event, sendable(event, payload)?, except)
+    }
+
+    /// Like [`local_broadcast`](Self::local_broadcast), for presence events. Any thread may publish the next one, and a
+    /// leave must not overtake its join.
+    pub(crate) fn local_broadcast_in_order(
+        &self,
+        topic: &Topic,
+        event: &str,
+        payload: impl IntoPayload,
+    ) -> Result<(), BroadcastError> {
+        let payload = sendable(event, payload)?;
+        self.telemetry().note_broadcast(topic, event, &payload);
+        Ok(self.local.deliver_in_order(&self.local.broadcast(topic.clone(), event, payload, None))?)
     }
 
     /// Like [`local_broadcast`](Self::local_broadcast), but tasks get it only if `wants` returns `true` for their

@@ -148,6 +148,20 @@ impl Registry {
         }
     }
 
+    /// Stops all broadcasts to the members of `topic` that are about to be unsubscribed.
+    pub(super) fn mute(&self, topic: &Topic, is_leaving: impl Fn(MemberId) -> bool) {
+        match self.topics.borrow_mut().get_mut(topic) {
+            Some(Members::One(member)) if is_leaving(member.id) => member.lane = Lane::MUTED,
+            Some(Members::Many(many)) => {
+                for member in many.members.iter_mut().filter(|member| is_leaving(member.id)) {
+                    many.special += u32::from(member.lane == Lane::FAST);
+                    member.lane = Lane::MUTED;
+                }
+            }
+            Some(Members::One(_)) | None => {}
+        }
+    }
+
     /// The member with this index in `topic`.
     pub(crate) fn member(&self, topic: &Topic, index: MemberIndex) -> Option<Member> {
         match self.topics.borrow().get(topic)? {
@@ -194,7 +208,11 @@ impl Registry {
 
     /// How `event` reaches members in `lane`.
     pub(crate) fn path(&self, lane: Lane, event: &str) -> DeliveryPath {
-        if lane == Lane::FAST { DeliveryPath::Direct } else { self.rules.borrow()[usize::from(lane.0) - 1].path(event) }
+        match lane {
+            Lane::FAST => DeliveryPath::Direct,
+            Lane::MUTED => DeliveryPath::Nowhere,
+            Lane(number) => self.rules.borrow()[usize::from(number) - 1].path(event),
+        }
     }
 
     /// The lanes of `members` in which a broadcast of `event` may be dropped for slow clients, with their policies.
@@ -203,7 +221,7 @@ impl Registry {
         let rules = self.rules.borrow();
         let mut lanes: Vec<Lane> = Vec::new();
         for lane in members.iter().map(|member| member.lane) {
-            if lane != Lane::FAST && !lanes.contains(&lane) {
+            if lane != Lane::FAST && lane != Lane::MUTED && !lanes.contains(&lane) {
                 lanes.push(lane);
             }
         }

@@ -2,6 +2,7 @@
 //! the same for all of them belongs in [`Mounted`].
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use wingbeat_phoenix::{Requirement, Serializer};
 use wingbeat_transport::{ConnectionHandle, SocketOptions};
@@ -20,6 +21,8 @@ pub(crate) struct Client<S: Socket> {
     pub(crate) id: Option<Box<str>>,
     pub(crate) serializer: SerializerId,
     pub(crate) transport: Transport,
+    /// The application has disconnected the client by its id.
+    pub(crate) logged_out: AtomicBool,
     pub(crate) connection: ConnectionHandle,
     pub(crate) mounted: Arc<Mounted<S>>,
 }
@@ -27,6 +30,10 @@ pub(crate) struct Client<S: Socket> {
 impl<S: Socket> Client<S> {
     pub(crate) fn endpoint(&self) -> &EndpointState<S::State> {
         &self.mounted.endpoint
+    }
+
+    pub(crate) fn is_logged_out(&self) -> bool {
+        self.logged_out.load(Ordering::Relaxed)
     }
 
     pub(crate) fn serializer(&self) -> &dyn Serializer {

@@ -88,6 +88,20 @@ fn who_was_away_came_back_and_left_at_once_has_left() {
 }
 
 #[test]
+fn a_presence_stays_gone_if_its_node_returns_within_the_window_and_removes_it() {
+    let mut node = Node::new(PresenceOptions::new());
+    let meta = node.meta(None);
+    node.hear(&[(&meta, false)], &[]);
+    node.changes();
+    node.shard.end_publishing(&TOPIC.into(), node.now);
+    node.hear(&[], &[&meta]);
+    node.hear(&[(&meta, true)], &[&meta]);
+    node.now += Duration::from_secs(1);
+    let JoinsAndLeaves { joins, leaves } = node.changes();
+    assert_eq!((joins.len(), leaves.len()), (0, 1));
+}
+
+#[test]
 fn a_topic_is_on_the_agenda_once() {
     let mut node = Node::new(PresenceOptions::new().with_linger(Duration::from_secs(1_000)));
     node.track(1);

@@ -1,72 +1,54 @@
 //! Simulates replicas in a network that loses, delays, duplicates and reorders messages, and that splits and heals.
 //! Nodes crash, restart and leave. A seed determines everything. In the end, all nodes must list the same presences:
-//! all that exist, and no others.
+//! all that exist, and no others. At the end of each window, the clients of a node must show what the node lists.
 //!
 //! `PRESENCE_SEED=n` runs only the schedule with this seed, `PRESENCE_SCHEDULES=n` runs n schedules.
+
+mod node;
 
 use std::collections::BTreeMap;
 use std::thread;
 
-use super::*;
-use crate::presence::delta::{Change, Key};
-use crate::random::Random;
+use serde_json::json;
+use tokio::time::Instant;
 use wingbeat_phoenix::Topic;
+
+use super::*;
+use crate::presence::meta::{Meta, Object, Refs};
+use crate::presence::options::Rules;
+use crate::presence::shard::Shard;
+use crate::presence::{PresenceDiff, PresenceMode, PresenceOptions, Presences, Tracker};
+use crate::random::Random;
+use node::{Node, Settings, View};
 
 const SCHEDULES: u64 = 10_000;
 
 const PERIOD: Duration = Duration::from_millis(100);
 
-/// A unique meta.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-struct Word([u8; 8]);
+/// There are few topics and keys, so that topics and keys can have one presence or many. The last topic is rarely
+/// chosen, so it is often empty.
+const TOPICS: [&str; 8] = ["t0", "t0", "t0", "t1", "t1", "t1", "t1", "t2"];
 
-impl WireMeta for Word {
-    fn bytes(&self) -> &[u8] {
-        &self.0
-    }
+/// With a tracker, the shard also keeps the changes of a topic that is only counted.
+struct Ignoring;
 
-    fn read(bytes: &[u8]) -> Option<Self> {
-        bytes.try_into().ok().map(Self)
-    }
+impl Tracker for Ignoring {
+    async fn handle_diff(&mut self, _: &PresenceDiff, _: &Presences) {}
 }
 
-/// The listed presences: each meta with its topic and key.
-type View = BTreeMap<Word, (Topic, Key)>;
-
-/// One run of a node.
-struct Life {
-    state: State<Word>,
-    replication: Replication<Word>,
-    /// The presences that were tracked on this node, with their owners.
-    own: Vec<(Topic, u64, Key, Word)>,
-    /// The presences according to all diffs so far.
-    told: View,
-}
-
-impl Life {
-    fn tell(&mut self, diff: Diff<Word>) {
-        for Change { topic, key, meta, .. } in diff.joins {
-            assert!(self.told.insert(meta, (topic, key)).is_none(), "{meta:?} joins again");
-        }
-        for Change { topic, key, meta, .. } in diff.leaves {
-            assert_eq!(self.told.remove(&meta), Some((topic, key)), "{meta:?} leaves");
+fn settings(random: &mut Random) -> Settings {
+    let rules = Rules::default();
+    for topic in ["t0", "t1", "t2"] {
+        let mode = if random.chance(30) { PresenceMode::CountOnly } else { PresenceMode::Full };
+        let window = [Duration::ZERO, PERIOD / 2, PERIOD * 3, PERIOD * 8][random.index(4)];
+        rules.add(topic, PresenceOptions { mode, ..PresenceOptions::new().with_window(window) });
+        if random.chance(30) {
+            rules.add_tracker(topic, Ignoring);
         }
     }
-
-    fn listed(&self) -> View {
-        let mut view = View::new();
-        for topic in self.state.topics() {
-            let (mut keys, mut members) = (0, 0);
-            for (key, listed) in self.state.list(topic) {
-                keys += 1;
-                members += listed.len();
-                view.extend(listed.iter().map(|member| (member.meta, (topic.clone(), key.clone()))));
-            }
-            assert_eq!((keys, members), (self.state.key_count(topic), self.state.member_count(topic)));
-            assert!(members > 0, "{topic} is empty");
-        }
-        view
-    }
+    let fetch = if random.chance(20) { PERIOD } else { Duration::ZERO };
+    let object = Object::new(json!({}), 10).expect("an object");
+    Settings { begun: Instant::now(), rules, refs: Refs::new(), object, fetch }
 }
 
 enum Event {
@@ -86,18 +68,20 @@ struct Reach {
     whole: u64,
     third_hand: u64,
     in_parts: u64,
+    empty_lists: u64,
 }
 
 struct World {
     random: Random,
     now: Duration,
+    settings: Settings,
     options: ReplicationOptions,
     max_bytes: usize,
     loss: u64,
     doubles: u64,
     delay: Duration,
     is_calm: bool,
-    nodes: Vec<Option<Life>>,
+    nodes: Vec<Option<Node>>,
     /// `blocked[from][to]`: whether messages in this direction are lost.
     blocked: Vec<Vec<bool>>,
     /// By the time when they are due, then by the order in which they were created.
@@ -125,8 +109,9 @@ impl World {
         assert_eq!(options.check(), Ok(()));
         let mut world = Self {
             now: Duration::ZERO,
+            settings: settings(&mut random),
             options,
-            max_bytes: random.within(280..700) as usize,
+            max_bytes: random.within(400..900) as usize,
             loss: [0, 5, 20, 50][random.within(0..4) as usize],
             doubles: [0, 10, 30][random.within(0..3) as usize],
             delay: PERIOD * [0, 1, 3][random.within(0..3) as usize] + Duration::from_millis(1),
@@ -164,14 +149,26 @@ impl World {
         let random = self.random.next();
         let replication = Replication::new(self.options.clone(), 1, self.max_bytes, random, self.now);
         let timeout = replication.next_timeout() - self.now;
-        self.nodes[node] = Some(Life { state, replication, own: Vec::new(), told: View::new() });
+        self.nodes[node] = Some(Node::new(Shard::new(state), replication));
         self.later(timeout, Event::Timeout { node, vsn });
+    }
+
+    /// Ends the windows of all nodes that end until `end`. They do not affect other nodes.
+    fn end_windows(&mut self, end: Duration) {
+        let begun = self.settings.begun;
+        for life in self.nodes.iter_mut().flatten() {
+            while let Some(due) = life.next_due().filter(|due| *due <= begun + end) {
+                life.handle_due(&self.settings, due - begun);
+            }
+        }
     }
 
     fn run_until(&mut self, end: Duration) {
         while let Some(first) = self.events.first_entry().filter(|first| first.key().0 <= end) {
-            self.now = first.key().0;
-            match first.remove() {
+            let ((now, _), event) = first.remove_entry();
+            self.end_windows(now);
+            self.now = now;
+            match event {
                 Event::Deliver { to, from, message } => self.deliver(to, from, &message),
                 Event::Timeout { node, vsn } => self.timeout(node, vsn),
                 Event::Operation => {
@@ -183,16 +180,17 @@ impl World {
                 }
             }
         }
+        self.end_windows(end);
         self.now = end;
     }
 
     fn timeout(&mut self, node: usize, vsn: u64) {
         let now = self.now;
-        let Some(life) = self.nodes[node].as_mut().filter(|life| life.state.replica().vsn == vsn) else { return };
-        let output = life.replication.handle_timeout(&mut life.state, now);
+        let Some(life) = self.nodes[node].as_mut().filter(|life| life.shard.state.replica().vsn == vsn) else { return };
+        let output = life.replication.handle_timeout(&mut life.shard.state, now);
         let again = life.replication.next_timeout() - now;
         self.reach.downs += u64::from(!output.diff.leaves.is_empty());
-        life.tell(output.diff);
+        life.handle_diff(output.diff, &self.settings, now);
         self.later(again, Event::Timeout { node, vsn });
         self.send(node, output.messages);
     }
@@ -203,10 +201,10 @@ impl World {
             return;
         }
         let Some(life) = &mut self.nodes[to] else { return };
-        let output = life.replication.handle_message(&mut life.state, message, now).expect("a message");
+        let output = life.replication.handle_message(&mut life.shard.state, message, now).expect("a message");
         assert_eq!(output.too_long, 0);
-        self.reach.gaps += u64::from(life.state.cloud_len() > 0);
-        life.tell(output.diff);
+        self.reach.gaps += u64::from(life.shard.state.cloud_len() > 0);
+        life.handle_diff(output.diff, &self.settings, now);
         self.send(to, output.messages);
     }
 
@@ -238,7 +236,7 @@ impl World {
         if message[1] != 3 {
             return;
         }
-        let Body::Answer { part, sections, .. } = Message::<Word>::decode(message).expect("a message").body else {
+        let Body::Answer { part, sections, .. } = Message::<Meta>::decode(message).expect("a message").body else {
             return;
         };
         self.reach.in_parts += u64::from(part.index == 1);
@@ -248,8 +246,10 @@ impl World {
         }
     }
 
-    /// Performs a random operation: presences join, leave or are updated, nodes start or stop, or the network changes.
+    /// Adds a client, and performs a random operation: presences join, leave or are updated, nodes start or stop, or the
+    /// network changes.
     fn operate(&mut self) {
+        self.add_client();
         let node = self.random.within(0..self.nodes.len() as u64) as usize;
         match self.random.within(0..100) {
             0..34 => self.join(node),
@@ -263,7 +263,7 @@ impl World {
             88..90 => self.nodes[node] = None,
             90..92 => {
                 let Some(life) = self.nodes[node].take() else { return };
-                let goodbye = Replication::<Word>::goodbye(1, life.state.replica());
+                let goodbye = Replication::<Meta>::goodbye(1, life.shard.state.replica());
                 self.send(node, vec![(To::All, goodbye)]);
             }
             _ => {
@@ -275,37 +275,30 @@ impl World {
         }
     }
 
-    fn join(&mut self, node: usize) {
-        // There are few topics and keys, so that topics and keys can have one presence or many.
-        let topic: Topic = format!("t{}", self.random.within(0..3)).into();
-        let key: Key = format!("k{}", self.random.within(0..12)).into();
-        let owner = self.random.within(1..4);
-        let meta = Word(self.number().to_be_bytes());
+    fn topic(&mut self) -> Topic {
+        TOPICS[self.random.index(TOPICS.len())].into()
+    }
+
+    fn add_client(&mut self) {
+        let (node, topic) = (self.random.index(self.nodes.len()), format!("t{}", self.random.index(3)).into());
         let Some(life) = &mut self.nodes[node] else { return };
-        if life.state.join(&topic, owner, &key, meta).is_ok() {
-            life.told.insert(meta, (topic.clone(), key.clone()));
-            life.own.push((topic, owner, key, meta));
-        }
+        self.reach.empty_lists += u64::from(life.add_client(&topic, &self.settings, self.now));
+    }
+
+    fn join(&mut self, node: usize) {
+        let (topic, key, owner) = (self.topic(), format!("k{}", self.random.index(12)), self.random.within(1..4));
+        let Some(life) = &mut self.nodes[node] else { return };
+        life.track(topic, key.into(), owner, &self.settings, self.now);
     }
 
     fn leave(&mut self, node: usize) {
-        let random = self.random.next() as usize;
         let Some(life) = self.nodes[node].as_mut().filter(|life| !life.own.is_empty()) else { return };
-        let (topic, owner, key, meta) = life.own.swap_remove(random % life.own.len());
-        assert_eq!(life.state.leave(&topic, owner, &key), Some(meta));
-        life.told.remove(&meta);
+        life.untrack(self.random.index(life.own.len()), &self.settings, self.now);
     }
 
     fn update(&mut self, node: usize) {
-        let random = self.random.next() as usize;
-        let meta = Word(self.number().to_be_bytes());
         let Some(life) = self.nodes[node].as_mut().filter(|life| !life.own.is_empty()) else { return };
-        let index = random % life.own.len();
-        let (topic, owner, key, before) = &mut life.own[index];
-        assert_eq!(life.state.update(topic, *owner, key, meta), Some(*before));
-        life.told.remove(before);
-        life.told.insert(meta, (topic.clone(), key.clone()));
-        *before = meta;
+        life.update(self.random.index(life.own.len()), &self.settings, self.now);
     }
 
     /// Splits the network in two, or blocks one direction between two nodes.
@@ -351,7 +344,7 @@ impl World {
         // Late messages must change nothing.
         self.run_until(self.now + PERIOD + self.delay);
         for life in self.nodes.iter().flatten() {
-            let who = life.state.replica();
+            let who = life.shard.state.replica();
             assert_same(&life.listed(), &expected, &format!("{who:?} lists"));
             assert_same(&life.told, &expected, &format!("{who:?} has told"));
         }
@@ -360,9 +353,10 @@ impl World {
     /// Whether all nodes have seen all changes of all others.
     fn is_settled(&self) -> bool {
         let running = || self.nodes.iter().flatten();
-        let clocks: Vec<_> = running().map(|life| (life.state.replica(), life.state.clocks().next())).collect();
+        let clocks: Vec<_> =
+            running().map(|life| (life.shard.state.replica(), life.shard.state.clocks().next())).collect();
         running().all(|life| {
-            let up = life.state.clocks().collect::<BTreeMap<_, _>>();
+            let up = life.shard.state.clocks().collect::<BTreeMap<_, _>>();
             up.len() == clocks.len()
                 && clocks.iter().all(|(replica, own)| up.get(replica).copied() == own.map(|(_, clock)| clock))
         })
@@ -371,12 +365,12 @@ impl World {
     /// Checks that nothing is left of nodes that have stopped for good.
     fn forget(&mut self) {
         self.run_until(self.now + self.options.permdown_period + 2 * PERIOD);
-        let running: Vec<_> = self.nodes.iter().flatten().map(|life| life.state.replica().clone()).collect();
+        let running: Vec<_> = self.nodes.iter().flatten().map(|life| life.shard.state.replica().clone()).collect();
         for life in self.nodes.iter().flatten() {
-            let mut known: Vec<_> = life.state.known_replicas().cloned().collect();
+            let mut known: Vec<_> = life.shard.state.known_replicas().cloned().collect();
             known.sort();
             assert_eq!(known, running);
-            assert_eq!(life.state.cloud_len(), 0);
+            assert_eq!(life.shard.state.cloud_len(), 0);
             assert_eq!(life.listed(), life.told);
         }
     }
@@ -405,6 +399,7 @@ fn run(seed: u64) -> Reach {
     if seed.is_multiple_of(4) {
         world.forget();
     }
+    world.end_windows(world.now + 20 * PERIOD);
     world.reach
 }
 
@@ -434,6 +429,7 @@ fn ch_t17_to_t31_no_divergence_no_ghost_no_lost_member() {
         ("answers that told all", sum(|reach| reach.whole)),
         ("answers of a third", sum(|reach| reach.third_hand)),
         ("answers in parts", sum(|reach| reach.in_parts)),
+        ("clients of empty topics", sum(|reach| reach.empty_lists)),
     ] {
         println!("{what}: {times}");
         assert!(times > schedules / 20, "{what}: {times}");
