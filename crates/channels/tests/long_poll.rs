@@ -306,13 +306,73 @@ fn ch_l11_messages_that_are_not_accepted_in_time_are_answered_with_408() {
     let begun = Instant::now();
     assert_eq!(poller.post(&lines.join("\n")), 408);
     assert!(begun.elapsed() >= window);
-    // When the client polls again, it gets all messages, and the server accepts its messages again.
+    let handled = server.handle.stats().handled;
+    assert!((1..40).contains(&handled), "{handled}");
+    // When the client polls again, it gets the replies to these. The rest of the body is never handled.
     let mut replies = 0;
-    while replies < 10 {
-        let answer = poller.poll();
-        assert!(begun.elapsed() < Duration::from_secs(30), "{replies}");
-        replies += answer.messages().len();
+    while replies < handled {
+        replies += poller.poll().messages().len() as u64;
     }
+    assert_eq!(poller.post(HEARTBEAT), 200);
+    assert_eq!(poller.poll().messages(), [HEARTBEAT_REPLY]);
+    assert_eq!((replies, server.handle.stats().handled), (handled, handled));
+}
+
+#[test]
+fn a_post_that_waits_is_refused_when_its_session_is_disconnected() {
+    let server = serve(LONG);
+    let poller = Poller::open(server.running.local_addr(), "/socket/longpoll?vsn=2.0.0&uid=7");
+    poller.join("room:a");
+    let mut other = server.connect();
+    other.join("1", "room:a");
+    for _ in 0..30 {
+        server.handle.broadcast("room:a", "news", json!({ "x": "x".repeat(10_000) })).expect("JSON");
+        other.recv();
+    }
+    std::thread::scope(|scope| {
+        let post = scope.spawn(|| poller.post(r#"["1","2","room:a","shout",{}]"#));
+        // The session, the WebSocket and the POST.
+        wait_for_connections(&server, 3);
+        server.handle.disconnect("users:7").expect("the workers take it");
+        assert!(matches!(post.join().expect("an answer at once"), 408 | 410));
+    });
+    while poller.poll().status() != 410 {}
+    other.expect_silence();
+}
+
+#[test]
+fn a_message_that_ends_its_session_was_accepted() {
+    let server = serve(LONG);
+    let poller = Poller::open(server.running.local_addr(), "/socket/longpoll?vsn=2.0.0&uid=7");
+    poller.join("room:a");
+    assert_eq!(poller.post(r#"["1","2","room:a","disconnect_me",{}]"#), 200);
+}
+
+#[test]
+fn no_line_of_a_body_with_an_error_is_handled() {
+    let server = serve(LONG);
+    let poller = Poller::open(server.running.local_addr(), SOCKET);
+    let answer = poller.post_as("application/x-ndjson", "[\"1\",\"1\",\"room:a\",\"phx_join\",{}]\n***");
+    assert!(answer.starts_with("HTTP/1.1 500 "), "{answer}");
+    assert_eq!(poller.post(HEARTBEAT), 200);
+    assert_eq!(poller.poll().messages(), [HEARTBEAT_REPLY]);
+}
+
+/// Most clients read the response only after they have sent the whole body. This one is larger than all buffers.
+#[test]
+fn a_refusal_reaches_a_client_that_is_still_sending() {
+    let server = serve(LONG);
+    let poller = Poller::open(server.running.local_addr(), SOCKET);
+    let body = " ".repeat(20_000_000);
+    let answer = poller.post_as("application/x-ndjson", &body);
+    assert!(answer.starts_with("HTTP/1.1 400 "), "{answer}");
+    let post =
+        |fields: &str, body: &str| format!("POST {} HTTP/1.1\r\nhost: h\r\n{fields}\r\n\r\n{body}", poller.target());
+    let chunked = post("transfer-encoding: chunked", &format!("{:x}\r\n{body}\r\n0\r\n\r\n", body.len()));
+    assert!(http(poller.address, &chunked).starts_with("HTTP/1.1 400 "));
+    let foreign = post(&format!("origin: http://evil.example\r\ncontent-length: {}", body.len()), &body);
+    assert_eq!(Answer::of(&http(poller.address, &foreign)).status(), 403);
+    assert_eq!(Poller { token: "gone".into(), ..poller }.post(&body), 410);
 }
 
 #[test]

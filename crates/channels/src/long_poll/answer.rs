@@ -3,9 +3,11 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_MAX_AGE,
-    ACCESS_CONTROL_REQUEST_HEADERS, CACHE_CONTROL, CONTENT_TYPE,
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS, CACHE_CONTROL,
+    CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER,
 };
 use http::{HeaderMap, HeaderValue, StatusCode};
 use serde::{Serialize, Serializer};
@@ -89,6 +91,29 @@ pub(super) fn status(status: Status) -> Response {
 /// A response with an HTTP error and an empty body.
 pub(super) fn failed(status: StatusCode) -> Response {
     bare(status, ResponseBody::default())
+}
+
+/// Refuses a session as `refusal` refuses a WebSocket, with the same status and header fields. Phoenix clients read
+/// only the body: `{"status":403}` means that they are not allowed, anything else that they should try again. As in
+/// Phoenix, a plain 403 has the HTTP status 200.
+pub(super) fn refused(refusal: http::Response<Bytes>) -> Response {
+    let (mut head, body) = refusal.into_parts();
+    let mut response = if head.status == StatusCode::TOO_MANY_REQUESTS || head.status.is_server_error() {
+        bare(head.status, ResponseBody::new(body))
+    } else {
+        let mut response = status(Status::Forbidden);
+        if head.status.is_client_error() && head.status != StatusCode::FORBIDDEN {
+            *response.status_mut() = head.status;
+        }
+        response
+    };
+    head.headers.remove(CONTENT_LENGTH);
+    if head.headers.contains_key(RETRY_AFTER) {
+        head.headers.append(ACCESS_CONTROL_EXPOSE_HEADERS, RETRY_AFTER.into());
+    }
+    head.headers.extend(std::mem::take(response.headers_mut()));
+    *response.headers_mut() = head.headers;
+    response.map(|body| body.with_refusal(head.status))
 }
 
 /// Phoenix answers invalid base64 with this internal error.

@@ -13,26 +13,33 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use wingbeat_transport::{Closed, Context, Fragment, Handler, Info, Message};
 
-use super::opener::SendPositions;
+use super::opener::SocketHooks;
+use super::session::Session;
 use super::sessions::{SessionId, Sessions};
 
-/// Tells the table of sessions when the connection has ended. Does not pass on Pings, because they come from
-/// [`Session`](super::session::Session), not from the client.
+/// A complete message is both its first and its final part.
+const WHOLE: (bool, bool) = (true, true);
+
+/// Tells the session which messages were accepted, and the table of sessions when the connection has ended. Does not
+/// pass on Pings, because they come from [`Session`], not from the client.
 pub(crate) struct SessionHandler {
     pub(super) handler: Box<dyn Handler>,
     pub(super) sessions: Weak<Sessions>,
+    pub(super) session: Weak<Session>,
     pub(super) id: SessionId,
     /// Runs the timer that removes the session some time after its connection has ended.
     pub(super) runtime: Handle,
     /// Whether a worker has opened the connection.
     pub(super) is_open: bool,
+    /// The message that arrives in fragments now is being handled.
+    pub(super) is_in_message: bool,
     /// `None` for raw handlers.
-    pub(super) positions: Option<Positions>,
+    pub(super) socket: Option<PolledSocket>,
 }
 
-/// When and how the client is told its positions in histories.
-pub(super) struct Positions {
-    pub(super) send: SendPositions,
+/// A socket with channels, and when its client is told its positions in histories.
+pub(super) struct PolledSocket {
+    pub(super) hooks: SocketHooks,
     pub(super) interval: Duration,
     pub(super) sent_at: Instant,
 }
@@ -43,6 +50,40 @@ impl SessionHandler {
         let handler: &dyn Any = &*self.handler;
         handler.downcast_ref()
     }
+
+    /// Passes on a message or a part of one, unless its POST has given it up.
+    fn pass_on(
+        &mut self,
+        (is_first, is_final): (bool, bool),
+        cx: &mut Context<'_>,
+        handle: impl FnOnce(&mut dyn Handler, &mut Context<'_>),
+    ) {
+        let Some(session) = self.session.upgrade() else { return };
+        if is_first {
+            self.note_closing(cx);
+            self.is_in_message = session.intake.begin_message();
+        }
+        if !self.is_in_message {
+            return;
+        }
+        handle(&mut *self.handler, cx);
+        if is_final {
+            self.is_in_message = false;
+            let is_refused = self.socket.as_ref().is_some_and(|socket| (socket.hooks.has_ended)(&*self.handler));
+            session.intake.end_message(!is_refused);
+            self.note_closing(cx);
+        }
+    }
+
+    /// The Close may wait behind many messages, but POSTs must be refused from now on.
+    fn note_closing(&mut self, cx: &Context<'_>) {
+        if !cx.is_open()
+            && let Some(session) = self.session.upgrade()
+        {
+            self.is_in_message = false;
+            session.intake.handle_end();
+        }
+    }
 }
 
 impl Handler for SessionHandler {
@@ -52,24 +93,24 @@ impl Handler for SessionHandler {
     }
 
     fn handle_message(&mut self, message: Message<'_>, cx: &mut Context<'_>) {
-        self.handler.handle_message(message, cx);
+        self.pass_on(WHOLE, cx, |handler, cx| handler.handle_message(message, cx));
     }
 
     fn handle_fragment(&mut self, fragment: Fragment<'_>, cx: &mut Context<'_>) {
-        self.handler.handle_fragment(fragment, cx);
+        self.pass_on((fragment.is_first, fragment.is_final), cx, |handler, cx| handler.handle_fragment(fragment, cx));
     }
 
     fn handle_unchecked_text(&mut self, text: &[u8], cx: &mut Context<'_>) {
-        self.handler.handle_unchecked_text(text, cx);
+        self.pass_on(WHOLE, cx, |handler, cx| handler.handle_unchecked_text(text, cx));
     }
 
     /// The session sends a Ping whenever the client polls.
     fn handle_ping(&mut self, _: &[u8], cx: &mut Context<'_>) {
-        if let Some(positions) = &mut self.positions
-            && positions.sent_at.elapsed() >= positions.interval
+        if let Some(socket) = &mut self.socket
+            && socket.sent_at.elapsed() >= socket.interval
         {
-            positions.sent_at = Instant::now();
-            (positions.send)(&mut *self.handler, cx);
+            socket.sent_at = Instant::now();
+            (socket.hooks.send_positions)(&mut *self.handler, cx);
         }
     }
 
@@ -79,6 +120,7 @@ impl Handler for SessionHandler {
 
     fn handle_info(&mut self, info: Info, cx: &mut Context<'_>) {
         self.handler.handle_info(info, cx);
+        self.note_closing(cx);
     }
 
     fn handle_drained(&mut self, cx: &mut Context<'_>) {

@@ -13,6 +13,7 @@
 mod answer;
 mod batch;
 mod handler;
+mod intake;
 mod opener;
 mod options;
 mod session;
@@ -20,16 +21,17 @@ mod sessions;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use http::{Method, StatusCode, Uri};
-use wingbeat_transport::{HttpAnswer, HttpMount, OpenError, Request, RequestBody};
+use wingbeat_transport::{HttpAnswer, HttpMount, OpenError, Request, RequestBody, refuse};
 
 use self::answer::{Messages, Polled, Response, Status};
 use self::batch::FrameError;
 pub(crate) use self::handler::SessionHandler;
-pub(crate) use self::opener::{Opened, Opener, RawOpener};
+pub(crate) use self::opener::{Opened, Opener, RawOpener, SocketHooks};
 pub use self::options::LongPollOptions;
 use self::session::Session;
-use self::sessions::Sessions;
+use self::sessions::{SessionId, Sessions};
 use crate::params::{Params, ParamsError};
 use crate::token::Tokens;
 
@@ -85,11 +87,11 @@ impl<O: Opener> Polling<O> {
             Ok(params) => params,
             Err(error) => {
                 tracing::debug!(%error, "a query cannot be read");
-                return answer::failed(StatusCode::BAD_REQUEST);
+                return answer::failed(StatusCode::BAD_REQUEST).map(|body| body.with_refusal(StatusCode::BAD_REQUEST));
             }
         };
         if !self.opener.allows(self.options.check_origin.as_ref(), &request) {
-            return answer::status(Status::Forbidden);
+            return answer::refused(refuse(StatusCode::FORBIDDEN, ""));
         }
         match request.head.method {
             Method::OPTIONS => answer::preflight(&request.head.headers),
@@ -145,26 +147,24 @@ impl<O: Opener> Polling<O> {
                 Err(_) => return answer::failed(StatusCode::BAD_REQUEST),
             };
         }
-        let opening = tokio::time::timeout(self.options.window, self.opener.open(&request, params));
-        let opened = match opening.await {
-            Ok(Ok(opened)) => opened,
-            Ok(Err(StatusCode::FORBIDDEN)) => return answer::status(Status::Forbidden),
-            Ok(Err(status)) => return answer::failed(status),
-            Err(_) => return answer::failed(StatusCode::SERVICE_UNAVAILABLE),
-        };
-        let id = match self.sessions.open(&request, opened, self.options.position_interval()) {
+        let id = match self.accept(&request, params).await {
             Ok(id) => id,
-            Err(error) => {
-                tracing::warn!(%error, "a session cannot be opened");
-                let is_too_many = error == OpenError::TooMany;
-                let status = if is_too_many { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::SERVICE_UNAVAILABLE };
-                return answer::failed(status);
-            }
+            Err(refusal) => return answer::refused(refusal),
         };
         let token = self.sessions.token(&self.tokens, id, self.options.max_age);
         let messages = Messages { messages: &[], marks_bytes: true };
         Polled { binary: None, cursor: is_counted.then_some(0), messages, status: Status::Gone, token: &token }
             .respond()
+    }
+
+    /// As for a WebSocket, the limits of connections come first: the application is not asked about a client beyond
+    /// them.
+    async fn accept(&self, request: &Request, params: Params) -> Result<SessionId, http::Response<Bytes>> {
+        request.workers.check_limits(request).map_err(not_opened)?;
+        let opening = tokio::time::timeout(self.options.window, self.opener.open(request, params));
+        let too_slow = |_| refuse(StatusCode::SERVICE_UNAVAILABLE, "the request was not decided in time");
+        let opened = opening.await.map_err(too_slow)??;
+        self.sessions.open(request, opened, self.options.position_interval()).map_err(not_opened)
     }
 
     async fn publish(&self, request: &Request, params: &Params, body: RequestBody) -> Response {
@@ -181,13 +181,21 @@ impl<O: Opener> Polling<O> {
                 return answer::failed(StatusCode::BAD_REQUEST);
             }
         };
-        let frames = batch::frames(&request.head.headers, &body, self.options.max_lines);
-        match session.publish(permit, frames, self.options.window).await {
-            Ok(status) => answer::status(status),
+        // Decode all lines first, so that an error means that none was handled.
+        match batch::frames(&request.head.headers, &body, self.options.max_lines).collect::<Result<Vec<_>, _>>() {
+            Ok(frames) => answer::status(session.publish(permit, &frames, self.options.window).await),
             Err(FrameError::Base64) => answer::not_base64(),
             Err(FrameError::Utf8) => answer::failed(StatusCode::BAD_REQUEST),
         }
     }
+}
+
+fn not_opened(error: OpenError) -> http::Response<Bytes> {
+    let is_too_many = error == OpenError::TooMany;
+    refuse(
+        if is_too_many { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::SERVICE_UNAVAILABLE },
+        &error.to_string(),
+    )
 }
 
 /// Removes the token of an ended session from the query, so that the application does not get it. The application may

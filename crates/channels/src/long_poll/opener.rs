@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use http::StatusCode;
+use bytes::Bytes;
+use http::Response;
 use wingbeat_transport::{Accept, CheckOrigin, Context, Handler, Request, SocketOptions};
 
 use super::options::LongPollOptions;
@@ -20,8 +21,8 @@ pub(crate) trait Opener: Send + Sync + 'static {
     /// `None`.
     fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool;
 
-    /// Accepts a client, or returns the status with which it is refused.
-    fn open(&self, request: &Request, params: Params) -> impl Future<Output = Result<Opened, StatusCode>> + Send;
+    /// Accepts a client, or returns the response with which its WebSocket would be refused.
+    fn open(&self, request: &Request, params: Params) -> impl Future<Output = Result<Opened, Response<Bytes>>> + Send;
 }
 
 /// An accepted client. The options are those for sessions, see [`LongPollOptions::socket_options`].
@@ -29,11 +30,17 @@ pub(crate) struct Opened {
     pub(crate) handler: Box<dyn Handler>,
     pub(crate) options: Arc<SocketOptions>,
     /// `None` for raw handlers.
-    pub(crate) send_positions: Option<SendPositions>,
+    pub(crate) hooks: Option<SocketHooks>,
 }
 
-/// Tells the client of this handler its positions in histories.
-pub(crate) type SendPositions = fn(&mut dyn Handler, &mut Context<'_>);
+/// What a session needs from the handler of a socket with channels.
+#[derive(Clone, Copy)]
+pub(crate) struct SocketHooks {
+    /// Tells the client its positions in histories.
+    pub(crate) send_positions: fn(&mut dyn Handler, &mut Context<'_>),
+    /// Whether the socket has ended. Right after a message, this means that it has not accepted the message.
+    pub(crate) has_ended: fn(&dyn Handler) -> bool,
+}
 
 /// Opens sessions of a raw handler, with the same function as its WebSockets (row R31).
 pub(crate) struct RawOpener<M> {
@@ -50,21 +57,15 @@ impl<M> RawOpener<M> {
 
 impl<M> Opener for RawOpener<M>
 where
-    M: Fn(&Request) -> Result<Accept, http::Response<bytes::Bytes>> + Send + Sync + 'static,
+    M: Fn(&Request) -> Result<Accept, Response<Bytes>> + Send + Sync + 'static,
 {
     fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool {
         check_origin.unwrap_or(&self.options.check_origin).allows(request)
     }
 
-    async fn open(&self, request: &Request, _: Params) -> Result<Opened, StatusCode> {
-        match (self.open)(request) {
-            Ok(accept) => {
-                let (handler, options) = accept.into_parts();
-                let own = options.map(|options| Arc::new(self.longpoll.socket_options(&options)));
-                let options = own.unwrap_or_else(|| self.options.clone());
-                Ok(Opened { handler, options, send_positions: None })
-            }
-            Err(_) => Err(StatusCode::FORBIDDEN),
-        }
+    async fn open(&self, request: &Request, _: Params) -> Result<Opened, Response<Bytes>> {
+        let (handler, options) = (self.open)(request)?.into_parts();
+        let own = options.map(|options| Arc::new(self.longpoll.socket_options(&options)));
+        Ok(Opened { handler, options: own.unwrap_or_else(|| self.options.clone()), hooks: None })
     }
 }

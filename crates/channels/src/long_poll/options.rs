@@ -14,8 +14,8 @@ pub struct LongPollOptions {
     /// The path segment after the mount's path. Default: `/longpoll`.
     pub path: String,
     /// How long a poll waits for messages, and how long a POST waits until its messages are accepted. Default: 10 s.
-    /// After that, a poll gets the status 204, and a POST 408. A POST has to wait if too many messages for the client
-    /// are queued; the client must poll them first.
+    /// After that, a poll gets the status 204, and a POST 408: the messages that were not accepted are dropped. A POST
+    /// has to wait if too many messages for the client are queued; the client must poll them first.
     ///
     /// A session ends if the client sends no request for one and a half times as long. After its end, its last messages
     /// can be polled for the same time.

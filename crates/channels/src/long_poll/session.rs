@@ -18,7 +18,8 @@ use tokio::time::timeout;
 use wingbeat_transport::{MemoryClient, Message, OwnedMessage, SendError};
 
 use super::answer::Status;
-use super::batch::{Frame, FrameError};
+use super::batch::Frame;
+use super::intake::Intake;
 
 /// No message is added to a response that has reached this size. The next response has the rest.
 const MAX_BATCH_BYTES: usize = 256 << 10;
@@ -27,6 +28,7 @@ const MAX_BATCH_MESSAGES: usize = 1024;
 pub(super) struct Session {
     client: MemoryClient,
     delivery: Mutex<Delivery>,
+    pub(super) intake: Intake,
     /// Locked by one POST at a time.
     posting: tokio::sync::Mutex<()>,
 }
@@ -40,8 +42,6 @@ struct Delivery {
     /// The newest of these messages, which the client may not have received yet.
     unacknowledged: VecDeque<OwnedMessage>,
     bytes: usize,
-    /// The connection no longer accepts messages from the client.
-    has_ended: bool,
 }
 
 /// Allows one POST to send messages to the session. The next POST waits until this is dropped.
@@ -83,7 +83,7 @@ impl Delivery {
 
 impl Session {
     pub(super) fn new(client: MemoryClient) -> Self {
-        Self { client, delivery: Mutex::default(), posting: tokio::sync::Mutex::default() }
+        Self { client, delivery: Mutex::default(), intake: Intake::default(), posting: tokio::sync::Mutex::default() }
     }
 
     fn delivery(&self) -> MutexGuard<'_, Delivery> {
@@ -93,11 +93,6 @@ impl Session {
     /// Whether the connection is closed and the client has received all its messages.
     pub(super) fn is_over(&self) -> bool {
         self.client.is_over() && self.delivery().unacknowledged.is_empty()
-    }
-
-    /// The connection has ended and accepts no more messages. The client may still poll the last messages from it.
-    pub(super) fn handle_end(&self) {
-        self.delivery().has_ended = true;
     }
 
     /// Returns the messages for the client as soon as there are any. Returns none if nothing comes within `window`, if
@@ -151,50 +146,46 @@ impl Session {
         timeout(window, self.posting.lock()).await.ok().map(PostPermit)
     }
 
-    /// Sends frames to the connection in order, and waits until it has handled them.
-    ///
-    /// # Errors
-    /// A frame is invalid. The frames before it were sent.
-    pub(super) async fn publish(
-        &self,
-        _permit: PostPermit<'_>,
-        frames: impl Iterator<Item = Result<Frame<'_>, FrameError>>,
-        window: Duration,
-    ) -> Result<Status, FrameError> {
-        if self.delivery().has_ended {
-            return Ok(Status::Gone);
+    /// Sends frames to the connection in order, and waits until its handler has accepted them. After any status but
+    /// [`Status::Ok`], the frames that it has not accepted are never handled.
+    pub(super) async fn publish(&self, _permit: PostPermit<'_>, frames: &[Frame<'_>], window: Duration) -> Status {
+        if self.intake.has_ended() || self.client.closed().is_some() {
+            return Status::Gone;
         }
+        let mut unsent = frames.len();
         let publish = async {
-            let mut has_sent = false;
             for frame in frames {
-                let frame = frame?;
-                if self.send(frame.as_message()).await.is_err() {
-                    return Ok(if has_sent { Status::Timeout } else { Status::Gone });
-                }
-                has_sent = true;
+                self.send(frame.as_message()).await?;
+                unsent -= 1;
             }
-            Ok(if self.is_handled().await.is_ok() { Status::Ok } else { Status::Timeout })
+            self.wait_for_replies().await
         };
-        timeout(window, publish).await.unwrap_or(Ok(Status::Timeout))
+        tokio::select! {
+            biased;
+            () = poll_fn(|cx| self.intake.poll_ended(cx)) => {}
+            _ = timeout(window, publish) => {}
+        }
+        if self.intake.give_up() || unsent > 0 { Status::Timeout } else { Status::Ok }
     }
 
     /// Waits until there is room. This may take several attempts, because the Ping of a poll can take the room first.
     async fn send(&self, message: Message<'_>) -> Result<(), SendError> {
         loop {
             poll_fn(|cx| self.client.poll_ready(cx)).await?;
-            match self.client.send(message) {
+            match self.intake.add(|| self.client.send(message)) {
                 Err(SendError::NoRoom) => {}
                 sent => return sent,
             }
         }
     }
 
-    /// Waits until the connection has handled everything that was sent before: then the Pong arrives. If the Pong
-    /// cannot arrive because too many messages wait for the next poll, it is enough that the connection has read
-    /// everything.
-    async fn is_handled(&self) -> Result<(), SendError> {
+    /// Waits until all messages are accepted, and the next poll gets their replies together: then the Pong arrives. It
+    /// need not arrive if too many messages wait for the next poll.
+    async fn wait_for_replies(&self) -> Result<(), SendError> {
         let ping = self.client.ping()?;
-        poll_fn(|cx| self.client.poll_taken(ping, cx)).await
+        poll_fn(|cx| self.client.poll_taken(ping, cx)).await?;
+        poll_fn(|cx| self.intake.poll_accepted(cx)).await;
+        Ok(())
     }
 }
 
@@ -232,9 +223,9 @@ mod tests {
     }
 
     /// Publishes one message.
-    async fn publish(session: &Session) -> Result<Status, FrameError> {
+    async fn publish(session: &Session) -> Status {
         let permit = session.post_permit(WINDOW).await.expect("nobody else says anything");
-        session.publish(permit, std::iter::once(Ok(Frame::Text("[]"))), WINDOW).await
+        session.publish(permit, &[Frame::Text("[]")], WINDOW).await
     }
 
     fn expected(texts: &[&str], cursor: u64) -> (Vec<String>, u64) {
@@ -310,7 +301,7 @@ mod tests {
         let begun = Instant::now();
         assert_eq!(poll(&session, None).await, expected(&[], 1));
         assert_eq!(begun.elapsed(), Duration::ZERO);
-        assert_eq!(publish(&session).await, Ok(Status::Gone));
+        assert_eq!(publish(&session).await, Status::Gone);
     }
 
     #[tokio::test(start_paused = true)]
@@ -330,7 +321,8 @@ mod tests {
         let (stream, session) = session();
         let begun = Instant::now();
         let status = publish(&session).await;
-        assert_eq!((status, begun.elapsed()), (Ok(Status::Timeout), WINDOW));
+        assert_eq!((status, begun.elapsed()), (Status::Timeout, WINDOW));
+        assert!(!session.intake.begin_message(), "the handler skips it when it arrives");
         // The connection ends while a POST waits, so its message is never accepted.
         let waiting = tokio::spawn({
             let session = session.clone();
@@ -338,7 +330,7 @@ mod tests {
         });
         tokio::task::yield_now().await;
         drop(stream);
-        assert_eq!(waiting.await.expect("no panic"), Ok(Status::Timeout));
+        assert_eq!(waiting.await.expect("no panic"), Status::Timeout);
         assert_eq!(begun.elapsed(), WINDOW, "at once");
     }
 }

@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use wingbeat_transport::{MemoryLimits, OpenError, Request, Upgrade, memory};
 
-use super::handler::{Positions, SessionHandler};
+use super::handler::{PolledSocket, SessionHandler};
 use super::opener::Opened;
 use super::session::Session;
 use crate::random::random_bytes;
@@ -79,15 +79,18 @@ impl Sessions {
         opened: Opened,
         position_interval: Duration,
     ) -> Result<SessionId, OpenError> {
-        let Opened { handler, options, send_positions } = opened;
+        let Opened { handler, options, hooks } = opened;
         let id = random();
         let (stream, client) = memory(MemoryLimits::default());
-        self.shard(id).insert(id, Arc::new(Session::new(client)));
+        let owned = Arc::new(Session::new(client));
+        let session = Arc::downgrade(&owned);
+        self.shard(id).insert(id, owned);
         // From here on the handler removes the session from the table when it is dropped.
         let (sessions, runtime) = (Arc::downgrade(self), Handle::current());
-        let positions =
-            send_positions.map(|send| Positions { send, interval: position_interval, sent_at: Instant::now() });
-        let handler = Box::new(SessionHandler { handler, sessions, id, runtime, is_open: false, positions });
+        let socket = hooks.map(|hooks| PolledSocket { hooks, interval: position_interval, sent_at: Instant::now() });
+        let (is_open, is_in_message) = (false, false);
+        let handler =
+            Box::new(SessionHandler { handler, sessions, session, id, runtime, is_open, is_in_message, socket });
         let upgrade = Upgrade::without_handshake(handler, options).with_client_of(request);
         let count = self.opened.fetch_add(1, Ordering::Relaxed);
         let worker = request.workers.ids().nth(count % request.workers.len()).expect("there is at least one worker");
@@ -106,7 +109,7 @@ impl Sessions {
     pub(super) fn handle_end(self: &Arc<Self>, id: SessionId, runtime: &Handle) {
         let session = self.shard(id).get(&id).cloned();
         let Some(session) = session else { return };
-        session.handle_end();
+        session.intake.handle_end();
         let (sessions, max_wait) = (Arc::downgrade(self), self.max_wait);
         runtime.spawn(async move {
             tokio::time::sleep(max_wait).await;

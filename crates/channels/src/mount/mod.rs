@@ -20,7 +20,7 @@ use crate::callback::{catch, poll_once};
 use crate::error::Error;
 use crate::handle::EndpointState;
 use crate::limits::{CountedConnection, Limit, Limits};
-use crate::long_poll::{LongPollMount, Opened, Opener};
+use crate::long_poll::{LongPollMount, Opened, Opener, SocketHooks};
 use crate::multiplexer::listing::list;
 use crate::multiplexer::{AcceptedClient, Multiplexer};
 use crate::params::{Param, Params};
@@ -139,10 +139,10 @@ impl<S: Socket> Opener for SocketMount<S> {
         check_origin.unwrap_or(&self.0.options.check_origin).allows(request)
     }
 
-    async fn open(&self, request: &Request, params: Params) -> Result<Opened, StatusCode> {
+    async fn open(&self, request: &Request, params: Params) -> Result<Opened, http::Response<Bytes>> {
         let mounted = self.0.clone();
-        let serializer = mounted.choose(params.param("vsn")).ok_or(StatusCode::FORBIDDEN)?;
-        mounted.admit(request).map_err(|refusal| refusal.status())?;
+        let serializer = mounted.choose(params.param("vsn")).ok_or_else(|| empty(StatusCode::FORBIDDEN))?;
+        mounted.admit(request).map_err(|refusal| plain_response(&refusal))?;
         let mut request = request.clone();
         let auth_token = take_header_token(&mut request.head.headers, &mounted.options);
         let info = mounted.connect_info(request, &params, auth_token);
@@ -152,14 +152,12 @@ impl<S: Socket> Opener for SocketMount<S> {
                 let options = mounted.polled_options.clone();
                 let accepted = AcceptedClient { mounted, socket, id, serializer, transport, counted };
                 let handler = Box::new(Multiplexer::new(accepted));
-                Ok(Opened { handler, options, send_positions: Some(Multiplexer::<S>::send_positions) })
+                let (send_positions, has_ended) = (Multiplexer::<S>::send_positions, Multiplexer::<S>::has_ended);
+                Ok(Opened { handler, options, hooks: Some(SocketHooks { send_positions, has_ended }) })
             }
-            // All other refusals get 403, as in Phoenix.
-            Some(Err(refusal)) => Err(match refusal.status() {
-                StatusCode::TOO_MANY_REQUESTS => StatusCode::TOO_MANY_REQUESTS,
-                _ => StatusCode::FORBIDDEN,
-            }),
-            None => Err(StatusCode::INTERNAL_SERVER_ERROR),
+            // As in Phoenix, the error handler is only for WebSockets.
+            Some(Err(refusal)) => Err(plain_response(&refusal)),
+            None => Err(empty(StatusCode::INTERNAL_SERVER_ERROR)),
         }
     }
 }
@@ -267,13 +265,20 @@ impl<S: Socket> Mounted<S> {
         if self.options.tells_refusals {
             return accept(head, subprotocol, Box::new(Refused::new(refusal)), self.socket_options.clone());
         }
-        let mut response = match &self.options.error_handler {
-            Some(handler) if refusal.payload().is_some() => handler(refusal),
-            _ => empty(refusal.status()),
-        };
-        refusal.add_retry_after(&mut response);
-        Answer::Respond(response)
+        Answer::Respond(match &self.options.error_handler {
+            Some(handler) if refusal.payload().is_some() => with_retry_after(handler(refusal), refusal),
+            _ => plain_response(refusal),
+        })
     }
+}
+
+fn plain_response(refusal: &Refusal) -> http::Response<Bytes> {
+    with_retry_after(empty(refusal.status()), refusal)
+}
+
+fn with_retry_after(mut response: http::Response<Bytes>, refusal: &Refusal) -> http::Response<Bytes> {
+    refusal.add_retry_after(&mut response);
+    response
 }
 
 fn accept(head: &Parts, subprotocol: Option<&str>, handler: Box<dyn Handler>, options: Arc<SocketOptions>) -> Answer {

@@ -79,6 +79,12 @@ impl<S: Socket> Multiplexer<S> {
             open.send_positions(cx);
         }
     }
+
+    /// Whether `handler`, which must be a multiplexer, ignores the messages of its client.
+    pub(crate) fn has_ended(handler: &dyn Handler) -> bool {
+        let handler: &dyn Any = handler;
+        matches!(handler.downcast_ref(), Some(Self { phase: Phase::Closed(_) }))
+    }
 }
 
 impl<S: Socket> Handler for Multiplexer<S> {

@@ -6,7 +6,12 @@ use std::hash::BuildHasher;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
+use crate::clock;
+
+/// The time between two log lines.
+const LOG_EVERY: Duration = Duration::from_secs(1);
 /// The number of maps for addresses. With several, workers seldom wait for each other's lock.
 const SHARDS: usize = 16;
 
@@ -19,6 +24,8 @@ pub(crate) struct ConnectionQuota {
     /// The group of all connections whose address is not counted.
     uncounted: Arc<Group>,
     addresses: Option<Arc<Addresses>>,
+    /// When the last refusal was logged, and how many were not logged since.
+    log: Arc<Mutex<(Option<Instant>, u64)>>,
 }
 
 /// Why no connection may be added.
@@ -65,7 +72,7 @@ impl ConnectionQuota {
             hasher: RandomState::new(),
             shards: std::array::from_fn(|_| Mutex::default()),
         });
-        Self { taken, most, uncounted, addresses: addresses.map(Arc::new) }
+        Self { taken, most, uncounted, addresses: addresses.map(Arc::new), log: Arc::default() }
     }
 
     /// The number of permits in use.
@@ -78,6 +85,7 @@ impl ConnectionQuota {
             return Some(ConnectionPermit(self.uncounted.clone()));
         }
         self.taken.fetch_sub(1, Ordering::Relaxed);
+        self.log_refusal("connections");
         None
     }
 
@@ -110,6 +118,8 @@ impl ConnectionQuota {
             if counted.connections == 0 {
                 shard.remove(&key);
             }
+            drop(shard);
+            self.log_refusal("connections_per_address");
             return false;
         }
         counted.connections += 1;
@@ -119,6 +129,20 @@ impl ConnectionQuota {
         self.taken.fetch_add(1, Ordering::Relaxed);
         *permit = ConnectionPermit(group);
         true
+    }
+
+    /// Names the limit in the log, at most once a second.
+    #[cold]
+    fn log_refusal(&self, limit: &'static str) {
+        let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = clock::now();
+        if log.0.is_some_and(|last| now < last + LOG_EVERY) {
+            log.1 += 1;
+            return;
+        }
+        let (_, unsaid) = std::mem::replace(&mut *log, (Some(now), 0));
+        drop(log);
+        tracing::warn!(limit, unsaid, "a client exceeded a limit");
     }
 }
 

@@ -20,7 +20,7 @@ use crate::http::rewound::Rewound;
 use crate::id::WorkerId;
 use crate::mount::decision::{ask, ask_http, decide};
 use crate::mount::handshake::protocol;
-use crate::mount::http_mount::{BoxError, RequestBody, ResponseBody};
+use crate::mount::http_mount::{BoxError, HttpMount, RequestBody, ResponseBody};
 use crate::mount::refusal::{TOO_MANY, refuse};
 use crate::mount::request::Source;
 use crate::mount::{PathParams, Request, Route, Upgrade};
@@ -103,7 +103,8 @@ where
         Route::Socket(mount) => mount,
         Route::Http(mount) => {
             let (head, body) = request.into_parts();
-            return ask_http(mount, mount_request(&server, head, path_params, source), RequestBody::new(body)).await;
+            let body = RequestBody::new(body, &head);
+            return answer_http(&server, mount, mount_request(&server, head, path_params, source), body).await;
         }
     };
     let upgrading = hyper::upgrade::on(&mut request);
@@ -133,6 +134,17 @@ where
             response
         }
     }
+}
+
+async fn answer_http(server: &ServerState, mount: Arc<dyn HttpMount>, request: Request, body: RequestBody) -> Response {
+    let request_head = server.note_request(&request);
+    let response = ask_http(mount, request, body).await;
+    if let Some(status) = response.body().refusal {
+        let mut refusal = http::Response::new(response.body().bytes.clone());
+        (*refusal.status_mut(), *refusal.headers_mut()) = (status, response.headers().clone());
+        server.note_refusal(request_head.as_deref(), &refusal);
+    }
+    response
 }
 
 /// Waits until hyper has written the response, then takes the stream out of hyper and passes it to the worker.

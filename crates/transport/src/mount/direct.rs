@@ -1,11 +1,12 @@
 //! Opens connections without a handshake, over any stream, for example in memory. Nothing here checks the origin, or
 //! whether the client may connect: the caller must do this before.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::connection::quota::QuotaExceeded;
+use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
 use crate::handler::Handler;
 use crate::id::WorkerId;
 use crate::mount::{Request, Upgrade};
@@ -48,6 +49,15 @@ impl Upgrade {
 }
 
 impl Workers {
+    /// Checks whether [`open`](Self::open) would accept a connection of the client that sent `request` now. Call this
+    /// first, so that a client beyond a limit causes no other work.
+    ///
+    /// # Errors
+    /// A connection limit is reached.
+    pub fn check_limits(&self, request: &Request) -> Result<(), OpenError> {
+        self.take_permit(request.counted_for).map(drop)
+    }
+
     /// Opens a connection in `worker` over `stream`. At the other end there must be a WebSocket client that sends
     /// frames from the first byte on (RFC 6455). The connection counts like any other, with the same limits and
     /// timeouts. Only the worker reads and writes the stream, and leaves input in it that it does not read yet.
@@ -61,12 +71,16 @@ impl Workers {
         stream: impl AsyncRead + AsyncWrite + Send + 'static,
     ) -> Result<(), OpenError> {
         let (peer_addr, counted_for) = upgrade.client;
-        let permit = self.quota().take_for(counted_for).map_err(|exceeded| match exceeded {
-            QuotaExceeded::Server => OpenError::Full,
-            QuotaExceeded::Address => OpenError::TooMany,
-        })?;
+        let permit = self.take_permit(counted_for)?;
         let stream = Stream::Polled(Box::new(Polled::new(stream, peer_addr, None)));
         let adoption = Adoption { stream, early: Vec::new(), upgrade, peer_addr, permit };
         adoption.post(self, worker, ()).map_err(|_| OpenError::Closed)
+    }
+
+    fn take_permit(&self, counted_for: Option<IpAddr>) -> Result<ConnectionPermit, OpenError> {
+        self.quota().take_for(counted_for).map_err(|exceeded| match exceeded {
+            QuotaExceeded::Server => OpenError::Full,
+            QuotaExceeded::Address => OpenError::TooMany,
+        })
     }
 }

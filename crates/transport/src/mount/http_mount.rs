@@ -10,11 +10,18 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use http::StatusCode;
 use http_body::{Frame, SizeHint};
 use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
+use tokio::runtime::Handle;
+use tokio::time::timeout;
 
 use crate::mount::Request;
+
+/// How long the rest of an unread body is discarded, and how long it may pause meanwhile.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
+const DISCARD_PAUSE: Duration = Duration::from_secs(5);
 
 /// Answers the requests for one path with HTTP responses only. It gets requests of any method, with their bodies. To
 /// open WebSockets, use [`Mount`](crate::Mount).
@@ -32,11 +39,18 @@ pub type HttpAnswer = Pin<Box<dyn Future<Output = http::Response<ResponseBody>> 
 
 pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
+type Body = UnsyncBoxBody<Bytes, BoxError>;
+
 /// The body of a request. The server does not read it before you call [`read`](Self::read).
+///
+/// If you respond without reading all of it, the server discards the rest for up to 30 s. Otherwise a client that still
+/// sends would get a reset instead of the response.
 pub struct RequestBody {
-    body: UnsyncBoxBody<Bytes, BoxError>,
+    body: Body,
     /// The smallest size in bytes that the request head allows.
     announced: u64,
+    /// The client sends, or is about to. It does not while it waits for `100 Continue`.
+    is_arriving: bool,
 }
 
 /// The body was not read to its end. Respond with 400. The connection may be closed after the response.
@@ -55,28 +69,46 @@ pub enum BodyError {
 }
 
 impl RequestBody {
-    pub(crate) fn new<B>(body: B) -> Self
+    pub(crate) fn new<B>(body: B, head: &http::request::Parts) -> Self
     where
         B: http_body::Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
     {
         let announced = body.size_hint().lower();
         let to_bytes = |frame: Frame<B::Data>| frame.map_data(|mut data| data.copy_to_bytes(data.remaining()));
-        Self { body: body.map_frame(to_bytes).map_err(Into::into).boxed_unsync(), announced }
+        let is_arriving = !body.is_end_stream() && !head.headers.contains_key(http::header::EXPECT);
+        Self { body: body.map_frame(to_bytes).map_err(Into::into).boxed_unsync(), announced, is_arriving }
     }
 
     /// Reads the whole body. If the request head already announces more than `max_bytes`, nothing is read.
     ///
     /// # Errors
     /// The body has more than `max_bytes`, or takes longer than `within`, or the client has closed the connection.
-    pub async fn read(self, max_bytes: usize, within: Duration) -> Result<Bytes, BodyError> {
+    pub async fn read(mut self, max_bytes: usize, within: Duration) -> Result<Bytes, BodyError> {
         if self.announced > max_bytes as u64 {
             return Err(BodyError::TooLarge(max_bytes));
         }
-        tokio::time::timeout(within, gather(self.body, max_bytes)).await.unwrap_or(Err(BodyError::TooSlow))
+        self.is_arriving = true;
+        let read = timeout(within, gather(&mut self.body, max_bytes)).await.unwrap_or(Err(BodyError::TooSlow));
+        self.is_arriving = matches!(read, Err(BodyError::TooLarge(_) | BodyError::TooSlow));
+        read
     }
 }
 
-async fn gather(mut body: UnsyncBoxBody<Bytes, BoxError>, max_bytes: usize) -> Result<Bytes, BodyError> {
+impl Drop for RequestBody {
+    fn drop(&mut self) {
+        if self.is_arriving
+            && let Ok(runtime) = Handle::try_current()
+        {
+            runtime.spawn(timeout(DISCARD_TIMEOUT, discard(mem::take(&mut self.body))));
+        }
+    }
+}
+
+async fn discard(mut body: Body) {
+    while let Ok(Some(Ok(_))) = timeout(DISCARD_PAUSE, body.frame()).await {}
+}
+
+async fn gather(body: &mut Body, max_bytes: usize) -> Result<Bytes, BodyError> {
     let mut gathered = Bytes::new();
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame.map_err(BodyError::Broken)?.into_data() else { continue };
@@ -104,15 +136,23 @@ impl fmt::Debug for RequestBody {
 /// The body of a response, with an optional callback that is called when the body is sent.
 #[derive(Default)]
 pub struct ResponseBody {
-    bytes: Bytes,
+    pub(crate) bytes: Bytes,
     on_taken: Option<Box<dyn FnOnce() + Send>>,
+    pub(crate) refusal: Option<StatusCode>,
 }
 
 impl ResponseBody {
     /// A body of these bytes.
     #[must_use]
     pub fn new(bytes: impl Into<Bytes>) -> Self {
-        Self { bytes: bytes.into(), on_taken: None }
+        Self { bytes: bytes.into(), ..Self::default() }
+    }
+
+    /// Marks the response as the refusal of a connection, for a mount that [opens](crate::Workers::open) connections
+    /// itself. The statistics and the observer report it as a handshake that was refused with `status`.
+    #[must_use]
+    pub fn with_refusal(self, status: StatusCode) -> Self {
+        Self { refusal: Some(status), ..self }
     }
 
     /// Calls `on_taken` when the HTTP server takes the bytes to write them. If that never happens, because the client

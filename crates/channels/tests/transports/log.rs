@@ -1,0 +1,63 @@
+//! Collects what all threads log at the level `info` and above.
+
+use std::fmt::Debug;
+use std::sync::Mutex;
+use std::time::Instant;
+
+use tracing::field::Field;
+use tracing::span::{Attributes, Id, Record};
+use tracing::{Event, Level, Metadata, Subscriber};
+
+/// Each line's level, and the limit that it names.
+static LINES: Mutex<Vec<(Level, String)>> = Mutex::new(Vec::new());
+
+struct Log;
+
+impl Subscriber for Log {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        *metadata.level() <= Level::INFO
+    }
+
+    fn event(&self, event: &Event<'_>) {
+        let mut limit = String::new();
+        event.record(&mut |field: &Field, value: &dyn Debug| {
+            if field.name() == "limit" {
+                limit = format!("{value:?}").replace('"', "");
+            }
+        });
+        LINES.lock().expect("no panic").push((*event.metadata().level(), limit));
+    }
+
+    fn new_span(&self, _: &Attributes<'_>) -> Id {
+        Id::from_u64(1)
+    }
+
+    fn record(&self, _: &Id, _: &Record<'_>) {}
+
+    fn record_follows_from(&self, _: &Id, _: &Id) {}
+
+    fn enter(&self, _: &Id) {}
+
+    fn exit(&self, _: &Id) {}
+}
+
+pub(crate) fn install() {
+    tracing::subscriber::set_global_default(Log).expect("the first subscriber");
+}
+
+/// Runs `act`, and returns the limit that the log has named meanwhile, or `-`. It may do so once a second.
+#[track_caller]
+pub(crate) fn limit_during(act: impl FnOnce()) -> String {
+    LINES.lock().expect("no panic").clear();
+    let begun = Instant::now();
+    act();
+    let mut lines = LINES.lock().expect("no panic").clone();
+    lines.retain(|(level, limit)| *level == Level::WARN && !limit.is_empty());
+    assert!(lines.len() as u64 <= begun.elapsed().as_secs() + 1, "{} lines in {:?}", lines.len(), begun.elapsed());
+    lines.pop().map_or("-".into(), |(_, limit)| limit)
+}
+
+/// The number of log lines that have named no limit since [`limit_during`] began.
+pub(crate) fn other_lines() -> usize {
+    LINES.lock().expect("no panic").iter().filter(|(_, limit)| limit.is_empty()).count()
+}

@@ -1,0 +1,125 @@
+//! `disconnect`, `kick` and an expiry hold at once, whatever the client and its channel are doing. The presences of the
+//! topic linger for an hour, and callbacks have an hour to end.
+
+use serde_json::json;
+
+use crate::Case;
+use crate::peer::{Peer, Transport};
+use crate::site::{Site, eventually};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Logout {
+    Disconnect,
+    Kick,
+    Expiry,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Idle,
+    /// The client has 90 KB to read, so it is far from the Close.
+    Behind,
+    CallbackWaits,
+    TerminateWaits,
+}
+
+/// Waits for the diff in which ada leaves.
+fn see_ada_leave(bob: &mut Peer) {
+    while bob.recv_json().expect("bob stays")[4]["leaves"]["ada"].is_null() {}
+}
+
+/// Ada is logged out, and goes on. Returns the reason that `terminate` gets, and what she still receives.
+fn log_out(transport: Transport, logout: Logout, state: State) -> String {
+    let site = Site::start(|_| {});
+    let mut bob = site.enter(Transport::WebSocket, "bob");
+    bob.join("room:2");
+    let mut ada = site.enter(transport, "ada");
+    match state {
+        State::Idle => {}
+        State::Behind => {
+            site.flood(9);
+            (0..9).for_each(|_| assert_eq!(bob.recv(), "queued"));
+        }
+        State::CallbackWaits => {
+            ada.push("room:1", if logout == Logout::Expiry { "expire_and_wait" } else { "wait" });
+            assert_eq!(site.noted(), "waits");
+        }
+        State::TerminateWaits => {
+            ada.push("room:1", "end_slowly");
+            assert_eq!(ada.ask("room:1", "ping"), "ok");
+        }
+    }
+    match logout {
+        Logout::Disconnect => site.handle.disconnect("ada").expect("the worker takes it"),
+        Logout::Kick => site.handle.kick("ada", "room:1").expect("the worker takes it"),
+        Logout::Expiry if state == State::CallbackWaits => {}
+        Logout::Expiry => drop(ada.push("room:1", "expire")),
+    }
+    see_ada_leave(&mut bob);
+    site.handle.broadcast("room:1", "secret", json!({})).expect("the worker takes it");
+    assert_eq!(bob.recv(), "secret");
+    let status = ada.push("room:1", "shout");
+    assert!(status.is_none_or(|status| status == if logout == Logout::Disconnect { 410 } else { 200 }), "{status:?}");
+    if logout == Logout::Disconnect {
+        ada.push("room:2", "phx_join");
+        ada.push("room:2", "shout");
+    }
+    if state == State::TerminateWaits {
+        assert_eq!(site.noted(), "waits");
+    }
+    site.open_gate();
+    let reason = site.noted();
+    let mut received = ada.rest();
+    if logout == Logout::Disconnect {
+        eventually(|| (site.handle.stats().disconnects == 1).then_some(()));
+    } else if !received.iter().any(|message| message == "unmatched topic") {
+        // `terminate` has noted its reason, but its task has not reported yet.
+        while received.last().is_none_or(|last| last != "unmatched topic") {
+            received.push(ada.recv());
+        }
+    }
+    bob.push("phoenix", "heartbeat");
+    let heard = bob.recv_json().expect("bob stays");
+    assert_eq!(heard[2], "phoenix", "bob hears {heard}");
+    assert_eq!(["room:1", "room:2"].map(|topic| site.handle.presence_count(topic).metas), [1, 1]);
+    format!("{reason}; {}", received.join(", "))
+}
+
+/// A callback logs ada out and broadcasts, in one turn of the worker.
+fn log_out_and_tell(transport: Transport, event: &str) -> String {
+    let site = Site::start(|_| {});
+    let (mut bob, mut ada) = (site.enter(Transport::WebSocket, "bob"), site.enter(transport, "ada"));
+    assert_eq!(bob.ask("room:1", event), "secret");
+    ada.rest().join(", ")
+}
+
+/// A push arrives together with the one that lets the channel expire, and so before the timer.
+fn push_behind_expiry(transport: Transport) -> String {
+    let site = Site::start(|_| {});
+    let (mut bob, mut ada) = (site.enter(Transport::WebSocket, "bob"), site.enter(transport, "ada"));
+    let pushes = [r#"["1","2","room:1","expire",{}]"#, r#"["1","3","room:1","shout",{}]"#];
+    match &mut ada {
+        Peer::WebSocket(client) => client.send_all(&pushes),
+        Peer::LongPoll(poller, _) => assert_eq!(poller.post(&pushes.join("\n")), 200),
+    }
+    format!("{}; {}; bob hears {:?}", site.noted(), ada.recv(), bob.rest())
+}
+
+pub(crate) fn cases() -> Vec<Case> {
+    let mut cases = vec![
+        Case::new("disconnect and broadcast", "end", |over| log_out_and_tell(over, "disconnect_and_tell")),
+        Case::new("kick and broadcast", "phx_close", |over| log_out_and_tell(over, "kick_and_tell")),
+        Case::new("a push behind an expiry", "expired; phx_error; bob hears []", push_behind_expiry),
+    ];
+    for (logout, reason, last) in [
+        (Logout::Disconnect, "closed", "end"),
+        (Logout::Kick, "kicked", "phx_close, unmatched topic"),
+        (Logout::Expiry, "expired", "phx_error, unmatched topic"),
+    ] {
+        for state in [State::Idle, State::Behind, State::CallbackWaits, State::TerminateWaits] {
+            let expected = format!("{reason}; {}{last}", if state == State::Behind { "queued, " } else { "" });
+            cases.push(Case::new(format!("{logout:?}, {state:?}"), expected, move |over| log_out(over, logout, state)));
+        }
+    }
+    cases
+}

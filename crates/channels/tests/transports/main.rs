@@ -1,0 +1,48 @@
+//! Runs each limit and each kind of ending over a WebSocket and over long poll. A row of the tables says what the
+//! client, the application and the operator see, and it must be the same for both.
+
+#[path = "../support/mod.rs"]
+mod support;
+
+mod endings;
+mod limits;
+mod log;
+mod logouts;
+mod peer;
+mod refusals;
+mod site;
+
+use peer::Transport;
+
+/// A row: runs over one transport, and returns what it has observed.
+struct Case {
+    name: String,
+    run: Box<dyn Fn(Transport) -> String>,
+    expected: String,
+}
+
+impl Case {
+    fn new(name: impl Into<String>, expected: impl Into<String>, run: impl Fn(Transport) -> String + 'static) -> Self {
+        Self { name: name.into(), run: Box::new(run), expected: expected.into() }
+    }
+}
+
+/// One test, because the rows share the log of the process.
+#[test]
+fn limits_and_endings_are_the_same_over_both_transports() {
+    log::install();
+    let mut wrong = Vec::new();
+    for case in [refusals::cases(), limits::cases(), endings::cases(), logouts::cases()].into_iter().flatten() {
+        for transport in [Transport::WebSocket, Transport::LongPoll] {
+            println!("{} over {transport:?}", case.name);
+            let observed = (case.run)(transport);
+            if observed != case.expected {
+                wrong.push(format!(
+                    "{} over {transport:?}\n  expected {}\n  observed {observed}",
+                    case.name, case.expected
+                ));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}

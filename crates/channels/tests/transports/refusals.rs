@@ -1,0 +1,73 @@
+//! Clients that may not connect.
+
+use std::time::Duration;
+
+use wingbeat_channels::{LongPollOptions, Rate, RateLimits};
+
+use crate::peer::Transport;
+use crate::site::{Setup, Site, eventually};
+use crate::support::Client;
+use crate::{Case, log};
+
+const ATTEMPTS: u64 = 10;
+
+/// The address of all clients, as a trusted proxy names it.
+const FORWARDED: &str = "x-forwarded-for: 192.0.2.7\r\n";
+
+/// While `ada` has one WebSocket, a client tries to connect again and again.
+fn attempt(transport: Transport, change: fn(&mut Setup), query: &str, fields: &str) -> String {
+    let site = Site::start(change);
+    let (mut ada, _) = Client::connect_with(site.address(), "/socket/websocket?vsn=2.0.0&name=ada", FORWARDED);
+    ada.expect_silence();
+    let mut answers = Vec::new();
+    let limit = log::limit_during(|| {
+        answers
+            .extend((0..ATTEMPTS).map(|_| transport.refusal(site.address(), query, &format!("{FORWARDED}{fields}"))));
+    });
+    answers.dedup();
+    let [(status, has_retry_after)] = answers[..] else { return format!("{answers:?}") };
+    let count =
+        || Some(site.running.stats()).map(|stats| stats.turned_away + stats.handshakes.get(&status).unwrap_or(&0));
+    eventually(|| count().filter(|count| *count == ATTEMPTS));
+    let stats = site.handle.stats();
+    let connects = stats.connects - 1 + stats.connects_refused + stats.connects_crashed;
+    let retry_after = if has_retry_after { " with Retry-After" } else { "" };
+    format!("{status}{retry_after}; limit {limit}; {connects} connects; {} other lines", log::other_lines())
+}
+
+pub(crate) fn cases() -> Vec<Case> {
+    let limit = |name, expected, change| Case::new(name, expected, move |over| attempt(over, change, "name=ada", ""));
+    let request = |query: &'static str, fields: &'static str, expected| {
+        Case::new(format!("{query} {fields:?}"), expected, move |over| attempt(over, |_| {}, query, fields))
+    };
+    let undecided = |setup: &mut Setup| {
+        setup.config.transport.handshake_timeout = Duration::from_millis(300);
+        setup.options.longpoll = Some(LongPollOptions::new().with_window(Duration::from_millis(10)));
+    };
+    vec![
+        limit("all connections", "503; limit connections; 0 connects; 0 other lines", |setup| {
+            setup.config.transport.max_connections = 1;
+        }),
+        limit("connections of an address", "429; limit connections_per_address; 0 connects; 0 other lines", |setup| {
+            setup.config.transport.max_connections_per_address = Some(1);
+        }),
+        limit("connections of an id", "429; limit connections_per_id; 10 connects; 10 other lines", |setup| {
+            setup.options.max_connections_per_id = Some(1);
+        }),
+        limit("new connections", "429 with Retry-After; limit connects; 0 connects; 0 other lines", |setup| {
+            setup.options.rate_limits = Some(RateLimits::none().with_connects(Rate::per_minute(1)));
+        }),
+        Case::new("connect takes too long", "503; limit -; 0 connects; 0 other lines", move |over| {
+            attempt(over, undecided, "name=undecided", "")
+        }),
+        request("name=banned", "", "403; limit -; 10 connects; 10 other lines"),
+        request("name=banned_for_now", "", "403 with Retry-After; limit -; 10 connects; 10 other lines"),
+        request("name=unknown", "", "401; limit -; 10 connects; 10 other lines"),
+        request("name=hasty", "", "429 with Retry-After; limit -; 10 connects; 10 other lines"),
+        request("name=unlucky", "", "500; limit -; 10 connects; 20 other lines"),
+        request("name=fatal", "", "500; limit -; 10 connects; 10 other lines"),
+        request("vsn=9.0.0", "", "403; limit -; 0 connects; 10 other lines"),
+        request("name=%FF", "", "400; limit -; 0 connects; 0 other lines"),
+        request("name=ada", "origin: http://evil.example\r\n", "403; limit -; 0 connects; 10 other lines"),
+    ]
+}

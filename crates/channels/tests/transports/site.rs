@@ -1,0 +1,192 @@
+//! A server with rooms that have presence, and the means to make their callbacks wait.
+
+use std::net::SocketAddr;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+use tokio::sync::Semaphore;
+use wingbeat_channels::{
+    Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, LongPollOptions, MountOptions, Outcome,
+    Params, Payload, PresenceOptions, Rate, RawEvent, Reason, Refusal, Reply, Routes, Running, Socket, Topic,
+    not_found,
+};
+use wingbeat_transport::Listener;
+
+use crate::peer::{Peer, Transport};
+
+/// Longer than any test.
+pub(crate) const LONG: Duration = Duration::from_secs(3600);
+
+pub(crate) struct Site {
+    pub(crate) running: Running,
+    pub(crate) handle: EndpointHandle,
+    gate: Arc<Semaphore>,
+    notes: Receiver<String>,
+}
+
+/// What a row may change.
+pub(crate) struct Setup {
+    pub(crate) config: Config,
+    pub(crate) options: MountOptions,
+}
+
+impl Site {
+    /// It has one worker, so that what a test does reaches the clients in this order.
+    pub(crate) fn start(change: impl FnOnce(&mut Setup)) -> Self {
+        let proxies = ["127.0.0.1".parse().expect("an address")];
+        let listener = Listener::tcp(([127, 0, 0, 1], 0).into()).with_trusted_proxies(proxies);
+        let options = MountOptions::new().with_longpoll(LongPollOptions::new()).with_shutdown_grace(LONG);
+        let options = options;
+        let mut setup = Setup { config: Config::new().with_listener(listener).with_threads(1), options };
+        change(&mut setup);
+        let (gate, (note, notes)) = (Arc::new(Semaphore::new(0)), channel());
+        let endpoint = Endpoint::new(setup.config)
+            .with_state(App { gate: gate.clone(), note: Mutex::new(note) })
+            .socket_with::<User>("/socket", setup.options)
+            .presence("room:*", PresenceOptions::new().with_window(Duration::ZERO).with_linger(LONG));
+        let handle = endpoint.handle();
+        Self { running: endpoint.start(not_found()).expect("a loopback port"), handle, gate, notes }
+    }
+
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.running.local_addr()
+    }
+
+    /// A client whose socket has the id `name`, and who is in `room:1`.
+    #[track_caller]
+    pub(crate) fn enter(&self, transport: Transport, name: &str) -> Peer {
+        let mut peer = transport.connect(self.address(), &format!("name={name}"));
+        peer.join("room:1");
+        peer
+    }
+
+    pub(crate) fn open_gate(&self) {
+        self.gate.add_permits(1);
+    }
+
+    /// The next thing that a channel has noted: that it waits, or why it ends.
+    #[track_caller]
+    pub(crate) fn noted(&self) -> String {
+        self.notes.recv_timeout(Duration::from_secs(20)).expect("a channel notes something in time")
+    }
+
+    /// Broadcasts `count` messages of 10 KB to `room:1`.
+    pub(crate) fn flood(&self, count: usize) {
+        for _ in 0..count {
+            self.handle
+                .broadcast("room:1", "queued", json!({ "pad": "x".repeat(10_000) }))
+                .expect("the worker takes it");
+        }
+    }
+}
+
+/// Waits for a statistic, which no event announces.
+#[track_caller]
+pub(crate) fn eventually<T>(find: impl Fn() -> Option<T>) -> T {
+    let begun = Instant::now();
+    loop {
+        if let Some(found) = find() {
+            return found;
+        }
+        assert!(begun.elapsed() < Duration::from_secs(20), "it does not happen");
+        std::thread::sleep(Duration::from_millis(2));
+    }
+}
+
+struct App {
+    gate: Arc<Semaphore>,
+    note: Mutex<Sender<String>>,
+}
+
+impl App {
+    fn note(&self, text: impl ToString) {
+        let _ = self.note.lock().expect("no panic").send(text.to_string());
+    }
+
+    async fn wait(&self) {
+        self.note("waits");
+        self.gate.acquire().await.expect("never closed").forget();
+    }
+}
+
+struct User(String);
+
+impl Socket for User {
+    type State = App;
+
+    fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<Room>("room:*");
+        routes.channel::<Room>("limited").rate_limit(Rate::per_minute(1));
+        routes.channel::<Room>("picky").rate_limit_event("ping", Rate::per_minute(1));
+    }
+
+    async fn connect(params: &Params, _: &ConnectInfo<App>) -> Result<Self, Refusal> {
+        match params.get("name").unwrap_or_default() {
+            "banned" => Err(Refusal::reason("banned")),
+            "banned_for_now" => Err(Refusal::reason("banned").with_retry_after(LONG)),
+            "unknown" => Err(Refusal::unauthorized("who?")),
+            "hasty" => Err(Refusal::rate_limited(LONG)),
+            "unlucky" => Err(Refusal::internal("no database")),
+            "fatal" => panic!("asked for"),
+            "undecided" => std::future::pending().await,
+            name => Ok(Self(name.into())),
+        }
+    }
+
+    fn id(&self) -> Option<String> {
+        Some(self.0.clone())
+    }
+}
+
+#[derive(Default)]
+struct Room {
+    ends_slowly: bool,
+}
+
+impl Channel for Room {
+    type Socket = User;
+    type In = RawEvent;
+
+    async fn join(topic: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        if topic.subtopic() == "slow" {
+            cx.state().wait().await;
+        }
+        cx.track(cx.socket().0.clone(), json!({})).map_err(Refusal::reason)?;
+        Ok(Self::default().into())
+    }
+
+    async fn handle_in(&mut self, RawEvent { event, .. }: RawEvent, cx: &mut Context<Self>) -> Outcome {
+        if event.contains("expire") {
+            cx.expire_in(Duration::ZERO);
+        }
+        match &*event {
+            "ping" => return Reply::status("ok").into(),
+            "shout" => cx.broadcast("shout", json!({})),
+            "end_slowly" => self.ends_slowly = true,
+            "wait" | "expire_and_wait" => {
+                cx.state().wait().await;
+                cx.push("late", json!({}));
+                cx.track("late", json!({})).expect("a new key");
+            }
+            // The broadcast is made in the same turn of the worker.
+            "kick_and_tell" | "disconnect_and_tell" => {
+                let (endpoint, is_kick) = (cx.endpoint(), event.starts_with("kick"));
+                if is_kick { endpoint.kick("ada", "room:1") } else { endpoint.disconnect("ada") }.expect("it is sent");
+                cx.broadcast("secret", json!({}));
+            }
+            "expire" => {}
+            "stop" => return Outcome::stop(Reason::Normal),
+            _ => return Outcome::stop(Reason::Crashed),
+        }
+        Outcome::NoReply
+    }
+
+    async fn terminate(&mut self, reason: Reason, cx: &mut Context<Self>) {
+        if self.ends_slowly {
+            cx.state().wait().await;
+        }
+        cx.state().note(reason);
+    }
+}
