@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use wingbeat_client::callback::{Client, ClientContext, Disconnected, End, Next, Options, Reason, Target, start};
 use wingbeat_client::{
-    Compression, ConnectOptions, DeflateConfig, Limits, Message, OwnedMessage, WebSocket, WebSocketOptions,
+    Compression, ConnectOptions, DeflateConfig, Limits, Message, OwnedMessage, TlsOptions, WebSocket, WebSocketOptions,
 };
 
 /// The timeout for answers. It is long, because a suite may first write its reports, or run a long case with another
@@ -24,7 +24,8 @@ fn options() -> ConnectOptions {
     (socket.handshake_timeout, socket.write_timeout) = (TIMEOUT, TIMEOUT);
     // The suite tests two clients at the same time.
     options.dial.takes_turns = false;
-    options
+    // A suite on this machine makes its own certificate.
+    options.with_tls(TlsOptions::system().danger_accept_any_certificate())
 }
 
 /// Connects a [`WebSocket`] and echoes every message until the server closes the connection. Returns the last message.

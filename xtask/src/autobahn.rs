@@ -22,6 +22,9 @@ pub(crate) struct Selection {
     /// Run every case. Large messages and their compression take minutes.
     #[arg(long, conflicts_with = "cases")]
     all: bool,
+    /// Run the cases over TLS.
+    #[arg(long, conflicts_with = "url")]
+    tls: bool,
     /// Test the server at this URL (ws://HOST:PORT/PATH) instead of our echo server.
     #[arg(long, conflicts_with = "role")]
     url: Option<String>,
@@ -60,9 +63,14 @@ impl Selection {
         SHORT_SECTIONS.iter().map(ToString::to_string).chain(deflate).collect()
     }
 
-    /// Both roles, with every case or the short set.
-    pub(crate) fn of_both(all: bool) -> Self {
-        Self { all, ..Self::default() }
+    /// Runs both roles: the short set, or if the run is thorough every case, without and with TLS.
+    pub(crate) fn run_both(workspace: &Workspace) -> Result<Tally, Failure> {
+        let all = workspace.is_thorough;
+        let mut tally = Self { all, ..Self::default() }.run(workspace)?;
+        if all {
+            tally += Self { all, tls: true, ..Self::default() }.run(workspace)?;
+        }
+        Ok(tally)
     }
 
     /// The server role, for the server at `url`. Compressed messages have up to 1 KiB.
@@ -110,8 +118,13 @@ impl Selection {
         if let Some(url) = &self.url {
             return run(url);
         }
-        let server = Server::start(&self.build(workspace, REFERENCE_APP)?, workspace.is_verbose)?;
-        run(&format!("ws://{}/echo", server.address))
+        let arguments: &[&str] = if self.tls { &["--tls"] } else { &[] };
+        let server = Server::start_with(&self.build(workspace, REFERENCE_APP)?, arguments, workspace.is_verbose)?;
+        run(&format!("{}://{}/echo", self.scheme(), server.address))
+    }
+
+    fn scheme(&self) -> &'static str {
+        if self.tls { "wss" } else { "ws" }
     }
 
     fn client(&self, workspace: &Workspace) -> Result<(bool, String), Failure> {
@@ -119,7 +132,8 @@ impl Selection {
         // The suite does not report its port, so it gets one that was free a moment ago.
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
         let mut script = script(workspace, "fuzz-client.sh");
-        script.arg(port.to_string()).args(self.cases()).arg("--").arg(client).arg(format!("ws://127.0.0.1:{port}"));
+        script.env("TLS", if self.tls { "1" } else { "" }).arg(port.to_string()).args(self.cases());
+        script.arg("--").arg(client).arg(format!("{}://127.0.0.1:{port}", self.scheme()));
         workspace.try_run(&mut script)
     }
 }

@@ -138,8 +138,8 @@ const BROWSER_STEPS: &[Step] = &[
     },
     Step {
         name: "autobahn",
-        about: "the short set of the Autobahn suite (--all: every case), as server and client",
-        run: |workspace| autobahn::Selection::of_both(workspace.is_thorough).run(workspace),
+        about: "the short set of the Autobahn suite (--all: every case, also over TLS), as server and client",
+        run: autobahn::Selection::run_both,
     },
 ];
 

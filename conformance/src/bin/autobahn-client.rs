@@ -11,7 +11,7 @@ use wingbeat_conformance::echo_client::{echo, echo_back};
 /// parallel, because most of a case is waiting.
 #[derive(Parser)]
 struct Arguments {
-    /// The URL of the fuzzing server: ws://HOST:PORT.
+    /// The URL of the fuzzing server: ws://HOST:PORT or wss://HOST:PORT.
     url: String,
 }
 

@@ -10,7 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 #[cfg(feature = "nodes")]
 use wingbeat_channels::Endpoint;
 use wingbeat_conformance::reference_app;
-use wingbeat_transport::Drain;
+use wingbeat_transport::{Drain, Listener};
 
 /// Serves the reference app, from whose Phoenix version the transcripts were recorded.
 #[derive(Parser)]
@@ -21,6 +21,10 @@ struct Arguments {
     /// Worker threads. Default: one per core.
     #[arg(long, env = "WINGBEAT_THREADS")]
     threads: Option<usize>,
+    /// Listen with TLS, with a new certificate that nobody trusts.
+    #[cfg(feature = "tls")]
+    #[arg(long)]
+    tls: bool,
     /// Listen with the inspector's proxy, which forwards connections to the app.
     #[cfg(feature = "inspector")]
     #[arg(long, env = "WINGBEAT_THROUGH_PROXY")]
@@ -45,7 +49,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
     // Listens for SIGTERM before printing the address, so that each signal causes an orderly shutdown.
     let mut terminated = signal(SignalKind::terminate())?;
-    let (mut running, handle) = reference_app::start_with(listen, threads, |endpoint| {
+    let listener = Listener::tcp(listen);
+    #[cfg(feature = "tls")]
+    let listener = if arguments.tls { listener.with_tls(self_signed()?) } else { listener };
+    let (mut running, handle) = reference_app::start_at(listener, threads, |endpoint| {
         #[cfg(feature = "nodes")]
         let endpoint = arguments.nodes.connect(endpoint);
         endpoint
@@ -56,6 +63,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
     // Sends the latest messages to the other nodes, if they are reachable.
     let _ = tokio::time::timeout(FLUSH, handle.flush()).await;
     Ok(())
+}
+
+#[cfg(feature = "tls")]
+fn self_signed() -> Result<wingbeat_transport::TlsConfig, Box<dyn Error>> {
+    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
+    Ok(wingbeat_transport::TlsConfig::from_pem(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes())?)
 }
 
 /// The connection to other nodes of the app.

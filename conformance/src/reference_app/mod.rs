@@ -18,6 +18,7 @@ use wingbeat_channels::{
     CheckOrigin, Config, Endpoint, EndpointHandle, Error, History, LongPollOptions, MountOptions, PresenceOptions,
     Refusal, Running,
 };
+use wingbeat_transport::Listener;
 
 use sockets::{AuthSocket, BearerSocket, PlainSocket, RejectSocket, UserSocket};
 
@@ -41,7 +42,19 @@ pub fn start_with(
     threads: Option<usize>,
     change: impl FnOnce(Endpoint) -> Endpoint,
 ) -> Result<(Running, EndpointHandle), Error> {
-    let mut config = Config::new().with_listen(listen).with_secret_key_base(SECRET_KEY_BASE);
+    start_at(Listener::tcp(listen), threads, change)
+}
+
+/// The same as [`start_with`], for a listener that may have TLS.
+///
+/// # Errors
+/// As [`start_with`].
+pub fn start_at(
+    listener: Listener,
+    threads: Option<usize>,
+    change: impl FnOnce(Endpoint) -> Endpoint,
+) -> Result<(Running, EndpointHandle), Error> {
+    let mut config = Config::new().with_listener(listener).with_secret_key_base(SECRET_KEY_BASE);
     if let Some(threads) = threads {
         config = config.with_threads(threads);
     }
