@@ -96,6 +96,26 @@ async fn a_server_that_reads_nothing_is_disconnected() {
     let (_peer, ()) = tokio::join!(Peer::accept(other), client);
 }
 
+/// Like TLS, the stream accepts the whole message, and then has to wait in its flush.
+#[tokio::test(start_paused = true)]
+async fn a_flush_that_had_to_wait_does_not_count_as_a_stall() {
+    let (stream, other) = duplex(1 << 10);
+    let options = WebSocketOptions::default().with_keep_alive(None);
+    let server = async {
+        let mut peer = Peer::accept(other).await;
+        peer.recv_text().await;
+        tokio::time::sleep(2 * options.write_timeout).await;
+        peer.send_text("still there").await;
+        peer
+    };
+    let client = async {
+        let mut socket = WebSocket::open(tokio::io::BufWriter::new(stream), "ws://test", &options).await.unwrap();
+        socket.send(Message::Text(&"x".repeat(4 << 10))).await.unwrap();
+        assert_eq!(socket.recv().await, Some(OwnedMessage::Text("still there".into())), "{:?}", socket.outcome());
+    };
+    tokio::join!(server, client);
+}
+
 #[tokio::test]
 async fn a_refusal_has_the_body_of_the_response() {
     for (answer, expected) in [

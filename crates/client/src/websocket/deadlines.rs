@@ -122,6 +122,10 @@ impl Deadlines {
 
     /// Call this when all output is written.
     pub(super) fn handle_written(&mut self) {
+        // A stream with a buffer, such as TLS, may have been blocked only in its flush, which accepts no new output.
+        if self.blocked_since.is_some() {
+            self.handle_progress();
+        }
         self.has_caught_up = true;
     }
 
