@@ -1,10 +1,12 @@
-//! For tests: a client that merges a state and diffs (`docs/guide/protocol.md`, "Presence").
+//! For tests, the receivers of diffs: a client that merges them into its state (`docs/guide/protocol.md`, "Presence"),
+//! and a tracker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Tracker;
 use super::delta::Key;
 use super::meta::{Meta, PhxRef};
-use super::presences::{Listed, Presences};
+use super::presences::{Listed, PresenceDiff, Presences};
 
 /// The presences by key.
 pub(super) type View = BTreeMap<Key, BTreeSet<PhxRef>>;
@@ -47,4 +49,11 @@ impl Client {
 pub(super) fn view(presences: &Presences) -> View {
     let refs = |listed: &Listed| listed.metas().iter().map(Meta::phx_ref).collect();
     presences.iter().map(|listed| (Key::from(listed.key()), refs(listed))).collect()
+}
+
+/// With a tracker, a shard also keeps the changes of a topic that is only counted.
+pub(super) struct Ignoring;
+
+impl Tracker for Ignoring {
+    async fn handle_diff(&mut self, _: &PresenceDiff, _: &Presences) {}
 }

@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::presence::PresenceOptions;
+use crate::presence::client::Ignoring;
 use crate::presence::clock::Replica;
 use crate::presence::delta::Change;
 use serde_json::json;
@@ -99,6 +100,24 @@ fn a_presence_stays_gone_if_its_node_returns_within_the_window_and_removes_it() 
     node.now += Duration::from_secs(1);
     let JoinsAndLeaves { joins, leaves } = node.changes();
     assert_eq!((joins.len(), leaves.len()), (0, 1));
+}
+
+/// With a tracker, a join and a leave cancel out in the window, but a client may have got the count between them.
+#[test]
+fn a_count_within_a_window_is_corrected_at_its_end() {
+    let mut node = Node::new(PresenceOptions::count_only());
+    node.rules.add_tracker("*", Ignoring);
+    node.track(1);
+    node.changes();
+    node.shard.end_publishing(&TOPIC.into(), node.now);
+    node.track(2);
+    assert_eq!(node.shard.count(TOPIC).metas, 2);
+    node.drop_out(2);
+    node.now += Duration::from_secs(1);
+    assert!(node.shard.begin_publishing(&TOPIC.into(), node.now));
+    let moment = Moment { now: node.now, rules: &node.rules, can_wait: true };
+    let published = node.shard.take_changes(&TOPIC.into(), moment).and_then(|changes| changes.count);
+    assert_eq!(published, Some(PresenceCount { keys: 1, metas: 1 }));
 }
 
 #[test]

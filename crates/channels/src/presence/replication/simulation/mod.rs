@@ -14,10 +14,11 @@ use tokio::time::Instant;
 use wingbeat_phoenix::Topic;
 
 use super::*;
+use crate::presence::client::Ignoring;
 use crate::presence::meta::{Meta, Object, Refs};
 use crate::presence::options::Rules;
 use crate::presence::shard::Shard;
-use crate::presence::{PresenceDiff, PresenceMode, PresenceOptions, Presences, Tracker};
+use crate::presence::{PresenceMode, PresenceOptions};
 use crate::random::Random;
 use node::{Node, Settings, View};
 
@@ -28,13 +29,6 @@ const PERIOD: Duration = Duration::from_millis(100);
 /// There are few topics and keys, so that topics and keys can have one presence or many. The last topic is rarely
 /// chosen, so it is often empty.
 const TOPICS: [&str; 8] = ["t0", "t0", "t0", "t1", "t1", "t1", "t1", "t2"];
-
-/// With a tracker, the shard also keeps the changes of a topic that is only counted.
-struct Ignoring;
-
-impl Tracker for Ignoring {
-    async fn handle_diff(&mut self, _: &PresenceDiff, _: &Presences) {}
-}
 
 fn settings(random: &mut Random) -> Settings {
     let rules = Rules::default();
