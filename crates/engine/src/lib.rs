@@ -38,7 +38,7 @@ pub fn prepare_tls() {
 /// How to connect to one kind of engine, and how to send to it.
 ///
 /// The futures run on the link's own thread, in a runtime that ends with the connection. Tasks that they spawn end with
-/// it.
+/// it, unless the engine [keeps the runtime](Self::keeps_runtime).
 pub trait Engine: fmt::Debug + Send + Sync + 'static {
     /// The engine's name in log lines and errors, such as `NATS`.
     const NAME: &'static str;
@@ -50,6 +50,13 @@ pub trait Engine: fmt::Debug + Send + Sync + 'static {
     /// [`Session::deliver`], and the end of the connection to [`Session::end`]. It needs its own timeout: the link sets
     /// none.
     fn connect(&self, session: Session) -> impl Future<Output = Result<Self::Connection, ConnectError>>;
+
+    /// Whether the next connection runs in the runtime of the last one. The link asks after each connection and each
+    /// failed attempt. Default: no. An engine whose client reconnects by itself keeps the runtime of that client, and
+    /// must end the other tasks of a connection when its session has [ended](Session::ended).
+    fn keeps_runtime(&self) -> bool {
+        false
+    }
 
     /// The size of the largest packet that the engine accepts, in bytes. Default: no limit. Several broadcasts share a
     /// packet only up to this size. A packet with a single broadcast is not checked. It is five bytes larger than the

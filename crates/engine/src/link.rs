@@ -150,8 +150,8 @@ impl<E: Engine> Calls<E> {
         &self.0.engine
     }
 
-    /// Runs `call` in the runtime of the connection, so that it ends with the connection, and so do the tasks that it
-    /// spawns. Dropping the future cancels the call.
+    /// Runs `call` in the runtime of the connection, so that it ends with the connection. The tasks that it spawns end
+    /// with the runtime. Dropping the future cancels the call.
     ///
     /// # Errors
     /// [`AdapterError::Closed`] if the link is closed. [`AdapterError::Engine`] if there is no connection, if it is
@@ -161,14 +161,19 @@ impl<E: Engine> Calls<E> {
         T: Send + 'static,
         F: Future<Output = Result<T, Fault>> + Send + 'static,
     {
-        let current = self.0.current.borrow().clone();
+        let mut changes = self.0.current.subscribe();
+        let current = changes.borrow_and_update().clone();
         let no_connection = || match self.0.outbox.state() {
             State::Closed => AdapterError::Closed,
             _ => AdapterError::Engine(Box::new(NotConnected(E::NAME))),
         };
         let OpenConnection { connection, runtime } = current.ok_or_else(no_connection)?;
         let mut task = AbortOnDrop(runtime.spawn(call(connection)));
-        (&mut task.0).await.map_err(|_| no_connection())?.map_err(AdapterError::Engine)
+        tokio::select! {
+            biased;
+            result = &mut task.0 => result.map_err(|_| no_connection())?.map_err(AdapterError::Engine),
+            _ = changes.changed() => Err(no_connection()),
+        }
     }
 }
 
@@ -183,7 +188,7 @@ impl<T> Drop for AbortOnDrop<T> {
 
 #[cfg(test)]
 mod tests {
-    use std::task::{Context, Waker};
+    use std::task::{Context, Poll, Waker};
 
     use super::*;
     use crate::{ConnectError, Packet, Session};
@@ -221,6 +226,17 @@ mod tests {
         assert!(link.send(message()).is_err() && !link.is_connected());
         link.shared.outbox.set_open(true);
         assert!(link.send(message()).is_ok() && link.is_connected());
+    }
+
+    #[tokio::test]
+    async fn a_call_ends_with_its_connection_in_a_runtime_that_stays() {
+        let link = Link::new(NoEngine, QueueLimits::default());
+        link.shared.set_current(Some(OpenConnection::new(())));
+        let (calls, mut context) = (link.calls(), Context::from_waker(Waker::noop()));
+        let mut call = Box::pin(calls.call(|()| std::future::pending::<Result<(), Fault>>()));
+        assert!(call.as_mut().poll(&mut context).is_pending());
+        link.shared.set_current(None);
+        assert!(matches!(call.as_mut().poll(&mut context), Poll::Ready(Err(AdapterError::Engine(_)))));
     }
 
     #[tokio::test]

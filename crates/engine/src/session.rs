@@ -1,7 +1,8 @@
 //! The thread of a link: it connects, sends the queue, passes on what other nodes send, and reconnects.
 //!
-//! Each connection has a runtime of its own, so that the tasks of the engine's client end with it. Delivery is at most
-//! once: a batch that was being sent when the connection was lost is dropped, because the engine may have received it.
+//! Each connection has a runtime of its own, so that the tasks of the engine's client end with it, unless the engine
+//! keeps it. Delivery is at most once: a batch that was being sent when the connection was lost is dropped, because the
+//! engine may have received it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -96,6 +97,9 @@ impl<E: Engine> Driver<E> {
             match runtime {
                 Ok(runtime) => {
                     runtime.block_on(self.connect_once(&attempted));
+                    while self.shared.engine.keeps_runtime() && self.shared.outbox.state() != State::Closed {
+                        runtime.block_on(self.connect_once(&attempted));
+                    }
                     runtime.shutdown_background();
                 }
                 Err(error) => {
@@ -137,6 +141,7 @@ impl<E: Engine> Driver<E> {
                 attempted();
             }
         }
+        session.end("the link has left the connection");
     }
 
     /// Sends the queue. Returns the reason if the connection is lost. Returns `None` if the link was closed, and the
