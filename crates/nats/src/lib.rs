@@ -9,14 +9,16 @@
 //!
 //! Errors, log lines and `Debug` output contain no credentials, so they never show a URL as it was given.
 
+mod client;
 mod log;
 mod reader;
 mod server;
+mod stream;
 mod subjects;
 
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use async_nats::{ConnectOptions, ServerAddr};
@@ -163,8 +165,8 @@ impl Nats {
     }
 
     /// Sets how many servers of a NATS cluster store the log of topics with
-    /// [history](wingbeat_channels::Endpoint::with_history). With 3, the log survives the loss of one server. Default:
-    /// 1.
+    /// [history](wingbeat_channels::Endpoint::with_history). With 3, the log survives the loss of one server. A node
+    /// adds replicas to a log that has fewer, and removes none. Default: 1.
     #[must_use]
     pub fn with_log_replicas(mut self, servers: usize) -> Self {
         self.options.log_replicas = servers;
@@ -216,6 +218,7 @@ impl Options {
             subjects: Subjects::new(&cluster),
             node: self.node.clone(),
             max_envelope_bytes: self.max_envelope_bytes,
+            client: Mutex::default(),
         })
     }
 }

@@ -1,37 +1,22 @@
 //! The connection to NATS: it sends the broadcasts of this node, and delivers those of other nodes in order, through
-//! one subscription. The NATS client does not reconnect by itself: the link does, and calls `connect` again, which
-//! checks the limits and permissions of the server that it finds.
+//! one subscription. Whenever the client has connected, `connect` checks the limits and permissions of its server.
 
+use std::fmt;
 #[cfg(feature = "credentials")]
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use async_nats::{Client, ConnectErrorKind, ConnectOptions, Event, RequestErrorKind, ServerAddr, Subject, Subscriber};
+use async_nats::{ConnectOptions, RequestErrorKind, ServerAddr, Subject, Subscriber, jetstream};
 use futures_util::StreamExt as _;
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Session};
 
 use crate::OVERHEAD_BYTES;
+use crate::client::Client;
 use crate::reader::Reader;
 use crate::subjects::Subjects;
 
-/// The timeout for connecting to each server, and for each response.
-const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The time between two pings. A connection that has not answered two of them is lost.
-const PING_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The size of the NATS client's own queue, in commands. When it is full, broadcasts wait in the queue of the link,
-/// which also has a limit in bytes.
-const CLIENT_CAPACITY: usize = 256;
-
-/// The size of the client's read buffer. It is small, so that the messages that the client reads in one turn fit into
-/// the buffer of a subscription.
-const READ_BYTES: u16 = 16 << 10;
-
 /// The servers of one cluster, and how to log in.
-#[derive(Debug)]
 pub(crate) struct Servers {
     pub(crate) addresses: Vec<ServerAddr>,
     pub(crate) options: ConnectOptions,
@@ -40,24 +25,34 @@ pub(crate) struct Servers {
     pub(crate) subjects: Subjects,
     pub(crate) node: String,
     pub(crate) max_envelope_bytes: usize,
+    /// The client, once it has been connected, and the content of the credentials file with which it logs in.
+    pub(crate) client: Mutex<Option<(Client, Option<String>)>>,
+}
+
+/// Prints no credentials.
+impl fmt::Debug for Servers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Servers").field("addresses", &self.addresses).finish_non_exhaustive()
+    }
 }
 
 /// The connection to one of the servers.
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
-    pub(crate) client: Client,
+    client: async_nats::Client,
+    pub(crate) jetstream: jetstream::Context,
     /// The reader of the log, while no read is running.
     reader: Arc<Mutex<Option<Reader>>>,
 }
 
 impl Connection {
     pub(crate) fn take_reader(&self) -> Option<Reader> {
-        self.reader.lock().unwrap_or_else(PoisonError::into_inner).take()
+        lock(&self.reader).take()
     }
 
     /// Stores the reader for the next read.
     pub(crate) fn keep_reader(&self, reader: Reader) {
-        *self.reader.lock().unwrap_or_else(PoisonError::into_inner) = Some(reader);
+        *lock(&self.reader) = Some(reader);
     }
 }
 
@@ -67,17 +62,10 @@ impl Engine for Servers {
     type Connection = Connection;
 
     async fn connect(&self, session: Session) -> Result<Connection, ConnectError> {
-        // The server may require TLS even if the URL does not.
-        wingbeat_engine::prepare_tls();
-        let client = self.options(&session).await?.connect(&self.addresses[..]).await.map_err(|error| {
-            use ConnectErrorKind::{Authentication, AuthorizationViolation, Configuration, ServerParse, Tls};
-            match error.kind() {
-                Authentication | AuthorizationViolation | Configuration | ServerParse | Tls => {
-                    ConnectError::Refused(error.into())
-                }
-                _ => ConnectError::Unreachable(error.into()),
-            }
-        })?;
+        let shared = self.client().await?;
+        shared.take_connection().await?;
+        let (client, jetstream, lost) = (shared.nats.clone(), shared.jetstream.clone(), session.clone());
+        tokio::spawn(async move { lost.end(shared.lost().await) });
         let (max, expected) = (client.max_payload(), self.max_envelope_bytes.saturating_add(OVERHEAD_BYTES));
         if max < expected {
             let error = format!("expected a max_payload of {expected} bytes or more, the server has {max}");
@@ -89,7 +77,7 @@ impl Engine for Servers {
         // Without `unconstrained`, tokio interrupts this task during a burst, and the buffer of the subscription
         // overflows.
         tokio::spawn(tokio::task::unconstrained(deliver));
-        let connection = Connection { client, reader: Arc::default() };
+        let connection = Connection { client, jetstream, reader: Arc::default() };
         tokio::select! {
             biased;
             // If NATS refuses the subscription, it reports that before it answers the later requests.
@@ -101,6 +89,10 @@ impl Engine for Servers {
                 self.confirm(&connection).await
             } => confirmed.map_err(ConnectError::Unreachable).map(|()| connection),
         }
+    }
+
+    fn keeps_runtime(&self) -> bool {
+        lock(&self.client).is_some()
     }
 
     fn max_packet_bytes(&self, Connection { client, .. }: &Connection) -> usize {
@@ -129,61 +121,51 @@ impl Engine for Servers {
 }
 
 impl Servers {
-    /// Returns the options of one connection.
-    async fn options(&self, session: &Session) -> Result<ConnectOptions, ConnectError> {
-        #[cfg_attr(not(feature = "credentials"), expect(unused_mut))]
-        let mut options = self.options.clone();
+    /// Returns the client. The first call that reaches a server creates it.
+    async fn client(&self) -> Result<Client, ConnectError> {
+        let (options, credentials) = self.log_in().map_err(ConnectError::Refused)?;
+        let known = lock(&self.client).clone();
+        match known {
+            Some((client, used)) if used == credentials => Ok(client),
+            // A client cannot change its credentials. It ends with the runtime, and the next attempt creates another.
+            Some(_) => {
+                *lock(&self.client) = None;
+                Err(ConnectError::Unreachable("the credentials file has changed".into()))
+            }
+            None => {
+                let options = options.name(format!("wingbeat {}", self.node));
+                let client = Client::connect(&self.addresses, options, &self.subjects).await?;
+                *lock(&self.client) = Some((client.clone(), credentials));
+                Ok(client)
+            }
+        }
+    }
+
+    /// Returns the options with which to log in now, and the content of the credentials file if there is one.
+    fn log_in(&self) -> Result<(ConnectOptions, Option<String>), Fault> {
         #[cfg(feature = "credentials")]
         if let Some(path) = &self.credentials_file {
-            options = options.credentials_file(path).await.map_err(|error| {
-                ConnectError::Refused(format!("cannot read the credentials file {}: {error}", path.display()).into())
-            })?;
+            let unreadable = |error| format!("cannot read the credentials file {}: {error}", path.display());
+            let credentials = std::fs::read_to_string(path).map_err(unreadable)?;
+            return Ok((self.options.clone().credentials(&credentials).map_err(unreadable)?, Some(credentials)));
         }
-        let is_connected = Arc::new(AtomicBool::new(false));
-        let (session, was_connected) = (session.clone(), is_connected.clone());
-        // NATS reports a subject that is not allowed in quotes.
-        let own_subject = format!("\"{}.", self.subjects);
-        let is_slow = Arc::new(AtomicBool::new(false));
-        Ok(options
-            .name(format!("wingbeat {}", self.node))
-            .no_echo()
-            .connection_timeout(TIMEOUT)
-            .request_timeout(Some(TIMEOUT))
-            .ping_interval(PING_INTERVAL)
-            .client_capacity(CLIENT_CAPACITY)
-            .read_buffer_capacity(READ_BYTES)
-            .custom_inbox_prefix(self.subjects.inbox_prefix())
-            // After a lost connection the client waits for so long that the link has dropped it by then.
-            .reconnect_delay_callback(move |_| {
-                if was_connected.load(Ordering::Relaxed) { Duration::from_secs(3_600) } else { Duration::ZERO }
-            })
-            .event_callback(move |event| {
-                match event {
-                    Event::Connected => is_connected.store(true, Ordering::Relaxed),
-                    Event::Disconnected | Event::Closed => session.end("the connection was lost"),
-                    Event::LameDuckMode => session.end("the server shuts down"),
-                    // A node that may not use its own subjects cannot exchange broadcasts. One that may not use
-                    // JetStream's still can.
-                    Event::ServerError(error) if error.to_string().contains(&own_subject) => session.end(error),
-                    Event::ServerError(error) if error.to_string().contains("Permissions Violation") => {
-                        tracing::warn!(%error, "NATS does not allow all that the log of topics with history needs");
-                    }
-                    Event::SlowConsumer(_) if !is_slow.swap(true, Ordering::Relaxed) => {
-                        tracing::warn!("broadcasts of other nodes are lost: they come faster than this node reads");
-                    }
-                    _ => {}
-                }
-                async {}
-            }))
+        Ok((self.options.clone(), None))
     }
 }
 
-/// Delivers the messages for this node, and for all nodes, to the endpoint.
+/// Delivers the messages for this node, and for all nodes, to the endpoint, until the session ends.
 async fn deliver(mut subscriber: Subscriber, all_nodes: String, this_node: String, session: Session) {
-    while let Some(message) = subscriber.next().await {
+    let mut ended = pin!(session.ended());
+    // The messages that have arrived come first, so that a lost connection loses none of them.
+    while let Some(message) = tokio::select! { biased; message = subscriber.next() => message, _ = &mut ended => None }
+    {
         if *message.subject == *all_nodes || *message.subject == *this_node {
             session.deliver(&message.payload);
         }
     }
     session.end("the subscription ended");
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

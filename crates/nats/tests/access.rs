@@ -1,13 +1,11 @@
 //! Tests permissions, login and TLS with a real NATS server, and that errors show no credentials. Users have copied the
 //! permissions from the guide: if the adapter needs more, their nodes fail after an update.
 
-use std::fs;
-use std::sync::Arc;
-
 use wingbeat_channels::pubsub::Adapter as _;
-use wingbeat_channels::{Config, Endpoint, not_found};
 use wingbeat_engine::testing::{Server, a_log_keeps_its_order, a_node_serves_alone_and_comes_back};
 use wingbeat_nats::Nats;
+
+use crate::node::{Folder, Node};
 
 /// The permissions that docs/guide/nodes.md recommends.
 const RIGHTS: &str = r#"
@@ -38,29 +36,17 @@ async fn the_rights_of_the_guide_are_enough() {
 
 /// Starts an endpoint, and returns whether its adapter is connected.
 fn start(adapter: Nats) -> Result<bool, String> {
-    let adapter = Arc::new(adapter);
-    let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-    let endpoint = Endpoint::new(config).with_adapter(adapter.clone());
-    // The adapter shuts down when the last handle is dropped.
-    let _handle = endpoint.handle();
-    let _running = endpoint.start(not_found()).map_err(|error| error.to_string())?;
-    Ok(adapter.is_connected())
+    Node::try_start(adapter).map(|node| node.adapter.is_connected())
 }
 
 #[tokio::test]
 async fn tls_needs_an_authority_that_is_trusted() {
-    let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
-    let folder = std::env::temp_dir().join(format!("wingbeat-nats-tls-{}", std::process::id()));
-    let [certificate, key] = ["certificate.pem", "key.pem"].map(|name| folder.join(name));
-    fs::create_dir_all(&folder).expect("there can be a folder");
-    fs::write(&certificate, own.cert.pem()).expect("it can be written");
-    fs::write(&key, own.signing_key.serialize_pem()).expect("it can be written");
-    let config = format!("tls {{ cert_file: \"{}\", key_file: \"{}\" }}", certificate.display(), key.display());
-    let Some(server) = Server::nats(&config) else { return };
+    let folder = Folder::new("tls");
+    let (certificate, tls) = folder.certificate("127.0.0.1");
+    let Some(server) = Server::nats(&format!("tls {{ {tls} }}")) else { return };
     let url = format!("tls://{}", server.address());
     assert_eq!(start(Nats::connect(&url).with_root_certificates(&certificate)), Ok(true));
     assert_eq!(start(Nats::connect(&url)), Ok(false), "the system does not know the authority");
-    fs::remove_dir_all(&folder).expect("it can be removed");
 }
 
 #[tokio::test]

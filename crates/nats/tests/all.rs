@@ -2,3 +2,8 @@
 
 mod access;
 mod cluster;
+#[cfg(feature = "credentials")]
+mod credentials;
+mod node;
+mod servers;
+mod stream;

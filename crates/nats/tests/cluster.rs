@@ -1,18 +1,18 @@
 //! Runs the tests that all adapters share with a real NATS server: broadcasts between nodes, the log of topics with
 //! history, and a server that stops and starts again. Also tests the largest message that a server accepts.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::json;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::testing::adapter_suite;
-use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
 use wingbeat_engine::testing::{
     Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
 };
 use wingbeat_nats::Nats;
+
+use crate::node::Node;
 
 #[tokio::test]
 async fn it_does_what_every_adapter_must() {
@@ -43,27 +43,16 @@ async fn the_log_outlives_a_restart() {
     a_log_outlives_a_restart(&mut server, || Nats::connect(&url)).await;
 }
 
-/// Starts an endpoint without sockets.
-fn start(adapter: &Arc<Nats>) -> (EndpointHandle, Running) {
-    let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-    let endpoint = Endpoint::new(config).with_adapter(adapter.clone());
-    (endpoint.handle(), endpoint.start(not_found()).expect("an endpoint starts"))
-}
-
 #[tokio::test]
 async fn messages_are_no_larger_than_the_server_accepts() {
     let Some(server) = Server::nats("max_payload: 8192") else { return };
-    let connect = |max_envelope_bytes| {
-        let adapter = Arc::new(Nats::connect(server.url()).with_max_envelope_bytes(max_envelope_bytes));
-        let endpoint = start(&adapter);
-        (adapter, endpoint)
-    };
+    let connect = |bytes| Node::start(Nats::connect(server.url()).with_max_envelope_bytes(bytes));
     let (one, other) = (connect(4_096), connect(4_096));
-    let mut subscription = other.1.0.subscribe("room:1");
+    let mut subscription = other.handle.subscribe("room:1");
     // They are queued faster than they are sent, so several share a message.
     for n in 0..100 {
         let payload = json!({ "n": n, "text": "x".repeat(3_000) });
-        one.1.0.broadcast("room:1", "said", payload).expect("a broadcast");
+        one.handle.broadcast("room:1", "said", payload).expect("a broadcast");
     }
     for n in 0..100 {
         let received = timeout(Duration::from_secs(30), subscription.recv()).await;
@@ -71,6 +60,5 @@ async fn messages_are_no_larger_than_the_server_accepts() {
         let payload: serde_json::Value = broadcast.payload().parse().expect("JSON");
         assert_eq!(payload["n"], n);
     }
-    let (adapter, _endpoint) = connect(4_097);
-    assert!(!adapter.is_connected(), "4 KiB are for the headers");
+    assert!(!connect(4_097).adapter.is_connected(), "4 KiB are for the headers");
 }

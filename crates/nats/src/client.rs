@@ -1,0 +1,156 @@
+//! The NATS client of a node. It outlives its connections: it learns the other servers of a NATS cluster, and
+//! reconnects to one of them by itself. The link takes each new connection, and checks it before it uses it.
+
+use std::error::Error as _;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use async_nats::{ClientError, ConnectErrorKind, ConnectOptions, Event, ServerAddr, jetstream};
+use tokio::sync::watch;
+use wingbeat_engine::ConnectError;
+
+use crate::subjects::Subjects;
+
+/// The timeout for connecting to each server, and for each response.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time between two pings. A connection that has not answered two of them is lost.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The size of the NATS client's own queue, in commands. When it is full, broadcasts wait in the queue of the link,
+/// which also has a limit in bytes.
+const CLIENT_CAPACITY: usize = 256;
+
+/// The size of the client's read buffer. It is small, so that the messages that the client reads in one turn fit into
+/// the buffer of a subscription.
+const READ_BYTES: u16 = 16 << 10;
+
+/// A client that has been connected. Clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct Client {
+    pub(crate) nats: async_nats::Client,
+    pub(crate) jetstream: jetstream::Context,
+    state: watch::Sender<State>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum State {
+    /// The client looks for a server.
+    Away,
+    /// The client looks for a server, and the last one has refused it.
+    Refused(String),
+    /// The client has a new connection.
+    Connected,
+    /// The link has taken the connection.
+    Taken,
+    /// The connection is open, but the node cannot go on with it.
+    Unusable(String),
+}
+
+impl Client {
+    /// Connects to one of these servers.
+    pub(crate) async fn connect(
+        addresses: &[ServerAddr],
+        options: ConnectOptions,
+        subjects: &Subjects,
+    ) -> Result<Self, ConnectError> {
+        // The server may require TLS even if the URL does not.
+        wingbeat_engine::prepare_tls();
+        let state = watch::Sender::new(State::Away);
+        let events = Events { state: state.clone(), own_subject: format!("\"{subjects}."), is_slow: false.into() };
+        let options = options
+            .no_echo()
+            .connection_timeout(TIMEOUT)
+            .request_timeout(Some(TIMEOUT))
+            .ping_interval(PING_INTERVAL)
+            .client_capacity(CLIENT_CAPACITY)
+            .read_buffer_capacity(READ_BYTES)
+            .custom_inbox_prefix(subjects.inbox_prefix())
+            .event_callback(move |event| {
+                events.handle(event);
+                async {}
+            });
+        let nats = options.connect(addresses).await.map_err(connect_error)?;
+        let jetstream = jetstream::ContextBuilder::new().timeout(TIMEOUT).build(nats.clone());
+        Ok(Self { nats, jetstream, state })
+    }
+
+    /// Waits for a connection that the link has not had yet. If the client still has the last one, it leaves it.
+    pub(crate) async fn take_connection(&self) -> Result<(), ConnectError> {
+        let mut state = self.state.subscribe();
+        if matches!(*state.borrow(), State::Taken | State::Unusable(_)) {
+            self.state.send_replace(State::Away);
+            self.nats.force_reconnect().await.map_err(|error| ConnectError::Unreachable(error.into()))?;
+        }
+        let state = state.wait_for(|state| *state != State::Away).await.map(|state| state.clone());
+        if let Ok(State::Refused(reason) | State::Unusable(reason)) = state {
+            return Err(ConnectError::Refused(reason.into()));
+        }
+        self.state.send_replace(State::Taken);
+        Ok(())
+    }
+
+    /// Waits until the connection that the link has taken is lost or unusable, and returns the reason.
+    pub(crate) async fn lost(&self) -> String {
+        match self.state.subscribe().wait_for(|state| *state != State::Taken).await.as_deref() {
+            Ok(State::Refused(reason) | State::Unusable(reason)) => reason.clone(),
+            _ => "the connection was lost".to_owned(),
+        }
+    }
+}
+
+/// Turns the events of the NATS client into its state.
+struct Events {
+    state: watch::Sender<State>,
+    /// How NATS begins a subject of this cluster in an error: it writes it in quotes.
+    own_subject: String,
+    is_slow: AtomicBool,
+}
+
+impl Events {
+    fn handle(&self, event: Event) {
+        let state = match event {
+            Event::Connected => State::Connected,
+            Event::Disconnected => State::Away,
+            // An attempt to reconnect has failed. The client reports only the text of the error's kind.
+            Event::ClientError(ClientError::Other(error)) => {
+                let unreachable = [ConnectErrorKind::Dns, ConnectErrorKind::Io, ConnectErrorKind::TimedOut];
+                if unreachable.iter().any(|kind| kind.to_string() == error) {
+                    State::Away
+                } else {
+                    State::Refused(error)
+                }
+            }
+            Event::LameDuckMode => State::Unusable("the server shuts down".to_owned()),
+            // A node that may not use its own subjects cannot exchange broadcasts. One that may not use JetStream's
+            // still can.
+            Event::ServerError(error) if error.to_string().contains(&self.own_subject) => {
+                State::Unusable(error.to_string())
+            }
+            Event::ServerError(error) if error.to_string().contains("Permissions Violation") => {
+                return tracing::warn!(%error, "NATS does not allow all that the log of topics with history needs");
+            }
+            Event::SlowConsumer(_) if !self.is_slow.swap(true, Ordering::Relaxed) => {
+                return tracing::warn!("broadcasts of other nodes are lost: they come faster than this node reads");
+            }
+            _ => return,
+        };
+        self.is_slow.store(false, Ordering::Relaxed);
+        self.state.send_replace(state);
+    }
+}
+
+fn connect_error(error: async_nats::ConnectError) -> ConnectError {
+    use ConnectErrorKind::{Authentication, AuthorizationViolation, Configuration, ServerParse, Tls};
+    // This is how rustls reports a certificate that it does not accept.
+    let source = error.source().and_then(|source| source.downcast_ref::<io::Error>());
+    let is_invalid = source.is_some_and(|source| source.kind() == io::ErrorKind::InvalidData);
+    match error.kind() {
+        Authentication | AuthorizationViolation | Configuration | ServerParse | Tls => {
+            ConnectError::Refused(error.into())
+        }
+        _ if is_invalid => ConnectError::Refused(error.into()),
+        _ => ConnectError::Unreachable(error.into()),
+    }
+}

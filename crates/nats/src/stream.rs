@@ -1,0 +1,201 @@
+//! The settings of the stream that stores the log. All nodes use the same stream, also those of other releases, and it
+//! outlives them. An operator can change it or create it, and a node does not undo that:
+//!
+//! - A node writes the limits of age and size that it sets into the stream's description, too. While both agree, the
+//!   limits follow the histories of the node that connected last. Otherwise they are the operator's.
+//! - A node adds replicas, and removes none.
+//! - A node leaves all other settings as they are.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use async_nats::jetstream::response::Response;
+use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, RetentionPolicy, State};
+use async_nats::jetstream::{Context, ErrorCode};
+use serde::Deserialize as _;
+use serde_json::Value;
+use wingbeat_channels::pubsub::LogLimits;
+use wingbeat_engine::Fault;
+
+use crate::subjects::Subjects;
+
+/// How long JetStream recognises an entry that is appended again. The stream must keep its entries at least as long.
+const DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
+
+/// The longest age that a stream can have: NATS counts nanoseconds in an `i64`.
+const MAX_AGE: Duration = Duration::from_nanos(i64::MAX as u64);
+
+/// The stream of the log.
+#[derive(Debug)]
+pub(crate) struct Stream {
+    /// The settings with which this node creates the stream.
+    wanted: Config,
+    subject: async_nats::Subject,
+    /// What the last warning said, so that a node does not repeat it whenever it looks at the stream.
+    warned: Mutex<Vec<String>>,
+}
+
+impl Stream {
+    pub(crate) fn new(subjects: &Subjects, limits: LogLimits, replicas: usize) -> Self {
+        // The limit of the stream includes headers and other overhead, so it is a quarter larger.
+        let max_bytes = limits.max_bytes.saturating_add(limits.max_bytes / 4);
+        let mut wanted = Config {
+            name: subjects.stream(),
+            subjects: vec![subjects.log()],
+            max_age: limits.max_age.clamp(DUPLICATE_WINDOW, MAX_AGE),
+            max_bytes: i64::try_from(max_bytes).unwrap_or(i64::MAX),
+            max_messages: -1,
+            max_consumers: -1,
+            num_replicas: replicas,
+            duplicate_window: DUPLICATE_WINDOW,
+            ..Config::default()
+        };
+        wanted.description = Some(describe(&wanted));
+        Self { wanted, subject: subjects.log().into(), warned: Mutex::default() }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.wanted.name
+    }
+
+    pub(crate) fn subject(&self) -> async_nats::Subject {
+        self.subject.clone()
+    }
+
+    /// Creates the stream if it does not exist, and updates the settings that are not the operator's.
+    pub(crate) async fn ensure(&self, jetstream: &Context) -> Result<State, Fault> {
+        // An update replaces all settings, and the client's `Config` lacks those of newer servers. So they stay JSON.
+        let mut described: Value = match jetstream.request(format!("STREAM.INFO.{}", self.name()), &()).await? {
+            Response::Ok(described) => described,
+            Response::Err { error } if error.error_code() == ErrorCode::STREAM_NOT_FOUND => {
+                return Ok(jetstream.create_stream(&self.wanted).await?.cached_info().state.clone());
+            }
+            Response::Err { error } => return Err(error.into()),
+        };
+        let Info { mut config, state, .. } = Info::deserialize(&described)?;
+        let (updated, mut problems) = (self.updated(&config), Vec::new());
+        if updated != config {
+            match update(jetstream, described["config"].take(), &updated).await {
+                Ok(()) => config = updated,
+                // The log works with the settings that it has.
+                Err(error) => problems.push(format!("NATS refuses to change it: {error}")),
+            }
+        }
+        problems.extend(self.shortcomings(&config));
+        self.warn(problems);
+        Ok(state)
+    }
+
+    /// The settings that a stream should have which has the `current` ones.
+    fn updated(&self, current: &Config) -> Config {
+        let Self { wanted, .. } = self;
+        let mut updated = Config { num_replicas: current.num_replicas.max(wanted.num_replicas), ..current.clone() };
+        // Earlier releases write no description. Their limits are recognised if they are the same as ours.
+        if Some(&describe(current)) == current.description.as_ref().or(wanted.description.as_ref()) {
+            (updated.max_age, updated.max_bytes) = (wanted.max_age, wanted.max_bytes);
+            updated.description.clone_from(&wanted.description);
+        }
+        updated
+    }
+
+    /// The settings with which the stream does less than the histories need.
+    fn shortcomings(&self, config: &Config) -> impl Iterator<Item = String> {
+        let Self { wanted, .. } = self;
+        let Config { max_age, max_bytes, max_messages, num_replicas, duplicate_window, .. } = *config;
+        [
+            (!max_age.is_zero() && max_age < wanted.max_age)
+                .then(|| format!("expected a max_age of {:?} or more, it has {max_age:?}", wanted.max_age)),
+            (1..wanted.max_bytes)
+                .contains(&max_bytes)
+                .then(|| format!("expected max_bytes of {} or more, it has {max_bytes}", wanted.max_bytes)),
+            (max_messages > 0).then(|| format!("expected no max_msgs, it has {max_messages}")),
+            (num_replicas < wanted.num_replicas)
+                .then(|| format!("expected {} replicas, it has {num_replicas}", wanted.num_replicas)),
+            (duplicate_window < DUPLICATE_WINDOW).then(|| {
+                format!("expected a duplicate_window of {DUPLICATE_WINDOW:?} or more, it has {duplicate_window:?}")
+            }),
+            (config.discard != DiscardPolicy::Old).then(|| "expected discard old, it has new".to_owned()),
+            (config.retention != RetentionPolicy::Limits)
+                .then(|| format!("expected retention by limits, it has {:?}", config.retention)),
+        ]
+        .into_iter()
+        .flatten()
+    }
+
+    fn warn(&self, problems: Vec<String>) {
+        let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
+        if !problems.is_empty() && problems != *warned {
+            let (name, problems) = (self.name(), problems.join("; "));
+            tracing::warn!("the stream {name} does not suit the histories: {problems}; see `nats stream edit {name}`");
+        }
+        *warned = problems;
+    }
+}
+
+/// The description of a stream whose limits a node has set. Nodes of later releases must write the same text.
+fn describe(config: &Config) -> String {
+    format!("Wingbeat has set max_age to {} ms and max_bytes to {}", config.max_age.as_millis(), config.max_bytes)
+}
+
+/// Replaces those of the stream's `settings` that a node may change.
+async fn update(jetstream: &Context, mut settings: Value, updated: &Config) -> Result<(), Fault> {
+    let mut changed = serde_json::to_value(updated)?;
+    for name in ["max_age", "max_bytes", "num_replicas", "description"] {
+        settings[name] = changed[name].take();
+    }
+    match jetstream.request::<_, _, Response<Info>>(format!("STREAM.UPDATE.{}", updated.name), &settings).await? {
+        Response::Ok(_) => Ok(()),
+        Response::Err { error } => Err(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wingbeat_engine::Cluster;
+
+    use super::*;
+
+    fn stream(hours: u64, replicas: usize) -> Stream {
+        let limits = LogLimits::new(Duration::from_secs(hours * 3_600), 4_000);
+        Stream::new(&Subjects::new(&Cluster::parse("shop").unwrap()), limits, replicas)
+    }
+
+    #[test]
+    fn the_description_keeps_its_text() {
+        let description = stream(1, 1).wanted.description.unwrap();
+        assert_eq!(description, "Wingbeat has set max_age to 3600000 ms and max_bytes to 5000");
+    }
+
+    #[test]
+    fn a_stream_without_a_description_is_adopted_only_with_the_same_limits() {
+        let node = stream(1, 1);
+        let [same, other] = [1, 2].map(|hours| Config { description: None, ..stream(hours, 1).wanted });
+        assert_eq!(node.updated(&same), node.wanted);
+        assert_eq!(node.updated(&other), other);
+    }
+
+    #[test]
+    fn each_setting_that_falls_short_is_named() {
+        let node = stream(1, 3);
+        let wanted = || node.wanted.clone();
+        for (config, expected) in [
+            (wanted(), ""),
+            (Config { max_age: Duration::ZERO, max_bytes: -1, num_replicas: 5, ..wanted() }, ""),
+            (Config { max_age: DUPLICATE_WINDOW, ..wanted() }, "expected a max_age of 3600s or more, it has 120s"),
+            (Config { max_bytes: 4_999, ..wanted() }, "expected max_bytes of 5000 or more, it has 4999"),
+            (Config { max_messages: 7, ..wanted() }, "expected no max_msgs, it has 7"),
+            (Config { num_replicas: 1, ..wanted() }, "expected 3 replicas, it has 1"),
+            (
+                Config { duplicate_window: Duration::from_secs(1), ..wanted() },
+                "expected a duplicate_window of 120s or more, it has 1s",
+            ),
+            (Config { discard: DiscardPolicy::New, ..wanted() }, "expected discard old, it has new"),
+            (
+                Config { retention: RetentionPolicy::Interest, ..wanted() },
+                "expected retention by limits, it has Interest",
+            ),
+        ] {
+            assert_eq!(node.shortcomings(&config).collect::<String>(), expected);
+        }
+    }
+}

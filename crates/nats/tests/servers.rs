@@ -1,0 +1,96 @@
+//! Tests with a NATS cluster of three servers: a node moves to servers that it has learnt of, and keeps the replicas of
+//! the log.
+
+use std::process::Command;
+use std::time::Duration;
+
+use async_nats::jetstream;
+use futures_util::StreamExt as _;
+use tokio::time::timeout;
+use wingbeat_engine::testing::Server;
+use wingbeat_nats::Nats;
+
+use crate::node::{Folder, Node, TIMEOUT, eventually, free_port};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// Starts three servers. `config` returns more lines for the server with this index.
+fn cluster(config: impl Fn(usize) -> String) -> Option<[Server; 3]> {
+    let ports = [(); 3].map(|()| free_port());
+    let routes = ports.map(|port| format!("nats://127.0.0.1:{port}"));
+    let start = |index: usize| {
+        let cluster = format!("cluster {{ name: test, listen: \"127.0.0.1:{}\", routes: {routes:?} }}", ports[index]);
+        Server::nats(&format!("server_name: s{index}\n{cluster}\n{}", config(index)))
+    };
+    Some([start(0)?, start(1)?, start(2)?])
+}
+
+/// The certificate has the name `localhost`, and the servers tell each other's addresses. So a client must also keep
+/// the name under which it has learnt of a server.
+#[tokio::test]
+async fn a_node_moves_to_a_server_that_it_has_learnt_of() {
+    let folder = Folder::new("learnt");
+    let (certificate, tls) = folder.certificate("localhost");
+    let Some([mut seed, mut second, _third]) = cluster(|_| format!("tls {{ {tls} }}")) else { return };
+    let connect = |server: &Server| {
+        let url = server.url().replace("nats://127.0.0.1", "tls://localhost");
+        Node::start(Nats::connect(url).with_root_certificates(&certificate))
+    };
+    // Before 2.12, NATS lists its servers within TLS only when they change.
+    second.kill();
+    let node = connect(&seed);
+    second.start();
+    let other = connect(&second);
+    // The servers know each other by then.
+    other.reaches(&node).await;
+    seed.kill();
+    node.reaches(&other).await;
+    other.reaches(&node).await;
+}
+
+#[tokio::test]
+async fn a_node_leaves_a_server_in_lame_duck_mode() {
+    let folder = Folder::new("lame-duck");
+    let pid_files = ["0", "1", "2"].map(|name| folder.write(name, ""));
+    // The server closes no connection while the test runs.
+    let config = |index: usize| {
+        format!("pid_file: {:?}\nlame_duck_grace_period: \"5m\"\nlame_duck_duration: \"10m\"", pid_files[index])
+    };
+    let Some([seed, second, _third]) = cluster(config) else { return };
+    let [node, other] = [&seed, &second].map(|server| Node::start(Nats::connect(server.url())));
+    other.reaches(&node).await;
+    // A node checks each new connection with a request, and the seed accepts no more connections.
+    let observer = async_nats::connect(second.url()).await.expect("a connection");
+    let mut checks = observer.subscribe("wingbeat.default.nobody").await.expect("a subscription");
+    observer.flush().await.expect("it is sent");
+    let pid = std::fs::read_to_string(&pid_files[0]).expect("the server has written its id");
+    assert!(Command::new("sh").args(["-c", &format!("kill -USR2 {pid}")]).status().expect("a shell").success());
+    timeout(TIMEOUT, checks.next()).await.expect("the node connects to another server");
+    drop((checks, observer));
+    node.reaches(&other).await;
+}
+
+#[tokio::test]
+async fn a_node_adds_replicas_and_removes_none() {
+    let Some(servers) = cluster(|_| String::new()) else { return };
+    let operator = jetstream::new(async_nats::connect(servers[0].url()).await.expect("a connection"));
+    let replicas = async || {
+        let stream = eventually("the stream answers", async || operator.get_stream("wingbeat-default").await.ok());
+        stream.await.cached_info().config.num_replicas
+    };
+    let use_log = async |adapter| {
+        let node = Node::start(adapter);
+        eventually("the log answers", async || node.log(HOUR).bounds().await.ok()).await;
+    };
+    let connect = || Nats::connect(servers[1].url());
+    use_log(connect()).await;
+    assert_eq!(replicas().await, 1);
+    // NATS refuses three replicas until the third server has joined.
+    eventually("the log has three replicas", async || {
+        use_log(connect().with_log_replicas(3)).await;
+        (replicas().await == 3).then_some(())
+    })
+    .await;
+    use_log(connect()).await;
+    assert_eq!(replicas().await, 3);
+}

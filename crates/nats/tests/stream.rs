@@ -1,0 +1,103 @@
+//! Tests which settings of the log's stream a node changes, and what it does when an operator changes the stream.
+
+use std::time::Duration;
+
+use async_nats::jetstream::{self, Context};
+use futures_util::StreamExt as _;
+use serde_json::{Value, json};
+use tokio::time::timeout;
+use wingbeat_channels::pubsub::{Adapter as _, LogLimits};
+use wingbeat_engine::testing::Server;
+use wingbeat_nats::Nats;
+
+use crate::node::{Node, TIMEOUT};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+async fn operator(server: &Server) -> Context {
+    jetstream::new(async_nats::connect(server.url()).await.expect("a connection"))
+}
+
+async fn settings(operator: &Context) -> Value {
+    let mut info: Value = operator.request("STREAM.INFO.wingbeat-default", &()).await.expect("an answer");
+    info["config"].take()
+}
+
+/// Changes these settings, and returns all.
+async fn edit(operator: &Context, changes: Value) -> Value {
+    let mut config = settings(operator).await;
+    config.as_object_mut().expect("a stream").extend(changes.as_object().cloned().expect("an object"));
+    let answer: Value = operator.request("STREAM.UPDATE.wingbeat-default", &config).await.expect("an answer");
+    assert_eq!(answer["error"], Value::Null);
+    settings(operator).await
+}
+
+#[tokio::test]
+async fn the_limits_follow_the_histories_and_other_settings_stay() {
+    let Some(server) = Server::nats("") else { return };
+    let (node, operator) = (Node::start(Nats::connect(server.url())), operator(&server).await);
+    node.log(HOUR).bounds().await.expect("a log");
+    let mut changes = json!({ "max_msg_size": 2 << 20, "duplicate_window": 180e9 as u64 });
+    if operator.client().is_server_compatible(2, 10, 0) {
+        // A setting that the adapter's client does not know.
+        changes["compression"] = "s2".into();
+    }
+    let mut expected = edit(&operator, changes).await;
+    for max_age in [2 * HOUR, HOUR / 2] {
+        node.log(max_age).bounds().await.expect("a log");
+        let settings = settings(&operator).await;
+        expected["max_age"] = json!(max_age.as_nanos());
+        expected["description"] = settings["description"].clone();
+        assert_eq!(settings, expected);
+    }
+}
+
+#[tokio::test]
+async fn the_limits_of_an_operator_stay() {
+    let Some(server) = Server::nats("") else { return };
+    let (node, operator) = (Node::start(Nats::connect(server.url())), operator(&server).await);
+    for changes in [json!({ "max_bytes": 1 << 19 }), json!({ "max_age": (9 * HOUR).as_nanos() })] {
+        node.log(HOUR).bounds().await.expect("a log");
+        let expected = edit(&operator, changes).await;
+        for max_age in [HOUR, 2 * HOUR] {
+            node.log(max_age).bounds().await.expect("a log");
+            assert_eq!(settings(&operator).await, expected);
+        }
+        operator.delete_stream("wingbeat-default").await.expect("it is deleted");
+    }
+}
+
+#[tokio::test]
+async fn the_log_works_if_nats_refuses_a_change() {
+    let account = "accounts { shop { jetstream { max_file: 2MB }, users: [{ user: shop }] } }\nno_auth_user: shop";
+    let Some(server) = Server::nats(account) else { return };
+    let node = Node::start(Nats::connect(server.url()));
+    node.log(HOUR).append(1, "entry".into()).await.expect("it is appended");
+    let limits = LogLimits::new(HOUR, 64 << 20);
+    let larger = node.adapter.log(limits).expect("it has a log");
+    assert_eq!(larger.bounds().await.expect("a log").last, 1);
+}
+
+/// A second client takes an entry from the node's consumer, which is how a loss between two servers looks to the node.
+#[tokio::test]
+async fn a_delivery_that_is_lost_is_read_again() {
+    let Some(server) = Server::nats("") else { return };
+    let (node, operator) = (Node::start(Nats::connect(server.url())), operator(&server).await);
+    let log = node.log(HOUR);
+    for id in 1..=300 {
+        log.append(id, "entry".into()).await.expect("it is appended");
+    }
+    let mut offsets: Vec<_> = log.read(0).await.expect("entries").iter().map(|entry| entry.offset).collect();
+    let stream = operator.get_stream("wingbeat-default").await.expect("a stream");
+    let name = stream.consumer_names().next().await.expect("a consumer").expect("its name");
+    let consumer: jetstream::consumer::PullConsumer = stream.get_consumer(&name).await.expect("a consumer");
+    let mut taken = consumer.fetch().max_messages(1).messages().await.expect("a request");
+    taken.next().await.expect("an entry").expect("no error");
+    let read = async {
+        while let Some(&after) = offsets.last().filter(|&&after| after < 300) {
+            offsets.extend(log.read(after).await.into_iter().flatten().map(|entry| entry.offset));
+        }
+    };
+    timeout(TIMEOUT, read).await.expect("entries in time");
+    assert_eq!(offsets, Vec::from_iter(1..=300));
+}
