@@ -10,6 +10,7 @@
 //! Errors, log lines and `Debug` output contain no credentials, so they never show a URL as it was given.
 
 mod log;
+mod names;
 mod server;
 
 use std::path::PathBuf;
@@ -25,7 +26,8 @@ use wingbeat_channels::pubsub::{
 use wingbeat_engine::{Cluster, Fault, Link, Outgoing, QueueLimits, UnusableLog, random_node_name};
 
 use crate::log::RedisLog;
-use crate::server::{Names, Servers};
+use crate::names::Names;
+use crate::server::Servers;
 
 /// An adapter that connects nodes through Redis 6 or later, or Valkey.
 ///

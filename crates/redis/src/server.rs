@@ -8,7 +8,9 @@ use std::time::Duration;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, ConnectionAddr, ConnectionInfo, PushInfo, PushKind, RedisError, Value};
 use tokio::time::sleep;
-use wingbeat_engine::{Cluster, ConnectError, Engine, Fault, Packet, Session};
+use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Session};
+
+use crate::names::Names;
 
 /// The timeout for connecting to each server, and for each response.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -22,36 +24,6 @@ pub(crate) struct Servers {
     pub(crate) addresses: Vec<ConnectionInfo>,
     pub(crate) names: Names,
     pub(crate) node: String,
-}
-
-/// Builds the names of a cluster's keys and channels. Nodes of different releases meet on them, and users have allowed
-/// exactly their prefix in Redis (docs/guide/nodes.md), so they must stay the same. The braces put all keys into one
-/// hash slot.
-#[derive(Clone, Debug)]
-pub(crate) struct Names(String);
-
-impl Names {
-    pub(crate) fn new(cluster: &Cluster) -> Self {
-        Self(format!("wingbeat:{{{cluster}}}"))
-    }
-
-    fn all_nodes(&self) -> String {
-        format!("{}:all", self.0)
-    }
-
-    fn node(&self, name: &str) -> String {
-        format!("{}:node:{name}", self.0)
-    }
-
-    /// A key of the log.
-    pub(crate) fn log(&self, part: &str) -> String {
-        format!("{}:log:{part}", self.0)
-    }
-
-    /// A channel without subscribers.
-    fn probe_channel(&self) -> String {
-        format!("{}:nobody", self.0)
-    }
 }
 
 impl Engine for Servers {
