@@ -67,7 +67,7 @@ pub trait Engine: fmt::Debug + Send + Sync + 'static {
         usize::MAX
     }
 
-    /// Sends packets in order. Waits while the engine accepts no more data.
+    /// Sends one or more packets, in order. Waits while the engine accepts no more data.
     fn send(&self, connection: &Self::Connection, packets: &[Packet]) -> impl Future<Output = Result<(), Fault>>;
 
     /// Waits until the engine has received everything that was sent. It needs its own timeout: the link sets none.

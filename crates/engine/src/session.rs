@@ -153,7 +153,8 @@ impl<E: Engine> Driver<E> {
             loop {
                 let batch = self.receiver.next_batch().await;
                 let packets = pack(&batch.messages, shared.engine.max_packet_bytes(connection));
-                let mut sent = shared.engine.send(connection, &packets).await;
+                // A flush can be all that a batch has.
+                let mut sent = if packets.is_empty() { Ok(()) } else { shared.engine.send(connection, &packets).await };
                 if sent.is_ok() && batch.is_awaited() {
                     sent = shared.engine.confirm(connection).await;
                 }
