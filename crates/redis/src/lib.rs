@@ -9,12 +9,17 @@
 //!
 //! Errors, log lines and `Debug` output contain no credentials, so they never show a URL as it was given.
 
+mod dial;
 mod log;
 mod names;
+mod primary;
+mod sentinel;
 mod server;
+mod settings;
+mod slots;
 
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use std::{fmt, fs};
 
@@ -27,9 +32,11 @@ use wingbeat_engine::{Cluster, Fault, Link, Outgoing, QueueLimits, UnusableLog, 
 
 use crate::log::RedisLog;
 use crate::names::Names;
+use crate::primary::Directory;
 use crate::server::Servers;
+use crate::settings::Warnings;
 
-/// An adapter that connects nodes through Redis 6 or later, or Valkey.
+/// An adapter that connects nodes through Redis 6.2 or later, or Valkey.
 ///
 /// It connects when the endpoint starts, which waits up to 5 s for the connection, and reconnects by itself. While
 /// Redis cannot be reached, the endpoint serves only its own clients, and broadcasts on topics without
@@ -61,8 +68,12 @@ impl fmt::Debug for Redis {
 
 impl Redis {
     /// Creates an adapter that connects when the endpoint starts. `servers` is a URL such as `redis://10.0.0.5:6379`,
-    /// or several, separated by commas: a primary and its replicas. The adapter uses the one that is currently the
-    /// primary. `rediss://` requires TLS. A URL can contain a user and a password before the host.
+    /// or several, separated by commas. `rediss://` requires TLS. A URL can contain a user and a password before the
+    /// host. The adapter finds the primary, and follows a failover. The URLs name one of these:
+    ///
+    /// - a primary and its replicas,
+    /// - Sentinels, with the name of the primary after one of them: `redis://10.0.0.5:26379?sentinel=mymaster`,
+    /// - one or more servers of a Redis Cluster.
     #[must_use]
     pub fn connect(servers: impl Into<String>) -> Self {
         let options = Options {
@@ -165,7 +176,12 @@ impl Options {
             })
         });
         let addresses = addresses.collect::<Result<_, Fault>>()?;
-        Ok(Servers { addresses, names: Names::new(&cluster), node: self.node.clone() })
+        let sentinel = self.servers.split(',').find_map(|url| {
+            let url = redis::parse_redis_url(url.trim())?;
+            url.query_pairs().find(|(key, _)| key == "sentinel").map(|(_, name)| name.into_owned())
+        });
+        let directory = Directory { addresses, sentinel, certificates: tls, learnt: Mutex::default() };
+        Ok(Servers { directory, names: Names::new(&cluster), node: self.node.clone(), warnings: Warnings::default() })
     }
 
     fn address(&self, url: &str, tls: Option<TlsCertificates>) -> Result<ConnectionInfo, redis::RedisError> {

@@ -51,10 +51,9 @@ impl SharedLog for RedisLog {
         command.arg(self.key("entries")).arg(self.key("index"));
         command.arg(&entry[..]).arg(millis(self.limits.max_age)).arg(self.limits.max_bytes);
         command.arg(millis(DUPLICATE_WINDOW));
-        Box::pin(
-            self.calls
-                .call(move |mut connection| async move { Ok(command.exec_async(&mut connection.commands).await?) }),
-        )
+        Box::pin(self.calls.call(move |mut connection| async move {
+            command.exec_async(&mut connection.commands).await.map_err(|error| connection.handle_error(error))
+        }))
     }
 
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
@@ -78,7 +77,8 @@ impl SharedLog for RedisLog {
         command.arg("STREAMS").arg(self.key("entries")).arg(format!("{after}-0"));
         Box::pin(self.calls.call(move |connection| async move {
             let mut reader = connection.take_reader().await?;
-            let streams: Option<Vec<(Value, Vec<Entry>)>> = command.query_async(&mut reader).await?;
+            let streams: Option<Vec<(Value, Vec<Entry>)>> =
+                command.query_async(&mut reader).await.map_err(|error| connection.handle_error(error))?;
             // A cancelled read never gets here. That drops its connection, on which the response may still arrive.
             connection.keep_reader(reader);
             let entries = streams.into_iter().flatten().flat_map(|(_, entries)| entries);

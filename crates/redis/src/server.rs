@@ -1,29 +1,37 @@
 //! The connection to Redis: it sends the broadcasts of this node, and delivers those of other nodes in order, through
 //! one connection to the primary.
 
-use std::collections::HashMap;
+use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use redis::aio::MultiplexedConnection;
-use redis::{AsyncConnectionConfig, Client, ConnectionAddr, ConnectionInfo, PushInfo, PushKind, RedisError, Value};
+use redis::{ConnectionInfo, PushInfo, PushKind, RedisError, Value};
 use tokio::time::sleep;
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Session};
 
+use crate::dial::{connect_error, dial};
 use crate::names::Names;
+use crate::primary::{self, Directory};
+use crate::sentinel;
+use crate::settings::Warnings;
 
-/// The timeout for connecting to each server, and for each response.
-const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The time between two pings, which detect a lost connection.
-const PING_INTERVAL: Duration = Duration::from_secs(10);
+/// The time between two checks that the server still answers, and is still the primary.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The servers of one cluster. At any time one of them is the primary.
-#[derive(Debug)]
 pub(crate) struct Servers {
-    pub(crate) addresses: Vec<ConnectionInfo>,
+    pub(crate) directory: Directory,
     pub(crate) names: Names,
     pub(crate) node: String,
+    pub(crate) warnings: Warnings,
+}
+
+/// Prints no credentials.
+impl fmt::Debug for Servers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Servers").field("names", &self.names).finish_non_exhaustive()
+    }
 }
 
 impl Engine for Servers {
@@ -32,12 +40,22 @@ impl Engine for Servers {
     type Connection = Connection;
 
     async fn connect(&self, session: Session) -> Result<Connection, ConnectError> {
-        let (mut connection, address) = self.connect_to_primary(&session).await?;
+        let key = self.names.log("state");
+        let address = self.directory.primary(&key).await?;
+        let receiver = session.clone();
+        let mut commands = dial(&address, move |push| handle_push(&receiver, push)).await.map_err(connect_error)?;
+        let hello = primary::check(&mut commands, &key).await.map_err(ConnectError::Unreachable)?;
+        self.warnings.check(&mut commands, &hello.version).await;
         // One connection for both channels keeps the order in which their messages were sent.
         let channels = [self.names.all_nodes(), self.names.node(&self.node)];
-        connection.subscribe(&channels[..]).await.map_err(connect_error)?;
-        tokio::spawn(ping(connection.clone(), session));
-        let connection = Connection { commands: connection, address, reader: Arc::default() };
+        commands.subscribe(&channels[..]).await.map_err(connect_error)?;
+        tokio::spawn(watch(commands.clone(), key, session.clone()));
+        if let Some(name) = &self.directory.sentinel {
+            for sentinel in &self.directory.addresses {
+                tokio::spawn(sentinel::watch(sentinel.clone(), name.clone(), address.addr().clone(), session.clone()));
+            }
+        }
+        let connection = Connection { commands, address, session, reader: Arc::default() };
         self.confirm(&connection).await.map_err(ConnectError::Refused)?;
         Ok(connection)
     }
@@ -63,44 +81,31 @@ impl Engine for Servers {
     }
 }
 
-impl Servers {
-    /// Connects to the server that is the primary. A message that is published on a replica does not reach the other
-    /// servers.
-    async fn connect_to_primary(
-        &self,
-        session: &Session,
-    ) -> Result<(MultiplexedConnection, ConnectionInfo), ConnectError> {
-        let mut last_error = ConnectError::Refused("expected the URL of a server".into());
-        for address in &self.addresses {
-            match connect(address, Some(session)).await {
-                Ok((connection, Role::Primary)) => return Ok((connection, address.clone())),
-                Ok((_, Role::Replica)) => {
-                    let error = format!("expected a primary, {} is a replica", address.addr());
-                    last_error = ConnectError::Unreachable(error.into());
-                }
-                Err(error) => last_error = error,
-            }
-        }
-        Err(last_error)
-    }
-}
-
 /// The connection to the primary.
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
     pub(crate) commands: MultiplexedConnection,
     address: ConnectionInfo,
+    session: Session,
     /// A second connection, for commands that block. It is `None` while such a command runs.
     reader: Arc<Mutex<Option<MultiplexedConnection>>>,
 }
 
 impl Connection {
+    /// Handles the error of a command. If it shows that another server is the primary, the connection ends.
+    pub(crate) fn handle_error(&self, error: RedisError) -> Fault {
+        if primary::is_elsewhere(&error) {
+            self.session.end(&error);
+        }
+        error.into()
+    }
+
     /// Returns a connection for a command that blocks.
     pub(crate) async fn take_reader(&self) -> Result<MultiplexedConnection, Fault> {
         let reader = self.reader.lock().unwrap_or_else(PoisonError::into_inner).take();
         match reader {
             Some(reader) => Ok(reader),
-            None => Ok(connect(&self.address, None).await?.0),
+            None => Ok(dial(&self.address, drop).await?),
         }
     }
 
@@ -108,36 +113,6 @@ impl Connection {
     pub(crate) fn keep_reader(&self, reader: MultiplexedConnection) {
         *self.reader.lock().unwrap_or_else(PoisonError::into_inner) = Some(reader);
     }
-}
-
-enum Role {
-    Primary,
-    Replica,
-}
-
-/// Connects to one server. Its published messages go to `session`.
-async fn connect(
-    address: &ConnectionInfo,
-    session: Option<&Session>,
-) -> Result<(MultiplexedConnection, Role), ConnectError> {
-    let mut config =
-        AsyncConnectionConfig::new().set_connection_timeout(Some(TIMEOUT)).set_response_timeout(Some(TIMEOUT));
-    if let Some(session) = session.cloned() {
-        config = config.set_push_sender(move |push| {
-            handle_push(&session, push);
-            Ok::<_, ()>(())
-        });
-    }
-    if let ConnectionAddr::TcpTls { .. } = address.addr() {
-        wingbeat_engine::prepare_tls();
-    }
-    let client = Client::open(address.clone()).map_err(connect_error)?;
-    let mut connection = client.get_multiplexed_async_connection_with_config(&config).await.map_err(connect_error)?;
-    let hello: HashMap<String, Value> =
-        redis::cmd("HELLO").query_async(&mut connection).await.map_err(connect_error)?;
-    let is_replica =
-        hello.get("role").is_some_and(|role| !matches!(role, Value::BulkString(role) if role == b"master"));
-    Ok((connection, if is_replica { Role::Replica } else { Role::Primary }))
 }
 
 fn handle_push(session: &Session, push: PushInfo) {
@@ -148,20 +123,13 @@ fn handle_push(session: &Session, push: PushInfo) {
     }
 }
 
-/// Sends pings, because a connection can be lost without an error.
-async fn ping(mut connection: MultiplexedConnection, session: Session) {
+/// Checks the server again and again. A connection can be lost without an error, and a primary that becomes a replica
+/// keeps its connections and accepts `PUBLISH`.
+async fn watch(mut connection: MultiplexedConnection, key: String, session: Session) {
     loop {
-        sleep(PING_INTERVAL).await;
-        if let Err(error) = redis::cmd("PING").exec_async(&mut connection).await {
+        sleep(CHECK_INTERVAL).await;
+        if let Err(error) = primary::check(&mut connection, &key).await {
             return session.end(error);
         }
     }
-}
-
-fn connect_error(error: RedisError) -> ConnectError {
-    let is_refusal = error.kind() == redis::ErrorKind::AuthenticationFailed
-        || error.kind() == redis::ErrorKind::InvalidClientConfig
-        || error.kind() == redis::ErrorKind::RESP3NotSupported
-        || error.code().is_some_and(|code| ["NOAUTH", "NOPERM", "WRONGPASS"].contains(&code));
-    if is_refusal { ConnectError::Refused(error.into()) } else { ConnectError::Unreachable(error.into()) }
 }

@@ -1,17 +1,15 @@
 //! Tests permissions, login and TLS with a real Redis server, and that errors show no credentials. Users have copied
 //! the permissions from the guide: if the adapter needs more, their nodes fail after an update.
 
-use std::fs;
-use std::sync::Arc;
-
 use wingbeat_channels::pubsub::Adapter as _;
-use wingbeat_channels::{Config, Endpoint, not_found};
 use wingbeat_engine::testing::{Server, a_log_keeps_its_order, a_node_serves_alone_and_comes_back};
 use wingbeat_redis::Redis;
 
-/// The permissions that docs/guide/nodes.md recommends.
+use crate::node::{Folder, Node};
+
+/// The permissions that docs/guide/nodes.md recommends, without those that it calls optional.
 const RIGHTS: &str = "user default off
-user shop on >secret ~wingbeat:{shop}:* &wingbeat:{shop}:* +@all -@admin -@dangerous";
+user shop on >secret ~wingbeat:{shop}:* resetchannels &wingbeat:{shop}:* +@all -@admin -@dangerous";
 
 #[tokio::test]
 async fn the_rights_of_the_guide_are_enough() {
@@ -25,33 +23,17 @@ async fn the_rights_of_the_guide_are_enough() {
 
 /// Starts an endpoint, and returns whether its adapter is connected.
 fn start(adapter: Redis) -> Result<bool, String> {
-    let adapter = Arc::new(adapter);
-    let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-    let endpoint = Endpoint::new(config).with_adapter(adapter.clone());
-    // The adapter shuts down when the last handle is dropped.
-    let _handle = endpoint.handle();
-    let _running = endpoint.start(not_found()).map_err(|error| error.to_string())?;
-    Ok(adapter.is_connected())
+    Node::try_start(adapter).map(|node| node.adapter.is_connected())
 }
 
 #[tokio::test]
 async fn tls_needs_an_authority_that_is_trusted() {
-    let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
-    let folder = std::env::temp_dir().join(format!("wingbeat-redis-tls-{}", std::process::id()));
-    let [certificate, key] = ["certificate.pem", "key.pem"].map(|name| folder.join(name));
-    fs::create_dir_all(&folder).expect("there can be a folder");
-    fs::write(&certificate, own.cert.pem()).expect("it can be written");
-    fs::write(&key, own.signing_key.serialize_pem()).expect("it can be written");
-    let config = format!(
-        "port 0\ntls-port PORT\ntls-auth-clients no\ntls-cert-file \"{}\"\ntls-key-file \"{}\"",
-        certificate.display(),
-        key.display()
-    );
+    let folder = Folder::new("tls");
+    let (certificate, config) = folder.certificate();
     let Some(server) = Server::redis(&config) else { return };
     let url = format!("rediss://{}", server.address());
     assert_eq!(start(Redis::connect(&url).with_root_certificates(&certificate)), Ok(true));
     assert_eq!(start(Redis::connect(&url)), Ok(false), "the system does not know the authority");
-    fs::remove_dir_all(&folder).expect("it can be removed");
 }
 
 #[tokio::test]

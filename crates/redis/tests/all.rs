@@ -2,3 +2,7 @@
 
 mod access;
 mod cluster;
+mod node;
+mod replicas;
+mod sentinel;
+mod slots;

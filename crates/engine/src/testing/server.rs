@@ -25,6 +25,7 @@ pub struct Server {
 enum Kind {
     Nats,
     Redis,
+    Sentinel,
 }
 
 impl Server {
@@ -40,6 +41,13 @@ impl Server {
     #[must_use]
     pub fn redis(config: &str) -> Option<Self> {
         Self::new(Kind::Redis, "redis-server", config)
+    }
+
+    /// Starts `redis-server` as a Sentinel, with these additional lines of configuration, in which `PORT` stands for its
+    /// port. Returns `None` if it is not installed, and prints that the test is skipped.
+    #[must_use]
+    pub fn sentinel(config: &str) -> Option<Self> {
+        Self::new(Kind::Sentinel, "redis-server", config)
     }
 
     fn new(kind: Kind, program: &str, config: &str) -> Option<Self> {
@@ -65,7 +73,7 @@ impl Server {
     pub fn url(&self) -> String {
         let scheme = match self.kind {
             Kind::Nats => "nats",
-            Kind::Redis => "redis",
+            Kind::Redis | Kind::Sentinel => "redis",
         };
         format!("{scheme}://{}", self.address())
     }
@@ -96,14 +104,16 @@ impl Server {
         let (config, ready) = (self.folder.join("server.conf"), self.ready());
         fs::write(&config, self.configuration()).expect("the configuration can be written");
         let mut command = Command::new(&self.program);
-        if let Kind::Nats = self.kind {
-            command.arg("-c");
-        }
-        command.arg(config).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        match self.kind {
+            Kind::Nats => command.arg("-c").arg(config),
+            Kind::Redis => command.arg(config),
+            Kind::Sentinel => command.arg(config).arg("--sentinel"),
+        };
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("the server can be started");
         let output: Box<dyn Read + Send> = match self.kind {
             Kind::Nats => Box::new(child.stderr.take().expect("its log is piped")),
-            Kind::Redis => Box::new(child.stdout.take().expect("its log is piped")),
+            Kind::Redis | Kind::Sentinel => Box::new(child.stdout.take().expect("its log is piped")),
         };
         self.child = Some(child);
         let mut log = BufReader::new(output).lines().map_while(Result::ok);
@@ -123,6 +133,7 @@ impl Server {
         match self.kind {
             Kind::Nats => "Server is ready",
             Kind::Redis => "Ready to accept connections",
+            Kind::Sentinel => "Sentinel ID is",
         }
     }
 
@@ -134,6 +145,7 @@ impl Server {
             Kind::Redis => format!(
                 "bind 127.0.0.1\nport {port}\ndir \"{folder}\"\nsave \"\"\nappendonly yes\nappendfsync always\n{config}\n"
             ),
+            Kind::Sentinel => format!("bind 127.0.0.1\nport {port}\ndir \"{folder}\"\n{config}\n"),
         }
     }
 }

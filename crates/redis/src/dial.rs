@@ -1,0 +1,71 @@
+//! Opens a connection to one server, and asks the server what it is.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use redis::aio::MultiplexedConnection;
+use redis::{
+    AsyncConnectionConfig, Client, ConnectionAddr, ConnectionInfo, ErrorKind, FromRedisValue as _, PushInfo,
+    RedisError, RedisResult, Value,
+};
+use wingbeat_engine::ConnectError;
+
+/// The timeout for connecting to each server, and for each response.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Connects to one server. `handle_push` gets its published messages, and the end of the connection.
+pub(crate) async fn dial(
+    address: &ConnectionInfo,
+    handle_push: impl Fn(PushInfo) + Send + Sync + 'static,
+) -> RedisResult<MultiplexedConnection> {
+    if let ConnectionAddr::TcpTls { .. } = address.addr() {
+        wingbeat_engine::prepare_tls();
+    }
+    let config = AsyncConnectionConfig::new()
+        .set_connection_timeout(Some(TIMEOUT))
+        .set_response_timeout(Some(TIMEOUT))
+        .set_push_sender(move |push| {
+            handle_push(push);
+            Ok::<_, ()>(())
+        });
+    Client::open(address.clone())?.get_multiplexed_async_connection_with_config(&config).await
+}
+
+/// What a server says about itself. Unlike `ROLE` and `INFO`, the command `HELLO` needs no permission.
+#[derive(Debug)]
+pub(crate) struct Hello {
+    pub(crate) mode: Mode,
+    pub(crate) is_replica: bool,
+    pub(crate) version: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Standalone,
+    Sentinel,
+    Cluster,
+}
+
+impl Hello {
+    pub(crate) async fn ask(connection: &mut MultiplexedConnection) -> RedisResult<Self> {
+        let fields: HashMap<String, Value> = redis::cmd("HELLO").arg(3).query_async(connection).await?;
+        let field = |name: &str| fields.get(name).and_then(|value| String::from_redis_value_ref(value).ok());
+        let mode = match field("mode").as_deref() {
+            Some("sentinel") => Mode::Sentinel,
+            Some("cluster") => Mode::Cluster,
+            _ => Mode::Standalone,
+        };
+        let is_replica = field("role").is_some_and(|role| role != "master");
+        Ok(Self { mode, is_replica, version: field("version").unwrap_or_default() })
+    }
+}
+
+/// Tells a server that refuses this node from one that cannot be reached.
+pub(crate) fn connect_error(error: RedisError) -> ConnectError {
+    if error.kind() == ErrorKind::RESP3NotSupported {
+        return ConnectError::Refused(format!("expected Redis 6.2 or later, or Valkey: {error}").into());
+    }
+    let is_refusal = matches!(error.kind(), ErrorKind::AuthenticationFailed | ErrorKind::InvalidClientConfig)
+        || error.code().is_some_and(|code| ["NOAUTH", "NOPERM", "WRONGPASS"].contains(&code));
+    if is_refusal { ConnectError::Refused(error.into()) } else { ConnectError::Unreachable(error.into()) }
+}

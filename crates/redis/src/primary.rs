@@ -1,0 +1,96 @@
+//! Finds the primary: the one server on which all nodes publish, and which has the log. A message that is published on
+//! a replica does not reach the other servers.
+
+use std::sync::{Mutex, PoisonError};
+
+use redis::aio::MultiplexedConnection;
+use redis::{ConnectionInfo, RedisError, TlsCertificates};
+use wingbeat_engine::{ConnectError, Fault};
+
+use crate::dial::{Hello, Mode, connect_error, dial};
+use crate::{sentinel, slots};
+
+/// The servers that a node can ask for the primary.
+pub(crate) struct Directory {
+    pub(crate) addresses: Vec<ConnectionInfo>,
+    /// The name of the primary, if the addresses are those of Sentinels.
+    pub(crate) sentinel: Option<String>,
+    pub(crate) certificates: Option<TlsCertificates>,
+    /// The servers of a Redis Cluster, as the last one that answered has listed them.
+    pub(crate) learnt: Mutex<Vec<ConnectionInfo>>,
+}
+
+impl Directory {
+    /// Asks one server after the other for the primary that has `key`. The error has the reason of each, and is a
+    /// refusal if one has refused.
+    pub(crate) async fn primary(&self, key: &str) -> Result<ConnectionInfo, ConnectError> {
+        let mut addresses = self.addresses.clone();
+        let learnt = self.learnt.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        addresses.extend(learnt.into_iter().filter(|new| self.addresses.iter().all(|old| old.addr() != new.addr())));
+        let (mut reasons, mut is_refused) = (Vec::new(), false);
+        for address in &addresses {
+            match self.ask(address, key).await {
+                Ok(primary) => return Ok(primary),
+                Err(error) => {
+                    is_refused |= matches!(error, ConnectError::Refused(_));
+                    reasons.push(format!("{}: {error}", address.addr()));
+                }
+            }
+        }
+        let reasons = reasons.join("; ").into();
+        Err(if is_refused { ConnectError::Refused(reasons) } else { ConnectError::Unreachable(reasons) })
+    }
+
+    async fn ask(&self, address: &ConnectionInfo, key: &str) -> Result<ConnectionInfo, ConnectError> {
+        let primary = if let Some(name) = &self.sentinel {
+            sentinel::primary(address, name, self.certificates.as_ref()).await?
+        } else {
+            let mut connection = dial(address, drop).await.map_err(connect_error)?;
+            let hello = Hello::ask(&mut connection).await.map_err(connect_error)?;
+            match hello.mode {
+                Mode::Standalone if hello.is_replica => {
+                    return Err(ConnectError::Unreachable("expected a primary, it is a replica".into()));
+                }
+                Mode::Standalone => return Ok(address.clone()),
+                Mode::Sentinel => {
+                    let error = "it is a Sentinel: add ?sentinel=NAME to the URL, with the name of the primary";
+                    return Err(ConnectError::Refused(error.into()));
+                }
+                Mode::Cluster => {
+                    let (primary, all) = slots::owner(address, key, self.certificates.as_ref()).await?;
+                    *self.learnt.lock().unwrap_or_else(PoisonError::into_inner) = all;
+                    primary
+                }
+            }
+        };
+        // A server that is cut off from the others names a former primary. Then the next server may know better.
+        let checked = async {
+            let mut connection = dial(&primary, drop).await.map_err(connect_error)?;
+            check(&mut connection, key).await.map_err(|error| {
+                ConnectError::Unreachable(format!("it names {} as the primary: {error}", primary.addr()).into())
+            })
+        };
+        checked.await.map(|_| primary)
+    }
+}
+
+/// Checks that the server answers, and is the primary that has `key`.
+pub(crate) async fn check(connection: &mut MultiplexedConnection, key: &str) -> Result<Hello, Fault> {
+    let hello = Hello::ask(connection).await?;
+    if hello.is_replica {
+        return Err("the server has become a replica".into());
+    }
+    if hello.mode == Mode::Cluster
+        && let Err(error) = redis::cmd("EXISTS").arg(key).exec_async(connection).await
+        && is_elsewhere(&error)
+    {
+        return Err(error.into());
+    }
+    Ok(hello)
+}
+
+/// Whether the error says that the server is no longer the primary. `ASK` and `TRYAGAIN` do not: while a slot moves,
+/// its old server is still the one where the nodes meet.
+pub(crate) fn is_elsewhere(error: &RedisError) -> bool {
+    error.code().is_some_and(|code| ["READONLY", "MOVED", "CLUSTERDOWN"].contains(&code))
+}

@@ -1,0 +1,124 @@
+//! Asks a Sentinel for the primary, and listens for a failover.
+
+use std::time::Duration;
+
+use redis::aio::MultiplexedConnection;
+use redis::sentinel::{SentinelClientBuilder, SentinelServerType};
+use redis::{
+    ConnectionAddr, ConnectionInfo, ErrorKind, ProtocolVersion, PushInfo, RedisConnectionInfo, TlsCertificates,
+    TlsMode, Value,
+};
+use tokio::time::sleep;
+use wingbeat_engine::{ConnectError, Session};
+
+use crate::dial::{connect_error, dial};
+
+/// The time between two pings to a Sentinel, and between two attempts to connect to it.
+const PING_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Returns the primary that the Sentinel at `address` knows by this name. It has the credentials, the database and the
+/// TLS settings of `address`.
+pub(crate) async fn primary(
+    address: &ConnectionInfo,
+    name: &str,
+    certificates: Option<&TlsCertificates>,
+) -> Result<ConnectionInfo, ConnectError> {
+    let (_, login) = log_in(address, drop).await?;
+    let settings = address.redis_settings();
+    let mut builder = SentinelClientBuilder::new([address.addr().clone()], name, SentinelServerType::Master)
+        .map_err(connect_error)?;
+    if let Some(user) = login.username() {
+        builder = builder.set_client_to_sentinel_username(user);
+    }
+    if let Some(password) = login.password() {
+        builder = builder.set_client_to_sentinel_password(password);
+    }
+    if let Some(user) = settings.username() {
+        builder = builder.set_client_to_redis_username(user);
+    }
+    if let Some(password) = settings.password() {
+        builder = builder.set_client_to_redis_password(password);
+    }
+    if let ConnectionAddr::TcpTls { .. } = address.addr() {
+        builder = builder.set_client_to_redis_tls_mode(TlsMode::Secure);
+    }
+    if let Some(certificates) = certificates {
+        builder = builder.set_client_to_redis_certificates(certificates.clone());
+    }
+    match builder.build().map_err(connect_error)?.async_get_client().await {
+        Ok(client) => Ok(address.clone().set_addr(client.get_connection_info().addr().clone())),
+        Err(error) if error.kind() == ErrorKind::MasterNameNotFoundBySentinel => {
+            Err(ConnectError::Unreachable(format!("the Sentinel knows no primary {name:?} that is up").into()))
+        }
+        Err(error) => Err(connect_error(error)),
+    }
+}
+
+/// Ends the session when the Sentinel announces another primary. The old one may not know that yet, and would accept
+/// messages that the other nodes never get.
+pub(crate) async fn watch(address: ConnectionInfo, name: String, primary: ConnectionAddr, session: Session) {
+    let handle_push = move |push: PushInfo| {
+        if let [_, Value::BulkString(message)] = &push.data[..]
+            && let Some(new) = replacement(&String::from_utf8_lossy(message), &name, &primary)
+        {
+            session.end(format!("Sentinel has made {new} the primary"));
+        }
+    };
+    loop {
+        if let Ok((mut connection, _)) = log_in(&address, handle_push.clone()).await
+            && connection.subscribe("+switch-master").await.is_ok()
+        {
+            while redis::cmd("PING").exec_async(&mut connection).await.is_ok() {
+                sleep(PING_INTERVAL).await;
+            }
+        }
+        sleep(PING_INTERVAL).await;
+    }
+}
+
+/// Returns the new primary if a message of `+switch-master` replaces ours. It is `NAME OLD-HOST PORT NEW-HOST PORT`.
+fn replacement(message: &str, name: &str, primary: &ConnectionAddr) -> Option<String> {
+    let [switched, _, _, host, port] = message.split(' ').collect::<Vec<_>>()[..] else { return None };
+    let (ConnectionAddr::Tcp(our_host, our_port) | ConnectionAddr::TcpTls { host: our_host, port: our_port, .. }) =
+        primary
+    else {
+        return None;
+    };
+    (switched == name && (host != our_host || port.parse() != Ok(*our_port))).then(|| format!("{host}:{port}"))
+}
+
+/// Connects to a Sentinel without credentials, or else with those for Redis. Returns the ones that it has accepted.
+async fn log_in(
+    address: &ConnectionInfo,
+    handle_push: impl Fn(PushInfo) + Clone + Send + Sync + 'static,
+) -> Result<(MultiplexedConnection, RedisConnectionInfo), ConnectError> {
+    let attempt = async |login: RedisConnectionInfo| {
+        let connection = dial(&address.clone().set_redis_settings(login.clone()), handle_push.clone()).await;
+        connection.map(|connection| (connection, login)).map_err(connect_error)
+    };
+    let anonymous = RedisConnectionInfo::default().set_protocol(ProtocolVersion::RESP3).set_skip_set_lib_name();
+    match attempt(anonymous).await {
+        // A Sentinel has no databases.
+        Err(ConnectError::Refused(_)) => attempt(address.redis_settings().clone().set_db(0)).await,
+        attempted => attempted,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_another_primary_of_the_same_name_replaces_ours() {
+        let ours = ConnectionAddr::Tcp("10.0.0.5".into(), 6379);
+        for (message, expected) in [
+            ("shop 10.0.0.5 6379 10.0.0.6 6379", Some("10.0.0.6:6379")),
+            ("shop 10.0.0.5 6379 10.0.0.5 6380", Some("10.0.0.5:6380")),
+            ("shop 10.0.0.6 6379 10.0.0.5 6379", None),
+            ("blog 10.0.0.5 6379 10.0.0.6 6379", None),
+            ("shop", None),
+        ] {
+            assert_eq!(replacement(message, "shop", &ours).as_deref(), expected, "{message}");
+        }
+    }
+}

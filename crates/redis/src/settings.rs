@@ -1,0 +1,67 @@
+//! Warns of a server on which the log of topics with history is not safe.
+
+use std::sync::{Mutex, PoisonError};
+
+use redis::InfoDict;
+use redis::aio::MultiplexedConnection;
+
+/// The first version with `XTRIM MINID`, which `append.lua` uses.
+const MIN_VERSION: [u32; 2] = [6, 2];
+
+/// What a node has warned of. It does not repeat that when it reconnects.
+#[derive(Debug, Default)]
+pub(crate) struct Warnings(Mutex<Vec<String>>);
+
+impl Warnings {
+    /// Checks the server at the other end of `connection`.
+    pub(crate) async fn check(&self, connection: &mut MultiplexedConnection, version: &str) {
+        // A user that may not run `INFO` can still do all the rest.
+        let memory = redis::cmd("INFO").arg("memory").query_async(connection).await.ok();
+        let warnings: Vec<_> = too_old(version).into_iter().chain(memory.as_ref().and_then(evicts)).collect();
+        let mut warned = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        for warning in warnings.iter().filter(|warning| !warned.contains(warning)) {
+            tracing::warn!("{warning}");
+        }
+        *warned = warnings;
+    }
+}
+
+fn too_old(version: &str) -> Option<String> {
+    let mut numbers = version.split('.').map(str::parse::<u32>);
+    ([numbers.next()?.ok()?, numbers.next()?.ok()?] < MIN_VERSION).then(|| {
+        format!("expected Redis 6.2 or later, the server has {version}: it cannot trim the log of histories; update it")
+    })
+}
+
+fn evicts(memory: &InfoDict) -> Option<String> {
+    let (limit, policy): (u64, String) = (memory.get("maxmemory")?, memory.get("maxmemory_policy")?);
+    (limit > 0 && policy != "noeviction").then(|| {
+        format!(
+            "expected maxmemory-policy noeviction, Redis has {policy}: when its memory is full, histories can lose or \
+             repeat messages; change the policy, or use another server"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_before_6_2_are_too_old() {
+        for (version, is_old) in [("6.0.20", true), ("6.2.0", false), ("7.0.15", false), ("10.0.0", false), ("", false)]
+        {
+            assert_eq!(too_old(version).is_some(), is_old, "{version}");
+        }
+    }
+
+    #[test]
+    fn a_server_evicts_only_with_a_limit_and_a_policy() {
+        for (limit, policy, expected) in
+            [(1, "allkeys-lru", true), (1, "volatile-ttl", true), (0, "allkeys-lru", false), (1, "noeviction", false)]
+        {
+            let memory = InfoDict::new(&format!("maxmemory:{limit}\r\nmaxmemory_policy:{policy}\r\n"));
+            assert_eq!(evicts(&memory).is_some(), expected, "{limit} {policy}");
+        }
+    }
+}
