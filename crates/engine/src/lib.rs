@@ -16,6 +16,7 @@ mod session;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod unusable;
+mod urls;
 
 use std::fmt;
 
@@ -25,6 +26,7 @@ pub use outbox::QueueLimits;
 pub use packet::{Outgoing, Packet};
 pub use session::{ConnectError, Fault, Session};
 pub use unusable::UnusableLog;
+pub use urls::parse_urls;
 
 /// Selects ring as the cryptography provider of rustls, unless this process has selected one. Call it before an
 /// engine's client uses TLS: rustls panics if a program contains several providers and has selected none.

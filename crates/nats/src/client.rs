@@ -6,11 +6,12 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_nats::{ClientError, ConnectErrorKind, ConnectOptions, Event, ServerAddr, jetstream};
+use async_nats::{ClientError, ConnectErrorKind, ConnectOptions, Event, jetstream};
 use tokio::sync::watch;
 use wingbeat_engine::ConnectError;
 
 use crate::subjects::Subjects;
+use crate::urls::Urls;
 
 /// The timeout for connecting to each server, and for each response.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,7 +52,7 @@ enum State {
 impl Client {
     /// Connects to one of these servers.
     pub(crate) async fn connect(
-        addresses: &[ServerAddr],
+        urls: &Urls,
         options: ConnectOptions,
         subjects: &Subjects,
     ) -> Result<Self, ConnectError> {
@@ -71,8 +72,12 @@ impl Client {
                 events.handle(event);
                 async {}
             });
-        let nats = options.connect(addresses).await.map_err(connect_error)?;
-        let jetstream = jetstream::ContextBuilder::new().timeout(TIMEOUT).build(nats.clone());
+        let nats = options.connect(&urls.addresses[..]).await.map_err(connect_error)?;
+        let mut jetstream = match &urls.domain {
+            Some(domain) => jetstream::with_domain(nats.clone(), domain),
+            None => jetstream::new(nats.clone()),
+        };
+        jetstream.set_timeout(TIMEOUT);
         Ok(Self { nats, jetstream, state })
     }
 
@@ -150,6 +155,10 @@ fn connect_error(error: async_nats::ConnectError) -> ConnectError {
         Authentication | AuthorizationViolation | Configuration | ServerParse | Tls => {
             ConnectError::Refused(error.into())
         }
+        // Such a server waits for the client, and the client for the server.
+        ConnectErrorKind::TimedOut => ConnectError::Unreachable(
+            format!("{error}; if the server has handshake_first, the URL needs ?handshake_first").into(),
+        ),
         _ if is_invalid => ConnectError::Refused(error.into()),
         _ => ConnectError::Unreachable(error.into()),
     }

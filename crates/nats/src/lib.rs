@@ -15,15 +15,15 @@ mod reader;
 mod server;
 mod stream;
 mod subjects;
+mod urls;
 
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use async_nats::{ConnectOptions, ServerAddr};
+use async_nats::ConnectOptions;
 use bytes::Bytes;
-use percent_encoding::percent_decode_str;
 use wingbeat_channels::pubsub::{
     Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, LogLimits, SharedLog,
 };
@@ -32,6 +32,7 @@ use wingbeat_engine::{Cluster, Fault, Link, Outgoing, QueueLimits, UnusableLog, 
 use crate::log::JetStreamLog;
 use crate::server::Servers;
 use crate::subjects::Subjects;
+use crate::urls::Urls;
 
 /// The part of a NATS message that is not for the envelope: the lengths in a packet, or the headers of an entry in the
 /// log.
@@ -74,7 +75,10 @@ impl fmt::Debug for Nats {
 impl Nats {
     /// Creates an adapter that connects to one of these servers when the endpoint starts. `servers` is a URL such as
     /// `nats://10.0.0.5:4222`, or several, separated by commas. `tls://` requires TLS. A URL can contain a user and a
-    /// password, or only a token, before the host.
+    /// password, or only a token, before the host. Its query can have these parameters, which apply to all servers:
+    ///
+    /// - `handshake_first`: starts TLS before the server sends anything, for servers with the setting of this name.
+    /// - `domain=NAME`: keeps the log of topics with history in this JetStream domain.
     #[must_use]
     pub fn connect(servers: impl Into<String>) -> Self {
         let options = Options {
@@ -196,23 +200,8 @@ impl Nats {
 impl Options {
     fn servers(&self) -> Result<Servers, Fault> {
         let cluster = Cluster::parse(&self.cluster)?;
-        let (mut addresses, mut connect) = (Vec::new(), self.connect.clone());
-        for (number, url) in (1..).zip(self.servers.split(',')) {
-            let address: ServerAddr = url.trim().parse().map_err(|error| {
-                // The error must not show the URL, because it may contain a password.
-                format!("expected URLs such as nats://10.0.0.5:4222, number {number} is none: {error}")
-            })?;
-            let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-            connect = match (address.username().map(decode), address.password().map(decode)) {
-                (Some(user), Some(password)) => connect.user_and_password(user, password),
-                (Some(token), None) => connect.token(token),
-                _ => connect,
-            };
-            addresses.push(without_credentials(address)?);
-        }
         Ok(Servers {
-            addresses,
-            options: connect,
+            urls: Urls::parse(&self.servers, self.connect.clone())?,
             #[cfg(feature = "credentials")]
             credentials_file: self.credentials_file.clone(),
             subjects: Subjects::new(&cluster),
@@ -221,13 +210,6 @@ impl Options {
             client: Mutex::default(),
         })
     }
-}
-
-/// Removes the credentials from an address, because the NATS client logs addresses.
-fn without_credentials(address: ServerAddr) -> Result<ServerAddr, Fault> {
-    let mut url = address.into_inner();
-    let _ = url.set_username("").and_then(|()| url.set_password(None));
-    Ok(ServerAddr::from_url(url)?)
 }
 
 impl Adapter for Nats {

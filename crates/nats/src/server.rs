@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use async_nats::{ConnectOptions, RequestErrorKind, ServerAddr, Subject, Subscriber, jetstream};
+use async_nats::{ConnectOptions, RequestErrorKind, Subject, Subscriber, jetstream};
 use futures_util::StreamExt as _;
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Session};
 
@@ -15,11 +15,11 @@ use crate::OVERHEAD_BYTES;
 use crate::client::Client;
 use crate::reader::Reader;
 use crate::subjects::Subjects;
+use crate::urls::Urls;
 
 /// The servers of one cluster, and how to log in.
 pub(crate) struct Servers {
-    pub(crate) addresses: Vec<ServerAddr>,
-    pub(crate) options: ConnectOptions,
+    pub(crate) urls: Urls,
     #[cfg(feature = "credentials")]
     pub(crate) credentials_file: Option<PathBuf>,
     pub(crate) subjects: Subjects,
@@ -32,7 +32,7 @@ pub(crate) struct Servers {
 /// Prints no credentials.
 impl fmt::Debug for Servers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Servers").field("addresses", &self.addresses).finish_non_exhaustive()
+        f.debug_struct("Servers").field("addresses", &self.urls.addresses).finish_non_exhaustive()
     }
 }
 
@@ -134,7 +134,7 @@ impl Servers {
             }
             None => {
                 let options = options.name(format!("wingbeat {}", self.node));
-                let client = Client::connect(&self.addresses, options, &self.subjects).await?;
+                let client = Client::connect(&self.urls, options, &self.subjects).await?;
                 *lock(&self.client) = Some((client.clone(), credentials));
                 Ok(client)
             }
@@ -147,9 +147,9 @@ impl Servers {
         if let Some(path) = &self.credentials_file {
             let unreadable = |error| format!("cannot read the credentials file {}: {error}", path.display());
             let credentials = std::fs::read_to_string(path).map_err(unreadable)?;
-            return Ok((self.options.clone().credentials(&credentials).map_err(unreadable)?, Some(credentials)));
+            return Ok((self.urls.options.clone().credentials(&credentials).map_err(unreadable)?, Some(credentials)));
         }
-        Ok((self.options.clone(), None))
+        Ok((self.urls.options.clone(), None))
     }
 }
 

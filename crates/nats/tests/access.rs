@@ -1,11 +1,13 @@
 //! Tests permissions, login and TLS with a real NATS server, and that errors show no credentials. Users have copied the
 //! permissions from the guide: if the adapter needs more, their nodes fail after an update.
 
+use std::time::Duration;
+
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_engine::testing::{Server, a_log_keeps_its_order, a_node_serves_alone_and_comes_back};
 use wingbeat_nats::Nats;
 
-use crate::node::{Folder, Node};
+use crate::node::{Folder, Node, free_port};
 
 /// The permissions that docs/guide/nodes.md recommends.
 const RIGHTS: &str = r#"
@@ -54,10 +56,49 @@ async fn what_cannot_be_used_is_an_error_without_credentials() {
     for (adapter, expected) in [
         (Nats::connect("nats://shop:s3cr3t@10.0.0.5:port"), "expected URLs such as nats://"),
         (Nats::connect("http://shop:s3cr3t@10.0.0.5"), "expected URLs such as nats://"),
+        (Nats::connect("nats://localhost:1#s3cr3t@127.0.0.1"), "percent-encode"),
+        (Nats::connect("nats://shop:s3cr3t/x@127.0.0.1"), "percent-encode"),
+        (Nats::connect("nats://shop:s3cr3t,x@127.0.0.1"), "percent-encode"),
+        (Nats::connect("nats://127.0.0.1?domain=a.b"), "expected a JetStream domain"),
         (Nats::connect("nats://10.0.0.5").with_cluster("a.b"), "expected a cluster name"),
     ] {
         assert!(!format!("{adapter:?}").contains("s3cr3t"));
         let error = start(adapter).expect_err("the endpoint does not start");
         assert!(error.contains(expected) && !error.contains("s3cr3t"), "{error}");
     }
+}
+
+#[tokio::test]
+async fn a_server_can_expect_the_tls_handshake_first() {
+    let Some(plain) = Server::nats("") else { return };
+    if !async_nats::connect(plain.url()).await.expect("a connection").is_server_compatible(2, 11, 0) {
+        return eprintln!("SKIPPED: this test needs a newer NATS, which `cargo xtask test --all` runs it with");
+    }
+    let folder = Folder::new("handshake-first");
+    let (certificate, tls) = folder.certificate("127.0.0.1");
+    let Some(server) = Server::nats(&format!("tls {{ {tls}, handshake_first: true }}")) else { return };
+    let url = format!("tls://{}?handshake_first", server.address());
+    a_log_keeps_its_order(|| Nats::connect(&url).with_root_certificates(&certificate)).await;
+}
+
+/// The nodes connect to a leaf node, which has a JetStream of its own.
+#[tokio::test]
+async fn the_log_can_be_in_another_domain() {
+    let (folder, port) = (Folder::new("domain"), free_port());
+    let in_domain = |domain: &str, config: &str| {
+        Server::nats(&format!("jetstream {{ domain: {domain}, store_dir: {:?} }}\n{config}", folder.path(domain)))
+    };
+    let Some(hub) = in_domain("hub", &format!("leafnodes {{ listen: \"127.0.0.1:{port}\" }}")) else { return };
+    let remote = format!("leafnodes {{ remotes: [{{ url: \"nats://127.0.0.1:{port}\" }}] }}");
+    let Some(leaf) = in_domain("leaf", &format!("{remote}\n{}", RIGHTS.replace("$JS.API", "$JS.hub.API"))) else {
+        return;
+    };
+    let connect =
+        || Nats::connect(format!("{}?domain=hub", leaf.url())).with_cluster("shop").with_user("shop", "secret");
+    let (direct, node) = (Node::start(Nats::connect(hub.url()).with_cluster("shop")), Node::start(connect()));
+    node.reaches(&direct).await;
+    direct.reaches(&node).await;
+    a_log_keeps_its_order(connect).await;
+    let bounds = direct.log(Duration::from_secs(3_600)).bounds().await.expect("a log");
+    assert_ne!(bounds.last, 0, "the hub has the entries");
 }

@@ -28,7 +28,7 @@ use redis::{ClientTlsConfig, ConnectionInfo, IntoConnectionInfo as _, ProtocolVe
 use wingbeat_channels::pubsub::{
     Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, LogLimits, SharedLog,
 };
-use wingbeat_engine::{Cluster, Fault, Link, Outgoing, QueueLimits, UnusableLog, random_node_name};
+use wingbeat_engine::{Cluster, Fault, Link, Outgoing, QueueLimits, UnusableLog, parse_urls, random_node_name};
 
 use crate::log::RedisLog;
 use crate::names::Names;
@@ -169,13 +169,7 @@ impl Redis {
 impl Options {
     fn servers(&self) -> Result<Servers, Fault> {
         let (cluster, tls) = (Cluster::parse(&self.cluster)?, self.certificates()?);
-        let addresses = (1..).zip(self.servers.split(',')).map(|(number, url)| {
-            self.address(url.trim(), tls.clone()).map_err(|error| {
-                // The error must not show the URL, because it may contain a password.
-                format!("expected URLs such as redis://10.0.0.5:6379, number {number} cannot be used: {error}").into()
-            })
-        });
-        let addresses = addresses.collect::<Result<_, Fault>>()?;
+        let addresses = parse_urls(&self.servers, "redis://10.0.0.5:6379", |url| Ok(self.address(url, tls.clone())?))?;
         let sentinel = self.servers.split(',').find_map(|url| {
             let url = redis::parse_redis_url(url.trim())?;
             url.query_pairs().find(|(key, _)| key == "sentinel").map(|(_, name)| name.into_owned())

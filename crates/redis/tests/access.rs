@@ -41,10 +41,22 @@ async fn what_cannot_be_used_is_an_error_without_credentials() {
     for (adapter, expected) in [
         (Redis::connect("redis://shop:s3cr3t@10.0.0.5:port"), "expected URLs such as redis://"),
         (Redis::connect("http://shop:s3cr3t@10.0.0.5"), "expected URLs such as redis://"),
+        (Redis::connect("redis://localhost:1#s3cr3t@127.0.0.1"), "percent-encode"),
+        (Redis::connect("redis://shop:s3cr3t/x@127.0.0.1"), "percent-encode"),
+        (Redis::connect("redis://shop:s3cr3t,x@127.0.0.1"), "percent-encode"),
         (Redis::connect("redis://10.0.0.5").with_cluster("a.b"), "expected a cluster name"),
     ] {
         assert!(!format!("{adapter:?}").contains("s3cr3t"));
         let error = start(adapter).expect_err("the endpoint does not start");
         assert!(error.contains(expected) && !error.contains("s3cr3t"), "{error}");
     }
+}
+
+#[tokio::test]
+async fn a_database_number_separates_logs_but_not_broadcasts() {
+    let Some(server) = Server::redis("") else { return };
+    let [one, other] = [1, 2].map(|number| Node::start(Redis::connect(format!("{}/{number}", server.url()))));
+    one.reaches(&other).await;
+    one.append(1).await;
+    assert_eq!(other.log().bounds().await.expect("a log").last, 0);
 }
