@@ -98,8 +98,7 @@ pub(crate) async fn primary_and_replica(config: &str) -> Option<[Server; 2]> {
     Some([primary, replica])
 }
 
-/// Returns the URL of a proxy to `server` that changes a field in the answer to `HELLO`. It forwards only
-/// answers that are text.
+/// Returns the URL of a proxy to `server` that changes a field in the answer to `HELLO`.
 pub(crate) fn with_hello(server: &Server, field: &'static str, value: &'static str) -> String {
     let (listener, address) = (TcpListener::bind("127.0.0.1:0").expect("a port"), server.address());
     let url = format!("redis://{}", listener.local_addr().expect("it listens"));
@@ -108,10 +107,10 @@ pub(crate) fn with_hello(server: &Server, field: &'static str, value: &'static s
         let (mut from, mut to) = (node.try_clone()?, server.try_clone()?);
         thread::spawn(move || io::copy(&mut from, &mut to));
         thread::spawn(move || {
-            let mut lines = BufReader::new(server).lines().map_while(Result::ok);
+            let mut lines = BufReader::new(server).split(b'\n').map_while(Result::ok);
             while let Some(line) = lines.next() {
-                write!(node, "{line}\r\n")?;
-                if line == field && lines.nth(1).is_some() {
+                node.write_all(&[&line[..], b"\n"].concat())?;
+                if line.trim_ascii_end() == field.as_bytes() && lines.nth(1).is_some() {
                     write!(node, "${}\r\n{value}\r\n", value.len())?;
                 }
             }
