@@ -72,8 +72,12 @@ impl Stream {
             }
             Response::Err { error } => return Err(error.into()),
         };
-        let Info { mut config, state, .. } = Info::deserialize(&described)?;
-        let (updated, mut problems) = (self.updated(&config), Vec::new());
+        let Info { mut config, state, cluster, .. } = Info::deserialize(&described)?;
+        let (mut updated, mut problems) = (self.updated(&config), Vec::new());
+        // A single server of NATS 2.9 accepts more replicas, and then loses the stream when it restarts.
+        if cluster.and_then(|cluster| cluster.name).is_none() {
+            updated.num_replicas = config.num_replicas;
+        }
         if updated != config {
             match update(jetstream, described["config"].take(), &updated).await {
                 Ok(()) => config = updated,

@@ -78,6 +78,15 @@ async fn the_log_works_if_nats_refuses_a_change() {
     assert_eq!(larger.bounds().await.expect("a log").last, 1);
 }
 
+#[tokio::test]
+async fn a_single_server_is_not_asked_for_more_replicas() {
+    let Some(server) = Server::nats("") else { return };
+    for replicas in [1, 3] {
+        Node::start(Nats::connect(server.url()).with_log_replicas(replicas)).log(HOUR).bounds().await.expect("a log");
+    }
+    assert_eq!(settings(&operator(&server).await).await["num_replicas"], 1);
+}
+
 /// A second client takes an entry from the node's consumer, which is how a loss between two servers looks to the node.
 #[tokio::test]
 async fn a_delivery_that_is_lost_is_read_again() {
