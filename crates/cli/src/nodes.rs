@@ -1,9 +1,11 @@
 //! Other nodes that `serve` connects to, and whether this one is ready for clients.
 
+use std::path::PathBuf;
+
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
-use clap::Args;
+use clap::{ArgGroup, Args};
 use wingbeat::channels::EndpointHandle;
 use wingbeat::nats::Nats;
 use wingbeat::prelude::*;
@@ -11,16 +13,28 @@ use wingbeat::redis::Redis;
 
 /// How to reach the other nodes.
 #[derive(Args, Debug, Default)]
+#[command(group(ArgGroup::new("broker").args(["nats", "redis"]).multiple(true)))]
 pub(crate) struct Nodes {
     /// Connects this server to others through NATS, such as nats://127.0.0.1:4222; several servers with commas between them
     #[arg(long, value_name = "URL", env = "WINGBEAT_NATS", hide_env_values = true, conflicts_with = "redis")]
     nats: Option<String>,
-    /// Connects this server to others through Redis or Valkey, such as redis://127.0.0.1:6379
+    /// Connects this server to others through Redis or Valkey, such as redis://127.0.0.1:6379; for Sentinel add ?sentinel=NAME
     #[arg(long, value_name = "URL", env = "WINGBEAT_REDIS", hide_env_values = true)]
     redis: Option<String>,
     /// Name of the group of servers that share their clients [default: default]
     #[arg(long, value_name = "NAME", env = "WINGBEAT_CLUSTER")]
     cluster: Option<String>,
+    /// Trusts only the certificate authorities (CAs) in this PEM file for NATS or Redis
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_BROKER_CA", requires = "broker")]
+    broker_ca: Option<PathBuf>,
+    /// Logs in to NATS with this credentials file
+    #[cfg(feature = "nats-credentials")]
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_NATS_CREDENTIALS", requires = "nats", conflicts_with = "redis")]
+    nats_credentials: Option<PathBuf>,
+    /// Number of NATS servers that keep the history, at least; 3 survive the loss of one [default: 1]
+    #[arg(long, value_name = "N", env = "WINGBEAT_NATS_REPLICAS", requires = "nats", conflicts_with = "redis")]
+    #[arg(value_parser = clap::value_parser!(u8).range(1..=5))]
+    nats_replicas: Option<u8>,
 }
 
 impl Nodes {
@@ -28,8 +42,27 @@ impl Nodes {
     pub(crate) fn connect(self, endpoint: Endpoint) -> Endpoint {
         let cluster = self.cluster.unwrap_or_else(|| "default".to_owned());
         match (self.nats, self.redis) {
-            (Some(servers), _) => endpoint.with_adapter(Nats::connect(servers).with_cluster(cluster)),
-            (None, Some(servers)) => endpoint.with_adapter(Redis::connect(servers).with_cluster(cluster)),
+            (Some(servers), _) => {
+                let mut nats = Nats::connect(servers).with_cluster(cluster);
+                if let Some(path) = self.broker_ca {
+                    nats = nats.with_root_certificates(path);
+                }
+                #[cfg(feature = "nats-credentials")]
+                if let Some(path) = self.nats_credentials {
+                    nats = nats.with_credentials_file(path);
+                }
+                if let Some(replicas) = self.nats_replicas {
+                    nats = nats.with_log_replicas(replicas.into());
+                }
+                endpoint.with_adapter(nats)
+            }
+            (None, Some(servers)) => {
+                let mut redis = Redis::connect(servers).with_cluster(cluster);
+                if let Some(path) = self.broker_ca {
+                    redis = redis.with_root_certificates(path);
+                }
+                endpoint.with_adapter(redis)
+            }
             (None, None) => endpoint,
         }
     }

@@ -9,6 +9,7 @@ mod join;
 mod listen;
 mod metrics;
 mod new;
+mod nodes;
 mod rolling;
 mod serve;
 mod support;
