@@ -1,5 +1,5 @@
-//! The connection to Redis: it sends the broadcasts of this node, and delivers those of other nodes in order, through
-//! one connection to the primary.
+//! The connection to Redis: it sends the broadcasts of this node through one connection to the primary, and delivers
+//! those of other nodes through another. So both keep their order.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -42,14 +42,19 @@ impl Engine for Servers {
     async fn connect(&self, session: Session) -> Result<Connection, ConnectError> {
         let key = self.names.log("state");
         let address = self.directory.primary(&key).await?;
-        let receiver = session.clone();
-        let mut commands = dial(&address, move |push| handle_push(&receiver, push)).await.map_err(connect_error)?;
+        let open = async || {
+            let session = session.clone();
+            dial(&address, move |push| handle_push(&session, push)).await.map_err(connect_error)
+        };
+        let mut commands = open().await?;
         let hello = primary::check(&mut commands, &key).await.map_err(ConnectError::Unreachable)?;
         self.warnings.check(&mut commands, &hello.version).await;
+        // Not the connection that publishes: Valkey 9.1 garbles its answers when it gets a large message of its own.
+        let mut subscriber = open().await?;
         // One connection for both channels keeps the order in which their messages were sent.
         let channels = [self.names.all_nodes(), self.names.node(&self.node)];
-        commands.subscribe(&channels[..]).await.map_err(connect_error)?;
-        tokio::spawn(watch(commands.clone(), key, session.clone()));
+        subscriber.subscribe(&channels[..]).await.map_err(connect_error)?;
+        tokio::spawn(watch(commands.clone(), subscriber, key, session.clone()));
         if let Some(name) = &self.directory.sentinel {
             for sentinel in &self.directory.addresses {
                 tokio::spawn(sentinel::watch(sentinel.clone(), name.clone(), address.addr().clone(), session.clone()));
@@ -87,7 +92,7 @@ pub(crate) struct Connection {
     pub(crate) commands: MultiplexedConnection,
     address: ConnectionInfo,
     session: Session,
-    /// A second connection, for commands that block. It is `None` while such a command runs.
+    /// A further connection, for commands that block. It is `None` while such a command runs.
     reader: Arc<Mutex<Option<MultiplexedConnection>>>,
 }
 
@@ -125,10 +130,18 @@ fn handle_push(session: &Session, push: PushInfo) {
 
 /// Checks the server again and again. A connection can be lost without an error, and a primary that becomes a replica
 /// keeps its connections and accepts `PUBLISH`.
-async fn watch(mut connection: MultiplexedConnection, key: String, session: Session) {
+async fn watch(
+    mut commands: MultiplexedConnection,
+    mut subscriber: MultiplexedConnection,
+    key: String,
+    session: Session,
+) {
     loop {
         sleep(CHECK_INTERVAL).await;
-        if let Err(error) = primary::check(&mut connection, &key).await {
+        if let Err(error) = primary::check(&mut commands, &key).await {
+            return session.end(error);
+        }
+        if let Err(error) = redis::cmd("PING").exec_async(&mut subscriber).await {
             return session.end(error);
         }
     }

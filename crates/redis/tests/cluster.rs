@@ -1,11 +1,15 @@
 //! Runs the tests that all adapters share with a real Redis server: broadcasts between nodes, the log of topics with
-//! history, and a server that stops and starts again.
+//! history, and a server that stops and starts again. Also tests a large broadcast.
 
+use serde_json::json;
+use tokio::time::timeout;
 use wingbeat_channels::testing::adapter_suite;
 use wingbeat_engine::testing::{
     Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
 };
 use wingbeat_redis::Redis;
+
+use crate::node::{Node, TIMEOUT};
 
 #[tokio::test]
 async fn ch_p13_p14_it_does_what_every_adapter_must() {
@@ -34,4 +38,17 @@ async fn the_log_outlives_a_restart() {
     let Some(mut server) = Server::redis("") else { return };
     let url = server.url();
     a_log_outlives_a_restart(&mut server, || Redis::connect(&url)).await;
+}
+
+/// Valkey 9.1 garbles the answers of a connection that publishes 16 KiB or more to a channel that it subscribes to.
+#[tokio::test]
+async fn a_node_hears_others_after_a_large_broadcast_of_its_own() {
+    let Some(server) = Server::redis("") else { return };
+    let nodes = [(); 2].map(|()| Node::start(Redis::connect(server.url())));
+    for (sender, receiver, bytes) in [(0, 1, 32 << 10), (1, 0, 1)] {
+        let mut subscription = nodes[receiver].handle.subscribe("room:1");
+        nodes[sender].handle.broadcast("room:1", "said", json!({ "text": "x".repeat(bytes) })).expect("a broadcast");
+        timeout(TIMEOUT, subscription.recv()).await.expect("a broadcast in time").expect("no lag");
+        assert_eq!(nodes[sender].log().bounds().await.expect("an answer").last, 0);
+    }
 }
