@@ -2,6 +2,7 @@
 
 mod autobahn;
 mod bench;
+mod brokers;
 mod citations;
 mod conformance;
 mod dependencies;
@@ -42,7 +43,7 @@ enum Command {
         /// Run only these steps; --list prints their names.
         #[arg(value_name = "STEP")]
         only: Vec<String>,
-        /// Run all cases of Autobahn, and each fuzz target for a minute.
+        /// Run all cases of Autobahn, each fuzz target for a minute, and the adapters with current brokers.
         #[arg(long)]
         all: bool,
         /// Print the names of the steps, and exit.

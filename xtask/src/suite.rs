@@ -6,7 +6,7 @@ use crate::report::Report;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 use crate::{
-    autobahn, conformance, dependencies, documents, fuzz, guard, install, projects, scripts, spec, unit_tests,
+    autobahn, brokers, conformance, dependencies, documents, fuzz, guard, install, projects, scripts, spec, unit_tests,
 };
 
 /// A step: one check with its own result.
@@ -111,6 +111,11 @@ const TESTS: Lane = lane(&[
         name: "nodes",
         about: "several nodes on NATS and Redis: a rolling deploy and killed nodes; --all runs a large deploy",
         run: conformance::nodes,
+    },
+    Step {
+        name: "brokers",
+        about: "only with --all: the tests of the adapters with a current NATS and Valkey",
+        run: brokers::check,
     },
     Step {
         name: "supabase",

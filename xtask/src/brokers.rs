@@ -1,0 +1,72 @@
+//! Runs the tests of the adapters with a current NATS and Valkey. The other steps use the system's brokers, which are
+//! years older. The current ones are unpacked in `target/brokers`; remove this folder to get newer ones.
+
+use std::path::Path;
+use std::{env, fs};
+
+use crate::tally::Tally;
+use crate::workspace::{Failure, Workspace};
+
+/// Runs the tests, but only with `--all`.
+pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
+    if !workspace.is_thorough {
+        return Ok(Tally::default());
+    }
+    let folder = workspace.target.join("brokers");
+    let programs = folder.join("bin");
+    fs::create_dir_all(&programs)?;
+    // The tests look for these names in PATH.
+    for (name, install) in [("nats-server", nats as Install), ("redis-server", valkey)] {
+        let program = programs.join(name);
+        if !program.exists() {
+            install(workspace, &folder, &program).map_err(|error| {
+                Failure(format!("{error}\nplease put a current server at {}: the tests need it", program.display()))
+            })?;
+        }
+    }
+    let inherited = env::var_os("PATH").unwrap_or_default();
+    let path = env::join_paths([programs].into_iter().chain(env::split_paths(&inherited)));
+    let mut test = workspace.cargo(["test", "--tests", "--all-features", "--locked", "--no-fail-fast"]);
+    test.args(["-p", "wingbeat-nats", "-p", "wingbeat-redis"]);
+    let output = workspace.run(test.env("PATH", path.map_err(|error| Failure(error.to_string()))?))?;
+    Ok(Tally::of(&output))
+}
+
+/// Downloads a server into the folder, and makes it available as the program.
+type Install = fn(&Workspace, &Path, &Path) -> Result<(), Failure>;
+
+/// Takes NATS from Debian unstable, on the system's mirror. It is a single program, so it also runs on older releases.
+/// apt gets lists of its own, and changes nothing in the system.
+fn nats(workspace: &Workspace, folder: &Path, program: &Path) -> Result<(), Failure> {
+    let mirrors = ["indextargets", "--format", "$(REPO_URI)", "Origin: Debian", "Label: Debian"];
+    let mirrors = workspace.run(workspace.command("apt-get").args(mirrors))?;
+    let mirror = mirrors.lines().next().ok_or_else(|| Failure("apt knows no mirror of Debian".into()))?;
+    let folder = folder.join("nats");
+    if folder.exists() {
+        fs::remove_dir_all(&folder)?;
+    }
+    fs::create_dir_all(folder.join("lists/partial"))?;
+    let source = format!("deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror} unstable main");
+    fs::write(folder.join("sources.list"), source)?;
+    let places = [
+        ("Etc::sourcelist", "sources.list"),
+        ("Etc::sourceparts", "none"),
+        ("State::lists", "lists"),
+        ("Cache", "cache"),
+    ];
+    let options = places.map(|(option, name)| format!("-oDir::{option}={}", folder.join(name).display()));
+    for command in [&["update"][..], &["download", "nats-server"]] {
+        workspace.run(workspace.command("apt-get").current_dir(&folder).arg("-q").args(&options).args(command))?;
+    }
+    workspace.run(workspace.command("sh").current_dir(&folder).args(["-c", "dpkg -x nats-server_*.deb ."]))?;
+    fs::rename(folder.join("usr/sbin/nats-server"), program)?;
+    Ok(fs::remove_dir_all(&folder)?)
+}
+
+/// Takes Valkey from conda-forge: that of Debian unstable needs a newer C library.
+fn valkey(workspace: &Workspace, folder: &Path, program: &Path) -> Result<(), Failure> {
+    let folder = folder.join("valkey");
+    let create = ["create", "--quiet", "--yes", "--channel", "conda-forge", "valkey-server", "--prefix"];
+    workspace.run(workspace.command("micromamba").args(create).arg(&folder))?;
+    workspace.run(workspace.command("ln").arg("-sf").arg(folder.join("bin/valkey-server")).arg(program)).map(drop)
+}
