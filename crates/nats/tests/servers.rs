@@ -80,7 +80,10 @@ async fn a_node_adds_replicas_and_removes_none() {
     };
     let use_log = async |adapter| {
         let node = Node::start(adapter);
-        eventually("the log answers", async || node.log(HOUR).bounds().await.ok()).await;
+        eventually("the log answers", async || {
+            node.log(HOUR).bounds().await.inspect_err(|error| eprintln!("{error}")).ok()
+        })
+        .await;
     };
     let connect = || Nats::connect(servers[1].url());
     use_log(connect()).await;

@@ -47,6 +47,11 @@ impl Node {
         eventually("the log takes an entry", async || self.log().append(id, "entry".into()).await.ok()).await;
     }
 
+    /// The offset of the log's last entry, once this node is connected.
+    pub(crate) async fn last_offset(&self) -> u64 {
+        eventually("the log answers", async || self.log().bounds().await.ok()).await.last
+    }
+
     /// Broadcasts until `other` hears it.
     pub(crate) async fn reaches(&self, other: &Self) {
         let mut subscription = other.handle.subscribe("room:1");
@@ -122,8 +127,14 @@ pub(crate) fn with_hello(server: &Server, field: &'static str, value: &'static s
     url
 }
 
+/// Returns a free port. It leaves a connection in TIME_WAIT there, so that for a minute the system gives the port to no
+/// other test. A server can still listen on it.
 pub(crate) fn free_port() -> u16 {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|free| free.local_addr()).expect("a free port").port()
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("this machine has a free port");
+    let address = listener.local_addr().expect("it listens");
+    let _client = TcpStream::connect(address).expect("a connection");
+    drop(listener.accept());
+    address.port()
 }
 
 /// A folder for the files of one test. Dropping it removes them.

@@ -32,7 +32,7 @@ async fn the_log_goes_on_after_a_failover() {
     for id in [1, 2] {
         node.append(id).await;
     }
-    assert_eq!(node.log().bounds().await.expect("a log").last, 2);
+    assert_eq!(node.last_offset().await, 2);
 }
 
 #[tokio::test]

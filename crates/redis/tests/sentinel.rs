@@ -49,7 +49,7 @@ async fn nodes_follow_when_the_primary_dies() {
     primary.kill();
     node.append(2).await;
     node.reaches(&other).await;
-    assert_eq!(other.log().bounds().await.expect("a log").last, 2);
+    assert_eq!(other.last_offset().await, 2);
 }
 
 /// The old primary refuses to become a replica, like one that the Sentinel cannot reach.
@@ -83,7 +83,7 @@ async fn a_sentinel_has_no_password_or_that_of_redis() {
         assert!(!connect("wrong").adapter.is_connected());
     }
     let direct = Node::start(Redis::connect(format!("redis://:other@{}/3", primary.address())).with_cluster("shop"));
-    assert_eq!(direct.log().bounds().await.expect("a log").last, 1, "the log is in the database of the URL");
+    assert_eq!(direct.last_offset().await, 1, "the log is in the database of the URL");
 }
 
 #[tokio::test]

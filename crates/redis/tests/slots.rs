@@ -72,7 +72,7 @@ async fn nodes_follow_when_the_only_server_in_their_url_dies() {
     owner.kill();
     node.append(2).await;
     node.reaches(&other).await;
-    assert_eq!(other.log().bounds().await.expect("a log").last, 2);
+    assert_eq!(other.last_offset().await, 2);
 }
 
 #[tokio::test]
@@ -95,7 +95,7 @@ async fn nodes_follow_a_slot_that_moves() {
     for id in [1, 2] {
         node.append(id).await;
     }
-    assert_eq!(node.log().bounds().await.expect("a log").last, 2);
+    assert_eq!(node.last_offset().await, 2);
     // The idle node uses no key, and still moves.
     says(&new, "PUBSUB NUMSUB wingbeat:{default}:all", "int(2)").await;
 }

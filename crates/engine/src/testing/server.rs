@@ -4,7 +4,7 @@
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read};
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -57,9 +57,7 @@ impl Server {
             eprintln!("SKIPPED: this test needs {program}, which `cargo xtask test install` installs");
             return None;
         };
-        let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("this machine has a free port");
-        let port = free.local_addr().expect("it listens").port();
-        drop(free);
+        let port = free_port();
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let folder = std::env::temp_dir().join(format!("wingbeat-{}-{number}", std::process::id()));
         let mut server =
@@ -155,6 +153,16 @@ impl Drop for Server {
         self.kill();
         let _ = fs::remove_dir_all(&self.folder);
     }
+}
+
+/// Returns a free port. It leaves a connection in TIME_WAIT there, so that for a minute the system gives the port to no
+/// other test. A server can still listen on it.
+fn free_port() -> u16 {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("this machine has a free port");
+    let address = listener.local_addr().expect("it listens");
+    let _client = TcpStream::connect(address).expect("a connection");
+    drop(listener.accept());
+    address.port()
 }
 
 /// Finds a program. Debian installs servers in `/usr/sbin`, which is not in the `PATH` of ordinary users.
