@@ -1,14 +1,18 @@
 //! Tests topics with history: clients that reconnect get each missed message once and in order, or are told of a gap.
 //! Clients depend on the form of these messages (protocol.md, "Missed messages").
 
+mod broker;
+mod outages;
+mod slow;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use wingbeat_channels::pubsub::{Adapter as _, Hub, HubNode, LogLimits};
+use wingbeat_channels::pubsub::{Adapter, Hub, LogLimits};
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, History, Joined, Outcome, Params, Payload,
-    RawEvent, Refusal, Routes, Running, Socket, Topic, not_found,
+    RawEvent, Refusal, Routes, Running, Socket, Topic, WhenSlow, not_found,
 };
 
 use crate::support::Client;
@@ -19,6 +23,7 @@ impl Socket for User {
     type State = ();
 
     fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<Chat>("chat:feed").when_slow(WhenSlow::DropOldest);
         routes.channel::<Chat>("chat:*");
         routes.channel::<Chat>("plain:*");
         routes.channel::<Seen>("seen:*");
@@ -309,8 +314,8 @@ fn a_refused_rejoin_closes_the_old_join() {
     );
 }
 
-/// A node of a hub, to which clients can connect.
-fn node(adapter: HubNode) -> TestServer {
+/// A node of a cluster, to which clients can connect.
+fn node(adapter: impl Adapter) -> TestServer {
     let endpoint = endpoint().with_adapter(adapter).with_history("chat:*", History::new());
     let handle = endpoint.handle();
     TestServer { running: endpoint.start(not_found()).expect("a loopback port"), handle }

@@ -2,9 +2,7 @@
 //! messages come back from the log, which stores only an [`Author`] for their sender.
 
 use std::collections::{HashMap, VecDeque};
-use std::time::Duration;
-
-use tokio::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::position::Author;
 

@@ -5,10 +5,10 @@
 //! 1        u32    length u32, author u64 (0: none), milliseconds since 1970 u64, envelope
 //! ```
 //!
-//! Numbers are big-endian. The length does not include itself. The [envelope](crate::pubsub::Envelope) has the same
-//! format as for topics without history. Nodes of different releases can read the same log, so a change of the format
-//! needs a new version, in which the mark must stay where it is. A node cannot read entries of a version that it does
-//! not know, and tells its clients of a gap.
+//! An entry may have no messages. Numbers are big-endian. The length does not include itself. The
+//! [envelope](crate::pubsub::Envelope) has the same format as for topics without history. Nodes of different releases
+//! can read the same log, so a change of the format needs a new version, in which the mark must stay where it is. A
+//! node cannot read entries of a version that it does not know, and tells its clients of a gap.
 
 use std::time::{Duration, SystemTime};
 

@@ -43,16 +43,26 @@ impl Cursor {
 
     /// Whether the node has read all entries that were there when it started.
     pub(crate) fn is_ready(&self) -> bool {
-        self.last >= self.last_at_start
+        self.has_read() && !self.verifies && self.last >= self.last_at_start
     }
 
-    /// Call this after a new connection. Returns whether the log can still be the same. If not, the node must read it
-    /// from the start.
+    /// Whether the node has read any entry.
+    pub(crate) fn has_read(&self) -> bool {
+        self.mark.is_some()
+    }
+
+    /// Whether the node is ready, and its newest entry is the newest of `bounds`.
+    pub(crate) fn is_at_end(&self, bounds: LogBounds) -> bool {
+        self.is_ready() && self.last == bounds.last
+    }
+
+    /// Call this if the log may have been replaced. Returns whether it still has an entry in the place of the newest
+    /// one that the node has read, which the node then compares. If not, the node must read the log from the start.
     pub(crate) fn resume(&mut self, bounds: LogBounds) -> bool {
-        self.verifies = self.mark.is_some() && bounds.first <= self.last;
+        self.verifies = true;
         // Do not wait for entries that the log has lost.
         self.last_at_start = self.last_at_start.min(bounds.last);
-        self.last <= bounds.last && bounds.first <= self.last + 1
+        self.has_read() && (bounds.first..=bounds.last).contains(&self.last)
     }
 
     /// The node has to read the entries after this one.

@@ -65,8 +65,8 @@ impl Marks {
         match (self, self.get(offset)) {
             (_, Some(known)) if known == mark => Check::Known,
             (Self::Each { last, .. }, None) if offset > *last => Check::Later,
-            // The position comes from a node that had not read this entry, so it has no mark. This node has read all
-            // later entries, which are all that the client can have missed.
+            // The position comes from a node of an older release that had not read this entry, so it has no mark. This
+            // node has read all later entries, which are all that the client can have missed.
             (Self::Each { marks, last }, _) if mark == NO_MARK && offset + marks.len() as u64 >= *last => Check::Known,
             _ => Check::Unknown,
         }
@@ -75,6 +75,13 @@ impl Marks {
     /// Adds the mark to a place.
     pub(crate) fn position(&self, place: Place) -> Position {
         Position { mark: self.get(place.offset).unwrap_or(NO_MARK), place }
+    }
+
+    /// As [`position`](Self::position). The end of an entry that the node has not read becomes the start of the next
+    /// one, because a position without a mark would fit any log.
+    pub(crate) fn position_after(&self, place: Place) -> Position {
+        let is_unread = place == Place::end_of(place.offset) && self.get(place.offset).is_none();
+        self.position(if is_unread { Place { offset: place.offset + 1, index: 0 } } else { place })
     }
 }
 

@@ -2,8 +2,8 @@
 //! the place up to which messages of a topic were dropped: a client that has missed one of these must be told of a gap.
 
 use std::collections::{HashMap, VecDeque};
+use std::time::Instant;
 
-use tokio::time::Instant;
 use wingbeat_phoenix::Topic;
 
 use super::options::History;

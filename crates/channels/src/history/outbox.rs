@@ -1,14 +1,16 @@
-//! The messages that a node has to append to the shared log.
+//! The sender of a node: the messages that it has to append to the shared log, and when it retries or gives up.
 //!
-//! The node appends one entry at a time, with all messages that have waited meanwhile. So the messages of each sender
+//! The node appends one entry at a time, with the messages that have waited meanwhile. So the messages of each sender
 //! keep their order, and entries grow with the load. An entry keeps its id until the engine confirms it: the engine
 //! ignores an id that it knows, so a retry appends nothing twice.
+//!
+//! A node with nothing to send appends an entry without messages now and then. Only the marks of its entries identify a
+//! log, so the log must not become empty when old entries expire.
 
 use std::collections::VecDeque;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use tokio::time::Instant;
 
 use super::batch::{Entry, Message};
 use super::marks::NO_MARK;
@@ -20,9 +22,22 @@ const MAX_BYTES: usize = 8 << 20;
 /// The largest entry with more than one message.
 const MAX_ENTRY_BYTES: usize = 256 << 10;
 
+/// The most time between the first and the last message of an entry. They can only be given up together.
+const MAX_ENTRY_SPAN: Duration = Duration::from_secs(1);
+
+/// How long the engine may take to confirm an entry. After that the node sends it again with the same id.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The delay after an error of the engine.
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
+
 /// How long the node tries to append a message. It must be shorter than the time for which the engine remembers the id
 /// of an entry, or a retry could append the entry twice.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(45);
+
+/// The shortest and the longest time between two entries of a node with nothing to send.
+const MIN_QUIET: Duration = Duration::from_secs(10);
+const MAX_QUIET: Duration = Duration::from_secs(600);
 
 /// Messages that wait for the log. A `C` reports the result to the sender of a message.
 #[derive(Debug)]
@@ -30,6 +45,22 @@ pub(crate) struct Outbox<C> {
     waiting: VecDeque<Waiting<C>>,
     bytes: usize,
     entry: Option<Sending<C>>,
+    retry_at: Instant,
+    /// When to append an entry even if no message waits.
+    entry_due_at: Instant,
+    max_quiet: Duration,
+}
+
+/// What the caller has to do next.
+#[derive(Debug)]
+pub(crate) enum SendStep<C> {
+    /// Append this entry. Then call [`Outbox::handle_confirmed`], or [`Outbox::handle_failure`] after an error or
+    /// after `timeout`.
+    Append { id: u64, entry: Bytes, timeout: Duration },
+    /// Tell the senders of these messages that the node has given up.
+    GiveUp(Vec<C>),
+    /// Wait until this time, or until something is added.
+    Wait(Instant),
 }
 
 #[derive(Debug)]
@@ -44,18 +75,25 @@ struct Waiting<C> {
 struct Sending<C> {
     id: u64,
     bytes: Bytes,
-    /// When its first message was added to the outbox.
+    /// When its last message was added to the outbox.
     since: Instant,
     confirms: Vec<C>,
 }
 
-impl<C> Default for Outbox<C> {
-    fn default() -> Self {
-        Self { waiting: VecDeque::new(), bytes: 0, entry: None }
-    }
-}
-
 impl<C> Outbox<C> {
+    /// An outbox for a log that keeps its entries for `max_age`.
+    pub(crate) fn new(max_age: Duration, now: Instant) -> Self {
+        let max_quiet = (max_age / 3).clamp(MIN_QUIET, MAX_QUIET);
+        Self {
+            waiting: VecDeque::new(),
+            bytes: 0,
+            entry: None,
+            retry_at: now,
+            entry_due_at: now + max_quiet,
+            max_quiet,
+        }
+    }
+
     /// Adds a message. Returns `confirm` if there is no room.
     pub(crate) fn push(&mut self, message: Message, confirm: C, now: Instant) -> Result<(), C> {
         let bytes = self.bytes + message.len();
@@ -67,41 +105,114 @@ impl<C> Outbox<C> {
         Ok(())
     }
 
-    /// The entry to append now, with its id. It stays the same until it is [settled](Self::settle). `random` returns
-    /// the id of a new entry.
-    pub(crate) fn entry(&mut self, random: impl FnOnce() -> u64) -> Option<(u64, Bytes)> {
-        if self.entry.is_none() {
-            let since = self.waiting.front()?.since;
-            let (mut messages, mut confirms, mut bytes) = (Vec::new(), Vec::new(), 0);
-            while let Some(next) = self.waiting.front()
-                && (messages.is_empty() || bytes + next.message.len() <= MAX_ENTRY_BYTES)
-                && let Some(Waiting { message, confirm, .. }) = self.waiting.pop_front()
-            {
-                bytes += message.len();
-                messages.push(message);
-                confirms.push(confirm);
-            }
-            self.bytes -= bytes;
-            let id = random();
-            // The id is random, so a part of it can serve as the mark.
-            let entry = Entry { mark: (id as u32).max(NO_MARK + 1), messages };
-            self.entry = Some(Sending { id, bytes: entry.encode(), since, confirms });
-        }
-        self.entry.as_ref().map(|entry| (entry.id, entry.bytes.clone()))
+    /// Appends an entry even if no message waits.
+    pub(crate) fn request_entry(&mut self, now: Instant) {
+        self.entry_due_at = now;
     }
 
-    /// Removes the entry, which was appended or given up. Returns what reports the result to the senders.
-    pub(crate) fn settle(&mut self) -> Vec<C> {
+    /// The next step. `random` returns the id of a new entry.
+    pub(crate) fn poll_step(&mut self, now: Instant, random: impl FnOnce() -> u64) -> SendStep<C> {
+        let expired = self.take_expired(now);
+        if !expired.is_empty() {
+            return SendStep::GiveUp(expired);
+        }
+        if now < self.retry_at {
+            return SendStep::Wait(self.retry_at);
+        }
+        if self.entry.is_none() && (!self.waiting.is_empty() || now >= self.entry_due_at) {
+            self.entry = Some(self.take_entry(random(), now));
+        }
+        match &self.entry {
+            Some(entry) => SendStep::Append { id: entry.id, entry: entry.bytes.clone(), timeout: ANSWER_TIMEOUT },
+            None => SendStep::Wait(self.entry_due_at),
+        }
+    }
+
+    /// The engine has the entry. Returns what reports this to the senders.
+    pub(crate) fn handle_confirmed(&mut self, now: Instant) -> Vec<C> {
+        self.entry_due_at = now + self.max_quiet;
         self.entry.take().map(|entry| entry.confirms).unwrap_or_default()
     }
 
-    /// Whether the node must give up the entry.
-    pub(crate) fn is_expired(&self, now: Instant) -> bool {
-        self.entry.as_ref().is_some_and(|entry| now.saturating_duration_since(entry.since) > GIVE_UP_AFTER)
+    /// The engine did not confirm the entry.
+    pub(crate) fn handle_failure(&mut self, now: Instant) {
+        self.retry_at = now + RETRY_DELAY;
+        // Go on even if all messages are given up, to notice when the engine works again.
+        self.entry_due_at = now;
     }
 
-    /// Whether nothing waits.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && self.entry.is_none()
+    /// The number of messages that are neither confirmed nor given up.
+    pub(crate) fn unconfirmed(&self) -> usize {
+        self.waiting.len() + self.entry.as_ref().map_or(0, |entry| entry.confirms.len())
+    }
+
+    fn take_expired(&mut self, now: Instant) -> Vec<C> {
+        let is_expired = |since| now.saturating_duration_since(since) > GIVE_UP_AFTER;
+        let entry = self.entry.take_if(|entry| is_expired(entry.since));
+        let mut expired = entry.map(|entry| entry.confirms).unwrap_or_default();
+        while self.waiting.front().is_some_and(|next| is_expired(next.since))
+            && let Some(Waiting { message, confirm, .. }) = self.waiting.pop_front()
+        {
+            self.bytes -= message.len();
+            expired.push(confirm);
+        }
+        expired
+    }
+
+    fn take_entry(&mut self, id: u64, now: Instant) -> Sending<C> {
+        let first = self.waiting.front().map_or(now, |first| first.since);
+        let (mut messages, mut confirms, mut bytes, mut last) = (Vec::new(), Vec::new(), 0, first);
+        while let Some(next) = self.waiting.front()
+            && (messages.is_empty() || bytes + next.message.len() <= MAX_ENTRY_BYTES)
+            && next.since <= first + MAX_ENTRY_SPAN
+            && let Some(Waiting { message, confirm, since }) = self.waiting.pop_front()
+        {
+            (bytes, last) = (bytes + message.len(), since);
+            messages.push(message);
+            confirms.push(confirm);
+        }
+        self.bytes -= bytes;
+        // The id is random, so a part of it can serve as the mark.
+        let entry = Entry { mark: (id as u32).max(NO_MARK + 1), messages };
+        Sending { id, bytes: entry.encode(), since: last, confirms }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn each_message_is_given_up_after_its_own_45_seconds() {
+        let start = Instant::now();
+        let mut outbox = Outbox::new(60 * SECOND, start);
+        let message = Message { author: None, sent_at: SystemTime::UNIX_EPOCH, envelope: Bytes::new() };
+        let mut given_up = 0;
+        for second in 0..100 {
+            let now = start + second * SECOND;
+            outbox.push(message.clone(), second, now).expect("there is room");
+            while let SendStep::GiveUp(sent) = outbox.poll_step(now, || 1) {
+                assert!(sent.iter().all(|sent| (46..=47).contains(&(second - sent))), "{sent:?} at {second}");
+                given_up += sent.len();
+            }
+            outbox.handle_failure(now);
+        }
+        assert_eq!((given_up + outbox.unconfirmed(), given_up > 50), (100, true));
+    }
+
+    #[test]
+    fn a_quiet_node_appends_an_entry_before_the_last_one_expires() {
+        let start = Instant::now();
+        let mut outbox = Outbox::<()>::new(60 * SECOND, start);
+        for due in [start + 20 * SECOND, start + 40 * SECOND] {
+            assert!(matches!(outbox.poll_step(due - SECOND, || 7), SendStep::Wait(until) if until == due));
+            let SendStep::Append { entry, .. } = outbox.poll_step(due, || 7) else { panic!("expected an entry") };
+            assert_eq!(Entry::decode(&entry), Ok(Entry { mark: 7, messages: Vec::new() }));
+            outbox.handle_confirmed(due);
+        }
     }
 }

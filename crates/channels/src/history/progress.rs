@@ -1,135 +1,262 @@
-//! How far one worker has delivered the log, and which members must not get a message: a client that got it from
-//! another node, and the client that sent it. Only the worker's thread uses this. A client that joins gets the messages
-//! up to [`Progress::delivered`] from the history, and all later ones as a member. So [`Progress::advance`] must be
-//! called for every message right after its delivery, or clients miss messages or get them twice.
+//! How far one worker has delivered the log, and which of its members are at another position. Only the worker's thread
+//! uses this.
+//!
+//! Most members are in step: they get each message when the worker delivers it, and cost nothing here. The others are
+//! left out until they are in step again. Broadcasts that are not in the log, such as those of presence, reach all.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::HashMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tokio::time::Instant;
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::ConnectionId;
 
 use super::authors::Authors;
+use super::feed::Feed;
 use super::marks::Check;
 use super::position::{Author, Place, Position};
-use crate::pubsub::{Member, MemberId};
+use super::queue::Item;
+use crate::pubsub::{Broadcast, Logged, Member, MemberId};
 
 /// How long a client may be ahead of this node, which then has not read messages that the client got elsewhere. After
 /// that the client is told of a gap, because the log may have lost those messages.
 const AHEAD_FOR: Duration = Duration::from_secs(2);
 
-/// The newest message that a worker has delivered, and the members that must not get all of the next ones.
+/// The members of one worker.
+pub(crate) trait Members {
+    /// Sends `broadcast` to the members of its topic that are not `excluded`. Returns those that it has left out
+    /// because they are congested: a [`Replay`](super::Replay) continues when they have read.
+    fn send(&mut self, broadcast: &Broadcast, excluded: Option<&Excluded<'_>>) -> Vec<Member>;
+
+    /// Tells a client that it has missed messages before `at`.
+    fn send_gap(&mut self, topic: &Topic, member: &Member, at: Position);
+
+    /// All members that get positions.
+    fn with_positions(&mut self) -> Vec<(Topic, Member)>;
+}
+
+/// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     delivered: Cell<Option<Position>>,
-    ahead: RefCell<HashMap<MemberId, Ahead>>,
+    out_of_step: RefCell<HashMap<Topic, OutOfStep>>,
+    /// No member is ahead by less than this.
+    nearest_ahead: Cell<Option<Place>>,
+    timer: Cell<Timer>,
     /// Clients that joined again lately, by the author in their messages.
     returned: RefCell<Authors<MemberId>>,
 }
 
-/// A member that has got messages elsewhere which this worker has not delivered yet.
-#[derive(Clone, Debug)]
-pub(crate) struct Ahead {
-    pub(crate) member: Member,
-    pub(crate) topic: Topic,
-    /// The newest of them.
-    heard: Position,
-    since: Instant,
+type OutOfStep = HashMap<MemberId, (Member, Standing)>;
+
+/// Where a member is that is not in step.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Standing {
+    /// It has got all messages up to `heard`, and a replay sends it the next ones, except those of `author`.
+    Behind { heard: Position, author: Option<Author> },
+    /// It has got the messages up to `heard` elsewhere. Until `check_at`, the node may not know them.
+    Ahead { heard: Position, check_at: Option<Instant> },
+    /// The node reads the log from the start, and then tells it of a gap.
+    Paused,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+enum Timer {
+    #[default]
+    Off,
+    Wanted(Instant),
+    Running,
 }
 
 impl Progress {
-    /// The newest message that was delivered; `None` before the first.
-    pub(crate) fn delivered(&self) -> Option<Position> {
-        self.delivered.get()
+    /// The newest message that the worker has delivered; `None` while the node reads the log from the start.
+    pub(crate) fn delivered(&self, feed: &Feed) -> Option<Position> {
+        self.reached(feed).filter(|delivered| feed.state().knows(*delivered))
     }
 
-    /// The next message comes after `position`; `None` if that is not known yet.
-    pub(crate) fn restart(&self, position: Option<Position>) {
-        self.delivered.set(position);
-        self.ahead.borrow_mut().clear();
+    /// The position up to which a client has got all messages, if it has these members with positions.
+    pub(crate) fn position(&self, feed: &Feed, members: impl Iterator<Item = (Topic, MemberId)>) -> Option<Position> {
+        let mut members = members.peekable();
+        members.peek()?;
+        members.all(|(topic, member)| self.standing(&topic, member).is_none()).then(|| self.delivered(feed))?
     }
 
-    /// The message at `position` has been delivered.
-    pub(crate) fn advance(&self, position: Position) {
-        self.delivered.set(Some(position));
+    /// Whether all members are in step.
+    pub(crate) fn is_in_step(&self) -> bool {
+        self.out_of_step.borrow().is_empty()
     }
 
-    /// Adds a member that has got all messages up to `heard`. That can be more than this worker has delivered.
-    pub(crate) fn admit(
-        &self,
-        member: Member,
-        topic: &Topic,
-        (heard, delivered): (Position, Position),
-        author: Option<Author>,
-        now: Instant,
-    ) {
-        if heard.place > delivered.place {
-            let ahead = Ahead { member, topic: topic.clone(), heard, since: now };
-            self.ahead.borrow_mut().insert(member.id, ahead);
-        }
-        if let Some(author) = author {
-            self.returned.borrow_mut().add(author, member.id, now);
-        }
-    }
-
-    /// Whether any member is ahead of this worker.
-    pub(crate) fn has_ahead(&self) -> bool {
-        !self.ahead.borrow().is_empty()
-    }
-
-    /// Call this before the message at `next` is delivered. Removes the members that are no longer ahead. Returns those
-    /// that must be told of a gap, because they got messages that are not in this log.
-    pub(crate) fn prepare(&self, next: Place, now: Instant, check: impl Fn(Position) -> Check) -> Vec<Ahead> {
-        let mut with_gap = Vec::new();
-        self.ahead.borrow_mut().retain(|_, ahead| {
-            let is_passed = next > ahead.heard.place;
-            let has_gap = match is_passed {
-                true => check(ahead.heard) != Check::Known,
-                false => now.duration_since(ahead.since) > AHEAD_FOR,
-            };
-            if has_gap {
-                with_gap.push(ahead.clone());
+    /// Delivers the queue of the worker with this index.
+    pub(crate) fn deliver(&self, feed: &Feed, worker: usize, members: &mut impl Members) {
+        for item in feed.take_items(worker) {
+            match item {
+                Item::Message(broadcast) => self.deliver_message(&broadcast, feed, members),
+                Item::Empty(position) => {
+                    self.pass(position, feed, members);
+                    self.delivered.set(Some(position));
+                }
+                Item::Gap(upto) => {
+                    self.pass(upto, feed, members);
+                    self.deliver_gap(upto, members);
+                }
+                Item::Pause => self.delivered.set(None),
+                Item::Resume(position) => {
+                    self.out_of_step.take();
+                    self.deliver_gap(position, members);
+                }
             }
-            !is_passed && !has_gap
-        });
-        with_gap
+        }
+    }
+
+    /// When to call [`handle_timeout`](Self::handle_timeout). Ask after each join and each timeout.
+    pub(crate) fn take_timer(&self) -> Option<Instant> {
+        let Timer::Wanted(at) = self.timer.get() else { return None };
+        self.timer.set(Timer::Running);
+        Some(at)
+    }
+
+    /// Tells members of a gap that have been ahead of the node for too long.
+    pub(crate) fn handle_timeout(&self, feed: &Feed, members: &mut impl Members, now: Instant) {
+        self.timer.set(Timer::Off);
+        let delivered = self.delivered(feed);
+        for (topic, member, heard, check_at) in self.ahead() {
+            let standing = match delivered {
+                _ if check_at.is_none_or(|at| at > now) => Some(Standing::Ahead { heard, check_at }),
+                None => Some(Standing::Paused),
+                Some(_) if feed.state().check(heard) == Check::Known => Some(Standing::Ahead { heard, check_at: None }),
+                Some(delivered) => {
+                    members.send_gap(&topic, &member, delivered);
+                    None
+                }
+            };
+            self.set(&topic, member, standing);
+        }
     }
 
     /// `member` has left.
-    pub(crate) fn forget(&self, member: MemberId) {
-        let mut ahead = self.ahead.borrow_mut();
-        if !ahead.is_empty() {
-            ahead.remove(&member);
+    pub(crate) fn forget(&self, topic: &Topic, member: MemberId) {
+        let mut topics = self.out_of_step.borrow_mut();
+        if let Some(members) = topics.get_mut(topic)
+            && members.remove(&member).is_some()
+            && members.is_empty()
+        {
+            topics.remove(topic);
         }
     }
 
-    /// Whether a member of `connection` is ahead of this worker.
-    pub(crate) fn is_behind(&self, connection: ConnectionId) -> bool {
-        self.ahead.borrow().keys().any(|member| member.connection == connection)
+    /// `None` if the member is in step.
+    pub(super) fn standing(&self, topic: &Topic, member: MemberId) -> Option<Standing> {
+        Some(self.out_of_step.borrow().get(topic)?.get(&member)?.1)
     }
 
-    /// The members that must not get the message at `place` from `author`.
-    pub(crate) fn excluded(&self, place: Place, author: Option<Author>) -> Excluded<'_> {
-        let returned = author.and_then(|author| self.returned.borrow().get(author));
-        Excluded { ahead: self.ahead.borrow(), place, returned }
+    pub(super) fn set(&self, topic: &Topic, member: Member, standing: Option<Standing>) {
+        let Some(standing) = standing else { return self.forget(topic, member.id) };
+        if let Standing::Ahead { heard, check_at } = standing {
+            self.nearest_ahead.set(Some(self.nearest_ahead.get().map_or(heard.place, |place| place.min(heard.place))));
+            match (self.timer.get(), check_at) {
+                (Timer::Off, Some(at)) => self.timer.set(Timer::Wanted(at)),
+                (Timer::Wanted(other), Some(at)) => self.timer.set(Timer::Wanted(at.min(other))),
+                _ => {}
+            }
+        }
+        self.out_of_step.borrow_mut().entry(topic.clone()).or_default().insert(member.id, (member, standing));
+    }
+
+    /// The standing of a client that joins with a position after the newest message of this worker.
+    pub(super) fn joins_ahead(heard: Position, now: Instant) -> Standing {
+        Standing::Ahead { heard, check_at: Some(now + AHEAD_FOR) }
+    }
+
+    /// Messages of `author` that are still on their way through the log must not reach `member`.
+    pub(super) fn note_author(&self, author: Author, member: MemberId, now: Instant) {
+        self.returned.borrow_mut().add(author, member, now);
+    }
+
+    pub(super) fn find_author(&self, author: Option<Author>) -> Option<MemberId> {
+        self.returned.borrow().get(author?)
+    }
+
+    fn reached(&self, feed: &Feed) -> Option<Position> {
+        self.delivered.get().or_else(|| feed.first_position())
+    }
+
+    fn deliver_message(&self, broadcast: &Broadcast, feed: &Feed, members: &mut impl Members) {
+        let Some(Logged { position, author, .. }) = broadcast.as_logged() else { return };
+        self.pass(position, feed, members);
+        let excluded = self.excluded(broadcast.topic(), position.place, author);
+        let congested = members.send(broadcast, Some(&excluded).filter(|excluded| !excluded.is_empty()));
+        drop(excluded);
+        for member in congested {
+            let behind = self.reached(feed).map(|heard| Standing::Behind { heard, author: None });
+            self.set(broadcast.topic(), member, behind);
+        }
+        self.delivered.set(Some(position));
+    }
+
+    /// Tells all members that they have missed messages, except those that get them in another way.
+    fn deliver_gap(&self, upto: Position, members: &mut impl Members) {
+        for (topic, member) in members.with_positions() {
+            if !self.excluded(&topic, upto.place, None).contains(member.id) {
+                members.send_gap(&topic, &member, upto);
+            }
+        }
+        self.delivered.set(Some(upto));
+    }
+
+    /// Call this before the worker moves on to `next`. Members that were ahead by less are in step again, after a gap if
+    /// their messages came from another log.
+    fn pass(&self, next: Position, feed: &Feed, members: &mut impl Members) {
+        if self.nearest_ahead.get().is_none_or(|nearest| next.place <= nearest) {
+            return;
+        }
+        let (passed, still_ahead): (Vec<_>, _) = self.ahead().into_iter().partition(|ahead| ahead.2.place < next.place);
+        self.nearest_ahead.set(still_ahead.iter().map(|ahead| ahead.2.place).min());
+        for (topic, member, heard, _) in passed {
+            self.forget(&topic, member.id);
+            let state = feed.state();
+            let is_same_log = state.knows(next) && state.check(heard) == Check::Known;
+            drop(state);
+            if !is_same_log {
+                members.send_gap(&topic, &member, self.reached(feed).unwrap_or(next));
+            }
+        }
+    }
+
+    /// The members that are [ahead](Standing::Ahead).
+    fn ahead(&self) -> Vec<(Topic, Member, Position, Option<Instant>)> {
+        let mut ahead = Vec::new();
+        for (topic, members) in &*self.out_of_step.borrow() {
+            for (member, standing) in members.values() {
+                if let Standing::Ahead { heard, check_at } = standing {
+                    ahead.push((topic.clone(), *member, *heard, *check_at));
+                }
+            }
+        }
+        ahead
+    }
+
+    fn excluded(&self, topic: &Topic, place: Place, author: Option<Author>) -> Excluded<'_> {
+        let out_of_step = Ref::filter_map(self.out_of_step.borrow(), |topics| topics.get(topic)).ok();
+        Excluded { out_of_step, place, returned: self.find_author(author) }
     }
 }
 
-/// The members that must not get a message: they got it elsewhere, or sent it.
+/// The members that must not get a message now: they get it later, got it elsewhere, or sent it.
 pub(crate) struct Excluded<'a> {
-    ahead: Ref<'a, HashMap<MemberId, Ahead>>,
+    out_of_step: Option<Ref<'a, OutOfStep>>,
     place: Place,
     returned: Option<MemberId>,
 }
 
 impl Excluded<'_> {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.ahead.is_empty() && self.returned.is_none()
+    pub(crate) fn contains(&self, member: MemberId) -> bool {
+        match self.out_of_step.as_ref().and_then(|members| members.get(&member)) {
+            _ if self.returned == Some(member) => true,
+            Some((_, Standing::Ahead { heard, .. })) => heard.place >= self.place,
+            standing => standing.is_some(),
+        }
     }
 
-    pub(crate) fn contains(&self, member: MemberId) -> bool {
-        self.returned == Some(member) || self.ahead.get(&member).is_some_and(|ahead| ahead.heard.place >= self.place)
+    fn is_empty(&self) -> bool {
+        self.out_of_step.is_none() && self.returned.is_none()
     }
 }

@@ -98,7 +98,7 @@ impl HistoryRequest {
         }
         let state = if self.heard == Heard::Nothing { RecoveryState::New } else { RecoveryState::Gap };
         let after = memory.before_last(topic, self.last, delivered);
-        Recovery { state, after: marks.position(after), missed: count(after).unwrap_or_default() }
+        Recovery { state, after: marks.position_after(after), missed: count(after).unwrap_or_default() }
     }
 }
 

@@ -1,7 +1,8 @@
 //! What a node has read of the log: the recent messages of all topics with history, and their order. Offsets are
 //! counted here, so [`LogState::begin_entry`] must be called for every entry of the log, even for one that cannot be read.
 
-use tokio::time::Instant;
+use std::time::Instant;
+
 use wingbeat_phoenix::{Topic, TopicPattern};
 
 use super::marks::{Check, Marks};
@@ -36,7 +37,7 @@ pub(crate) struct LogState {
     marks: Marks,
     /// By [`HistoryId`].
     memories: Box<[Memory]>,
-    /// The newest message.
+    /// The newest message, or the newest entry if it has no messages.
     last: Place,
 }
 
@@ -56,7 +57,8 @@ impl LogState {
     /// Begins the next entry. Returns its position, with the message index 0.
     pub(crate) fn begin_entry(&mut self, mark: u32) -> Position {
         self.marks.push(mark);
-        self.marks.position(Place { offset: self.marks.last(), index: 0 })
+        self.last = Place { offset: self.marks.last(), index: 0 };
+        self.last()
     }
 
     /// Adds the next message.
@@ -86,29 +88,34 @@ impl LogState {
     }
 
     /// Decides which messages a client gets that joins `topic` on a worker that has delivered everything up to
-    /// `delivered`.
+    /// `delivered`. `None` if that is a position in another log.
     pub(crate) fn answer(
         &mut self,
         HistoryId(index): HistoryId,
         topic: &str,
         request: &HistoryRequest,
-        delivered: Place,
+        delivered: Position,
         hears: impl Fn(&Broadcast) -> bool,
         now: Instant,
-    ) -> Recovery {
+    ) -> Option<Recovery> {
         self.memories[index].expire(now);
-        request.answer(&self.memories[index], &self.marks, topic, delivered, hears)
+        self.knows(delivered).then(|| request.answer(&self.memories[index], &self.marks, topic, delivered.place, hears))
     }
 
-    /// The messages of `topic` after the place `after` and up to `delivered`. `None` if some may have been dropped.
+    /// The first `most` messages of `topic` after the place `after` and up to `delivered`. `None` if some may have been
+    /// dropped.
     pub(crate) fn between(
         &self,
         HistoryId(index): HistoryId,
         topic: &str,
-        after: Place,
-        delivered: Position,
-    ) -> Option<impl ExactSizeIterator<Item = (Place, &Broadcast)> + use<'_>> {
-        self.memories[index].between(topic, after, delivered.place).filter(|_| self.knows(delivered))
+        (after, delivered): (Place, Position),
+        most: usize,
+    ) -> Option<Vec<Broadcast>> {
+        if after >= delivered.place {
+            return Some(Vec::new());
+        }
+        let messages = self.memories[index].between(topic, after, delivered.place).filter(|_| self.knows(delivered))?;
+        Some(messages.take(most).map(|(_, broadcast)| broadcast.clone()).collect())
     }
 
     /// All kept messages of `topic`, oldest first.

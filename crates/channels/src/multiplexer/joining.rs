@@ -160,11 +160,9 @@ impl<S: Socket> OpenSocket<S> {
             let slow = self.client.mounted.routes.slow(S::unscope(&topic));
             let lane = registry.lane(actor.intercepts(), deaf_to, slow);
             let member = Member { id, serializer: self.client.serializer, lane };
-            let member_index = history.is_none().then(|| registry.subscribe(&topic, member));
+            let recovering = history.and_then(|history| self.recover((&topic, &join_ref, member), &history, cx));
+            let member_index = Some(recovering.unwrap_or_else(|| registry.subscribe(&topic, member)));
             self.slots.push(topic.clone(), Stage::Idle(ActiveJoin { join_ref, instance, member_index }, actor));
-            if let Some((history, request)) = history.map(|history| *history) {
-                self.recover((&topic, history), &request, member, deaf_to, cx);
-            }
         }
         if let Some(old) = replaces {
             self.send(&Outgoing::Close { join_ref: old.given(), topic: &topic }, cx);
@@ -262,7 +260,7 @@ impl<S: Socket> OpenSocket<S> {
         turn.local::<Registry>().unsubscribe(topic, member_index);
         if self.client.endpoint().handle.pubsub().log().is_some() {
             let (connection, instance) = (self.client.connection.id(), join.instance);
-            turn.local::<Progress>().forget(MemberId { connection, instance });
+            turn.local::<Progress>().forget(topic, MemberId { connection, instance });
         }
     }
 }

@@ -16,6 +16,7 @@
 
 mod admission;
 mod callbacks;
+mod dropped;
 mod ending;
 mod joining;
 pub(crate) mod listing;

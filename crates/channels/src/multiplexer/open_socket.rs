@@ -11,7 +11,6 @@ use wingbeat_websocket::CloseCode;
 use super::AcceptedClient;
 use super::joining::is_too_long;
 use super::mailbox::{Mailbox, MailboxItem};
-use super::recovery::Recovering;
 use super::slots::{Activity, Slots, Stage};
 use crate::channel::detach;
 use crate::limits::{Bucket, Buckets, CountedConnection};
@@ -42,8 +41,6 @@ pub(super) struct RareState {
     pub(super) ending: Option<Arc<()>>,
     /// The rate limits of messages.
     pub(super) buckets: Buckets,
-    /// Channels that have joined, and whose client has not got all missed messages yet.
-    pub(super) recovering: Vec<Recovering>,
     /// Counts this connection towards the limit for its id, if there is one.
     pub(super) _counted: Option<CountedConnection>,
 }

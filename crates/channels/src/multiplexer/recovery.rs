@@ -1,141 +1,55 @@
-//! Messages that clients missed. In topics with history, a client that joins gets them before new messages. In other
-//! topics, a slow client is told how many broadcasts were dropped.
-//!
-//! A client gets the last missed message and becomes a member of its topic in the same turn of the worker. Between two
-//! turns, a new broadcast could come and the client would miss it.
+//! Connects a client to the [`Replay`] of its topics with history, and encodes what that sends.
+
+use std::sync::Arc;
 
 use serde_json::json;
+use tokio::time::Instant;
 use wingbeat_phoenix::{IntoPayload as _, Outgoing, Payload, Topic, events};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
-use super::slots::{ActiveJoin, Activity, Stage};
-use crate::history::{Author, HistoryId, HistoryRequest, Position, Progress, Recovery, RecoveryState, gap};
-use crate::pubsub::when_slow::DROPPED;
-use crate::pubsub::{Broadcast, Log, Member, Registry, SubscriberId};
+use super::slots::JoinRef;
+use crate::history::{Answer, Client, HistoryId, HistoryRequest, Position, Progress, RecoveryState, Replay, gap};
+use crate::pubsub::{Broadcast, Log, Member, MemberIndex, Registry};
 use crate::socket::Socket;
 
-/// The number of missed messages that are sent before the server checks whether the client reads them.
-const MESSAGES_PER_STEP: usize = 64;
-
-/// A channel that has joined, and whose client has not got all missed messages yet.
-pub(super) struct Recovering {
-    history: HistoryId,
-    member: Member,
-    author: Option<Author>,
-    deaf_to: &'static [&'static str],
-    /// The client has got all messages up to here.
-    received: Position,
-}
-
-impl Recovering {
-    /// Whether the client gets `broadcast`: it did not send it, and its channel does not exclude the event.
-    fn may_get(&self, broadcast: &Broadcast) -> bool {
-        let author = broadcast.as_logged().and_then(|logged| logged.author);
-        (author.is_none() || author != self.author) && !self.deaf_to.contains(&broadcast.event())
-    }
-}
+/// A channel whose client gets positions.
+type Following<'a> = (&'a Topic, &'a JoinRef, Member);
 
 impl<S: Socket> OpenSocket<S> {
-    /// Answers the history request of a client that joins `topic`. The client becomes a member once it has got all
-    /// missed messages.
+    /// Adds a member to its topic, and answers its history request. `None` if the endpoint has no histories.
     pub(super) fn recover(
-        &mut self,
-        (topic, history): (&Topic, HistoryId),
-        request: &HistoryRequest,
-        mut member: Member,
-        deaf_to: &'static [&'static str],
+        &self,
+        (topic, join_ref, mut member): Following<'_>,
+        (history, request): &(HistoryId, HistoryRequest),
         cx: &mut transport::Context<'_>,
-    ) {
-        let Some(log) = self.log().cloned() else { return };
-        member.serializer =
-            self.client.mounted.serializers.with_positions(member.serializer).unwrap_or(member.serializer);
-        let Some(delivered) = log.delivered(&cx.turn().local::<Progress>()) else {
-            // The node reads the log from the start. After that, it tells all members of a gap.
-            return self.subscribe(&member, cx);
-        };
-        let mut recovering = Recovering { history, member, author: request.author, deaf_to, received: delivered };
-        let answer = log.answer(history, topic, request, delivered, |broadcast| recovering.may_get(broadcast));
-        let Recovery { state, after, missed } = answer;
-        let tally = self.client.tally();
-        match state {
-            RecoveryState::New => {}
-            RecoveryState::Recovered => tally.joins_recovered.increment(),
-            RecoveryState::Gap => tally.joins_with_gap.increment(),
-        }
-        // If missed messages follow, each carries its own position. Otherwise the client has everything that this
-        // worker has delivered.
-        let at = if missed > 0 || after.place > delivered.place { after } else { delivered };
-        let author = request.author.unwrap_or_else(|| SubscriberId::author_of(member.id));
-        let payload = json!({
-            "state": state.name(), "missed": missed, "at": at.to_string(), "self": author.to_string(),
-        });
-        self.send_history(member.id.instance, payload, cx);
-        recovering.received = at;
-        if !self.step(&log, &mut recovering, cx) {
-            self.rare().recovering.push(recovering);
-        }
+    ) -> Option<MemberIndex> {
+        let (log, serializers) = (self.log()?, &self.client.mounted.serializers);
+        member.serializer = serializers.with_positions(member.serializer).unwrap_or(member.serializer);
+        let (progress, registry) = (cx.turn().local::<Progress>(), cx.turn().local::<Registry>());
+        let replay = Replay { feed: log.feed(), progress: &progress, registry: &registry, topic, member };
+        let mut client = Connection { socket: self, channel: (topic, join_ref, member), cx };
+        let index = replay.join(*history, request, &mut client, Instant::now().into_std());
+        log.start_timer(cx.turn());
+        Some(index)
     }
 
     /// Whether clients can recover messages now. In a cluster, the node must have read the old entries of the log
     /// first.
     pub(super) fn can_recover(&self, cx: &mut transport::Context<'_>) -> bool {
-        self.log().is_none_or(|log| log.delivered(&cx.turn().local::<Progress>()).is_some())
+        self.log().is_none_or(|log| cx.turn().local::<Progress>().delivered(log.feed()).is_some())
     }
 
     /// Continues to send missed messages, because the client has read the earlier ones.
-    pub(super) fn continue_recovery(&mut self, cx: &mut transport::Context<'_>) {
-        let Some(rare) = self.rare.as_mut().filter(|rare| !rare.recovering.is_empty()) else { return };
-        let mut waiting = std::mem::take(&mut rare.recovering);
-        let Some(log) = self.log().cloned() else { return };
-        waiting.retain_mut(|recovering| cx.is_congested() || !self.step(&log, recovering, cx));
-        self.rare().recovering = waiting;
-    }
-
-    /// Sends missed messages until the client is congested. Returns `true` when this is done: the client is a member,
-    /// or has left.
-    fn step(&mut self, log: &Log, recovering: &mut Recovering, cx: &mut transport::Context<'_>) -> bool {
-        let Member { id, serializer, .. } = recovering.member;
-        loop {
-            let Some(topic) = self.find_joined(id.instance) else { return true };
-            // The worker delivers no other messages while this function runs, so the client cannot miss one.
-            let turn = cx.turn();
-            let progress = turn.local::<Progress>();
-            let delivered = log.delivered(&progress).unwrap_or(recovering.received);
-            let after = recovering.received.place;
-            let missed = match after >= delivered.place {
-                true => Some(Vec::new()),
-                false => log.between(recovering.history, &topic, after, delivered, MESSAGES_PER_STEP),
-            };
-            let Some(missed) = missed else {
-                // The client reads so slowly that the next messages are no longer kept.
-                recovering.received = delivered;
-                self.send_gap(id.instance, cx);
-                continue;
-            };
-            if missed.is_empty() {
-                let (member, received) = (recovering.member, (recovering.received, delivered));
-                progress.admit(member, &topic, received, recovering.author, tokio::time::Instant::now());
-                self.subscribe(&recovering.member, cx);
-                return true;
-            }
-            for broadcast in missed {
-                recovering.received = broadcast.as_logged().map_or(delivered, |logged| logged.position);
-                if !recovering.may_get(&broadcast) {
-                    continue;
-                }
-                let position = broadcast.position_message(serializer);
-                for message in broadcast.encoded(serializer).into_iter().chain(&position) {
-                    if cx.send_encoded(message).is_err() {
-                        // The connection will be closed, which ends the channel.
-                        return true;
-                    }
-                }
-                self.client.tally().recovered_messages.increment();
-            }
-            if cx.is_congested() {
-                return false;
-            }
+    pub(super) fn continue_recovery(&self, cx: &mut transport::Context<'_>) {
+        let Some(log) = self.log() else { return };
+        let (progress, registry) = (cx.turn().local::<Progress>(), cx.turn().local::<Registry>());
+        if progress.is_in_step() {
+            return;
+        }
+        for channel @ (topic, _, member) in self.following(&registry) {
+            let replay = Replay { feed: log.feed(), progress: &progress, registry: &registry, topic, member };
+            replay.resume(&mut Connection { socket: self, channel, cx });
         }
     }
 
@@ -143,125 +57,79 @@ impl<S: Socket> OpenSocket<S> {
     /// with history. `None` if it has no such topic, or messages are still missing.
     pub(super) fn position(&self, cx: &mut transport::Context<'_>) -> Option<Payload> {
         let log = self.log()?;
-        let is_recovering = self.rare.as_ref().is_some_and(|rare| !rare.recovering.is_empty());
-        let turn = cx.turn();
-        let (progress, registry) = (turn.local::<Progress>(), turn.local::<Registry>());
-        let gets_positions = |(topic, join): (&Topic, &ActiveJoin)| self.gets_positions(topic, join, &registry);
-        let has_history = self.slots.iter().filter_map(|slot| Some((&slot.topic, slot.join()?))).any(gets_positions);
-        if is_recovering || !has_history || progress.is_behind(self.client.connection.id()) {
-            return None;
-        }
-        Payload::json(&json!({ "at": log.delivered(&progress)?.to_string() })).ok()
+        let (progress, registry) = (cx.turn().local::<Progress>(), cx.turn().local::<Registry>());
+        let at = progress
+            .position(log.feed(), self.following(&registry).map(|(topic, _, member)| (topic.clone(), member.id)))?;
+        Payload::json(&json!({ "at": at.to_string() })).ok()
     }
 
     /// Sends the [position](Self::position) to each topic with history, for clients without heartbeats.
     pub(super) fn send_positions(&self, cx: &mut transport::Context<'_>) {
         let Some(payload) = &self.position(cx) else { return };
         let registry = cx.turn().local::<Registry>();
-        for slot in self.slots.iter() {
-            let topic = &slot.topic;
-            if let Some(join) = slot.join().filter(|join| self.gets_positions(topic, join, &registry)) {
-                let join_ref = join.join_ref.stamp().as_ref();
-                self.send(&Outgoing::Push { join_ref, topic, event: events::HISTORY, payload }, cx);
-            }
-        }
+        self.following(&registry).for_each(|channel| self.send_history(channel, payload, cx));
     }
 
-    fn gets_positions(&self, topic: &Topic, join: &ActiveJoin, registry: &Registry) -> bool {
-        let member = join.member_index.and_then(|member_index| registry.member(topic, member_index));
-        member.is_some_and(|member| self.client.mounted.serializers.sends_positions(member.serializer))
+    fn following<'a>(&'a self, registry: &'a Registry) -> impl Iterator<Item = Following<'a>> {
+        self.slots.iter().filter_map(|slot| {
+            let join = slot.join()?;
+            let member = registry.member(&slot.topic, join.member_index?)?;
+            let gets_positions = self.client.mounted.serializers.sends_positions(member.serializer);
+            gets_positions.then_some((&slot.topic, &join.join_ref, member))
+        })
     }
 
-    /// Call this after broadcasts of a topic were dropped for a slow client. If the client uses the topic's history, it
-    /// is told of the gap.
-    pub(super) fn send_gap_if_tracked(&self, instance: u32, cx: &mut transport::Context<'_>) {
-        let registry = cx.turn().local::<Registry>();
-        let found = self.slots.find_instance(instance).map(|index| &self.slots[index]);
-        let gets_positions = |slot: &super::slots::Slot| {
-            slot.join().is_some_and(|join| self.gets_positions(&slot.topic, join, &registry))
-        };
-        if self.log().is_some() && found.is_some_and(gets_positions) {
-            self.send_gap(instance, cx);
-        }
+    fn send_history(&self, (topic, join_ref, _): Following<'_>, payload: &Payload, cx: &mut transport::Context<'_>) {
+        self.send(&Outgoing::Push { join_ref: join_ref.stamp().as_ref(), topic, event: events::HISTORY, payload }, cx);
     }
 
-    fn send_gap(&self, instance: u32, cx: &mut transport::Context<'_>) {
-        let Some(log) = self.log() else { return };
-        let Some(at) = log.delivered(&cx.turn().local::<Progress>()) else { return };
-        self.send_history(instance, gap(at), cx);
-    }
-
-    fn send_history(&self, instance: u32, payload: serde_json::Value, cx: &mut transport::Context<'_>) {
-        let Some(slot) = self.slots.find_instance(instance).map(|index| &self.slots[index]) else { return };
-        let (Some(join), Ok(payload)) = (slot.join(), payload.into_payload()) else { return };
-        let (join_ref, topic) = (join.join_ref.stamp().as_ref(), slot.topic.as_str());
-        self.send(&Outgoing::Push { join_ref, topic, event: events::HISTORY, payload: &payload }, cx);
-    }
-
-    fn log(&self) -> Option<&std::sync::Arc<Log>> {
+    fn log(&self) -> Option<&Arc<Log>> {
         self.client.endpoint().handle.pubsub().log()
     }
+}
 
-    /// Adds `member` to its topic, so that it gets new broadcasts.
-    fn subscribe(&mut self, member: &Member, cx: &mut transport::Context<'_>) {
-        let registry = cx.turn().local::<Registry>();
-        let Some(index) = self.slots.find_instance(member.id.instance) else { return };
-        let topic = self.slots[index].topic.clone();
-        if let Some(join) = self.join_mut(index) {
-            join.member_index = Some(registry.subscribe(&topic, *member));
+/// The connection of one channel.
+struct Connection<'a, 'turn, S: Socket> {
+    socket: &'a OpenSocket<S>,
+    channel: Following<'a>,
+    cx: &'a mut transport::Context<'turn>,
+}
+
+impl<S: Socket> Connection<'_, '_, S> {
+    fn send_history(&mut self, payload: serde_json::Value) {
+        if let Ok(payload) = payload.into_payload() {
+            self.socket.send_history(self.channel, &payload, self.cx);
         }
     }
+}
 
-    /// The topic of a channel that has joined and is not ending.
-    fn find_joined(&self, instance: u32) -> Option<Topic> {
-        let slot = &self.slots[self.slots.find_instance(instance)?];
-        slot.join().map(|_| slot.topic.clone())
-    }
-
-    fn join_mut(&mut self, index: usize) -> Option<&mut ActiveJoin> {
-        match &mut self.slots[index].stage {
-            Stage::Idle(join, _) | Stage::Raw(join, _) => Some(join),
-            Stage::Busy(busy) => match &mut busy.activity {
-                Activity::Handling(join, _) => Some(join),
-                Activity::Joining(_) | Activity::Ending(_) | Activity::Replacing { .. } => None,
-            },
-            Stage::Vacant => None,
+impl<S: Socket> Client for Connection<'_, '_, S> {
+    fn send_answer(&mut self, Answer { state, missed, at, author }: Answer) {
+        let tally = self.socket.client.tally();
+        match state {
+            RecoveryState::New => {}
+            RecoveryState::Recovered => tally.joins_recovered.increment(),
+            RecoveryState::Gap => tally.joins_with_gap.increment(),
         }
+        self.send_history(json!({
+            "state": state.name(), "missed": missed, "at": at.to_string(), "self": author.to_string(),
+        }));
     }
 
-    /// Tells a client that reads again which broadcasts were dropped for it.
-    pub(super) fn report_dropped(&mut self, cx: &mut transport::Context<'_>) {
-        while let Some((instance, count)) = cx.take_missed() {
-            let Some(topic) = self.note_dropped(instance, count) else { continue };
-            let tells = self.client.mounted.routes.slow(S::unscope(&topic)).is_some_and(|slow| slow.reports_drops);
-            if tells {
-                self.send_dropped_count(instance, &topic, count, cx);
-            }
-            self.send_gap_if_tracked(instance, cx);
-        }
+    fn send(&mut self, broadcast: &Broadcast) -> bool {
+        let (.., Member { serializer, .. }) = self.channel;
+        let position = broadcast.position_message(serializer);
+        let mut messages = broadcast.encoded(serializer).into_iter().chain(&position);
+        let is_sent = messages.all(|message| self.cx.send_encoded(message).is_ok());
+        self.socket.client.tally().recovered_messages.add(is_sent.into());
+        is_sent
     }
 
-    /// Reports dropped broadcasts only to the observer, because the client has disconnected.
-    pub(super) fn count_dropped(&mut self, cx: &mut transport::Context<'_>) {
-        while let Some((instance, count)) = cx.take_missed() {
-            self.note_dropped(instance, count);
-        }
+    fn send_gap(&mut self, at: Position) {
+        self.send_history(gap(at));
     }
 
-    /// Reports dropped broadcasts to the observer. Returns their topic, or `None` if the client has left it.
-    fn note_dropped(&self, instance: u32, count: u64) -> Option<Topic> {
-        let index = self.slots.find_instance(instance)?;
-        let topic = self.slots[index].topic.clone();
-        let connection = self.client.connection.id();
-        self.client.telemetry().notify_observers(|observer| observer.handle_drop(connection, &topic, count));
-        Some(topic)
-    }
-
-    fn send_dropped_count(&self, instance: u32, topic: &Topic, count: u64, cx: &mut transport::Context<'_>) {
-        let Some(index) = self.slots.find_instance(instance) else { return };
-        let Some(ActiveJoin { join_ref, .. }) = self.slots[index].join() else { return };
-        let Ok(payload) = json!({ "count": count }).into_payload() else { return };
-        let (join_ref, topic) = (join_ref.stamp().as_ref(), topic.as_str());
-        self.send(&Outgoing::Push { join_ref, topic, event: DROPPED, payload: &payload }, cx);
+    fn is_congested(&mut self) -> bool {
+        self.cx.is_congested()
     }
 }

@@ -169,7 +169,9 @@ pub trait SharedLog: Send + Sync + 'static {
     /// list after a while.
     ///
     /// # Errors
-    /// The connection is lost. The caller checks the [bounds](Self::bounds) before it continues to read.
+    /// The connection is lost, or the log was replaced since the last read: entries of the new log must not look like
+    /// the next ones of the old. The caller then checks the [bounds](Self::bounds), and reads its newest entry again to
+    /// compare it. It also checks the bounds after an empty list.
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>>;
 }
 

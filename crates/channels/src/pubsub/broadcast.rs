@@ -137,7 +137,7 @@ impl Broadcast {
     }
 
     /// The approximate size of the message, in bytes.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.topic.len() + self.0.event.len() + self.0.payload.borrow().len()
     }
 

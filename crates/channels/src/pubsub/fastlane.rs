@@ -7,14 +7,15 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use wingbeat_phoenix::{Topic, events};
-use wingbeat_transport::Turn;
+use wingbeat_transport::{ConnectionId, Turn};
 use wingbeat_websocket::CloseCode;
 
-use super::broadcast::{Broadcast, Logged};
+use super::broadcast::Broadcast;
 use super::intercept::Intercepted;
 use super::member::{Member, SOCKET};
 use super::registry::{DeliveryPath, Members, Registry};
-use crate::history::{Excluded, Progress};
+use crate::history::Excluded;
+use crate::serializers::SerializerId;
 
 /// What a connection has to do about a broadcast that is not simply sent to the client.
 pub(crate) enum SocketCommand {
@@ -36,16 +37,10 @@ pub(super) fn deliver(broadcast: &Broadcast, turn: &mut Turn) {
     deliver_to(broadcast, None, turn);
 }
 
-/// Like [`deliver`], for the next message of the log. Leaves out members that have got it, and updates `progress`.
-pub(super) fn deliver_logged(broadcast: &Broadcast, progress: &Progress, turn: &mut Turn) {
-    let Some(Logged { position, author, .. }) = broadcast.as_logged() else { return };
-    let excluded = progress.excluded(position.place, author);
-    deliver_to(broadcast, Some(&excluded).filter(|excluded| !excluded.is_empty()), turn);
-    drop(excluded);
-    progress.advance(position);
-}
-
-fn deliver_to(broadcast: &Broadcast, excluded: Option<&Excluded<'_>>, turn: &mut Turn) {
+/// Like [`deliver`], but not to `excluded` members. Returns the members that must get a logged message later, because
+/// they are congested.
+pub(super) fn deliver_to(broadcast: &Broadcast, excluded: Option<&Excluded<'_>>, turn: &mut Turn) -> Vec<Member> {
+    let mut congested = Vec::new();
     let registry = turn.local::<Registry>();
     let is_excluded = |member: &Member| excluded.is_some_and(|excluded| excluded.contains(member.id));
     registry.visit(broadcast.topic(), |members| {
@@ -55,7 +50,7 @@ fn deliver_to(broadcast: &Broadcast, excluded: Option<&Excluded<'_>>, turn: &mut
                 false => registry.path(member.lane, broadcast.event()),
             };
             send(broadcast, members, |member| path(member) == DeliveryPath::Direct, turn);
-            send_droppable(broadcast, members, &registry, is_excluded, turn);
+            congested = send_droppable(broadcast, members, &registry, is_excluded, turn);
             intercept(broadcast, members, |member| path(member) == DeliveryPath::ThroughChannel, turn);
         } else if excluded.is_some() {
             send(broadcast, members, |member| !is_excluded(member), turn);
@@ -76,6 +71,7 @@ fn deliver_to(broadcast: &Broadcast, excluded: Option<&Excluded<'_>>, turn: &mut
             turn.info(listener.connection, Box::new(command));
         }
     });
+    congested
 }
 
 /// Sends a kick to the sockets with this id.
@@ -110,29 +106,38 @@ fn send(broadcast: &Broadcast, members: &Members, is_fast: impl Fn(&Member) -> b
                 && Some(member.id) != except
                 && is_fast(member)
         };
-        let ids = || members.iter().filter(wants).map(|member| member.id.connection);
-        if ids().next().is_some()
-            && let Some(message) = broadcast.encoded(serializer)
-        {
-            let sent = turn.send_many(ids(), message);
-            broadcast.telemetry().tally(turn.worker()).deliveries.add(sent as u64);
-            if let Some(position) = broadcast.position_message(serializer) {
-                turn.send_many(ids(), &position);
-            }
+        send_to(broadcast, serializer, || members.iter().filter(wants).map(|member| member.id.connection), turn);
+    }
+}
+
+fn send_to<I>(broadcast: &Broadcast, serializer: SerializerId, ids: impl Fn() -> I, turn: &mut Turn)
+where
+    I: Iterator<Item = ConnectionId>,
+{
+    if ids().next().is_some()
+        && let Some(message) = broadcast.encoded(serializer)
+    {
+        let sent = turn.send_many(ids(), message);
+        broadcast.telemetry().tally(turn.worker()).deliveries.add(sent as u64);
+        if let Some(position) = broadcast.position_message(serializer) {
+            turn.send_many(ids(), &position);
         }
     }
 }
 
 /// Sends to the members that may miss the broadcast if they are slow. Goes through all members once for each of their
 /// lanes.
+///
+/// A logged message is never dropped for a client that gets positions: a later position would hide the loss. Returns
+/// those of these members that are congested, and did not get it.
 fn send_droppable(
     broadcast: &Broadcast,
     members: &Members,
     registry: &Registry,
     is_excluded: impl Fn(&Member) -> bool,
     turn: &mut Turn,
-) {
-    let except = broadcast.except();
+) -> Vec<Member> {
+    let (except, mut congested) = (broadcast.except(), Vec::new());
     for (lane, slow) in registry.dropping(members, broadcast.event()) {
         // The key of the broadcast is computed at most once, and only if a client is slow.
         let shedding = OnceCell::new();
@@ -143,20 +148,25 @@ fn send_droppable(
                     && Some(member.id) != except
                     && !is_excluded(member)
             };
-            let ids = || members.iter().filter(wants).map(|member| (member.id.connection, member.id.instance));
-            let mut to = ids().peekable();
+            if broadcast.as_logged().is_some() && broadcast.serializers().sends_positions(serializer) {
+                let (slow, fast): (Vec<Member>, _) =
+                    members.iter().filter(wants).partition(|member| turn.is_congested(member.id.connection));
+                send_to(broadcast, serializer, || fast.iter().map(|member| member.id.connection), turn);
+                congested.extend(slow);
+                continue;
+            }
+            let to = members.iter().filter(wants).map(|member| (member.id.connection, member.id.instance));
+            let mut to = to.peekable();
             if to.peek().is_some()
                 && let Some(message) = broadcast.encoded(serializer)
             {
                 let shedding = || *shedding.get_or_init(|| slow.shedding(broadcast));
                 let sent = turn.send_many_shed(to, message, shedding);
                 broadcast.telemetry().tally(turn.worker()).deliveries.add(sent as u64);
-                if let Some(position) = broadcast.position_message(serializer) {
-                    turn.send_many_shed(ids(), &position, shedding);
-                }
             }
         }
     }
+    congested
 }
 
 /// Passes the broadcast to the channels that intercept it.

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::adapter::{AdapterError, BoxFuture, LogBounds, LogEntry, SharedLog};
-use super::log::lock;
+use crate::history::lock;
 
 /// The number of entries that are kept.
 const MAX_ENTRIES: usize = 65_536;

@@ -1,24 +1,19 @@
-//! Connects a node to the log of its cluster: it appends the broadcasts of this node, and reads those of all nodes. It
-//! appends one entry at a time, and repeats it with the same id until the engine confirms it. So messages keep their
-//! order, and none is appended twice.
+//! Connects a node to the log of its cluster: a thread makes the calls that the [`Outbox`] and the [`Reader`] ask for,
+//! and gives them the results.
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, oneshot, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep_until, timeout, timeout_at};
+use wingbeat_transport::Workers;
 
 use super::adapter::{AdapterError, SharedLog};
 use super::error::BroadcastError;
-use super::log::{Reader, lock};
-use crate::history::{Cursor, Message, Outbox, Taken};
+use super::log::{Log, now};
+use super::subscription::Subscribers;
+use crate::history::{Message, Outbox, ReadStep, Reader, SendStep, lock};
 use crate::random::random_bytes;
-
-/// How long the engine may take to confirm an entry. After that the node sends it again with the same id.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The delay after an error of the engine.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Reports the result to the sender of a message.
 type Confirm = oneshot::Sender<Result<(), BroadcastError>>;
@@ -29,31 +24,41 @@ pub(super) type Confirmed = oneshot::Receiver<Result<(), BroadcastError>>;
 /// Appends to the shared log and reads it.
 pub(super) struct LogFollower {
     log: Arc<dyn SharedLog>,
-    outbox: Mutex<Outbox<Confirm>>,
-    /// Notified when a message is added to the outbox.
+    /// `None` once the adapter is closed.
+    outbox: Mutex<Option<Outbox<Confirm>>>,
+    /// Notified when something is added to the outbox.
     filled: Notify,
-    /// Notified when the outbox is empty.
-    emptied: Notify,
-    is_ready: watch::Sender<bool>,
+    /// Notified when messages have left the outbox.
+    settled: Notify,
+    is_live: watch::Sender<bool>,
 }
 
 impl LogFollower {
-    pub(super) fn new(log: Arc<dyn SharedLog>) -> Self {
+    /// `max_age` is how long the log keeps its entries.
+    pub(super) fn new(log: Arc<dyn SharedLog>, max_age: Duration) -> Self {
         Self {
             log,
-            outbox: Mutex::default(),
+            outbox: Mutex::new(Some(Outbox::new(max_age, Instant::now()))),
             filled: Notify::new(),
-            emptied: Notify::new(),
-            is_ready: watch::Sender::new(false),
+            settled: Notify::new(),
+            is_live: watch::Sender::new(false),
         }
     }
 
     /// Starts a thread that appends and reads until the adapter is closed. The workers cannot do this, because the last
     /// broadcasts must still be sent after they have ended.
-    pub(super) fn follow(self: Arc<Self>, reader: Reader) {
+    pub(super) fn follow(self: Arc<Self>, log: Arc<Log>, workers: Workers, subscribers: Arc<Subscribers>) {
         let follow = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(async { tokio::join!(self.send(), self.read(reader)) });
+            runtime.block_on(async {
+                tokio::select! {
+                    biased;
+                    _ = self.send() => {}
+                    () = self.read(&log, &workers, &subscribers) => {}
+                }
+            });
+            lock(&self.outbox).take();
+            self.settled.notify_waiters();
             Ok::<_, std::io::Error>(())
         };
         let log_failure = move || {
@@ -68,19 +73,20 @@ impl LogFollower {
 
     /// Whether all that was in the log when this node started has been read.
     pub(super) fn is_ready(&self) -> bool {
-        *self.is_ready.borrow()
+        *self.is_live.borrow()
     }
 
-    /// Waits until it is [ready](Self::is_ready).
+    /// Waits until the node has read the old entries of the log.
     pub(super) async fn ready(&self) {
         // This cannot fail: `self` keeps the sender.
-        let _ = self.is_ready.subscribe().wait_for(|is_ready| *is_ready).await;
+        let _ = self.is_live.subscribe().wait_for(|is_live| *is_live).await;
     }
 
     /// Adds a message to the outbox. The returned receiver gets the result.
-    pub(super) fn push(&self, message: Message, now: Instant) -> Result<Confirmed, AdapterError> {
+    pub(super) fn push(&self, message: Message) -> Result<Confirmed, AdapterError> {
         let (confirm, confirmed) = oneshot::channel();
-        lock(&self.outbox).push(message, confirm, now).map_err(|_| AdapterError::Full)?;
+        let pushed = self.with_outbox(|outbox, now| outbox.push(message, confirm, now));
+        pushed.ok_or(AdapterError::Closed)?.map_err(|_| AdapterError::Full)?;
         self.filled.notify_one();
         Ok(confirmed)
     }
@@ -89,119 +95,80 @@ impl LogFollower {
     pub(super) async fn flush(&self) {
         loop {
             // Created before the check, so that it also notices if the outbox becomes empty right after it.
-            let emptied = self.emptied.notified();
-            if lock(&self.outbox).is_empty() {
+            let settled = self.settled.notified();
+            if self.with_outbox(|outbox, _| outbox.unconfirmed()).unwrap_or(0) == 0 {
                 return;
             }
-            emptied.await;
+            settled.await;
         }
     }
 
-    /// Appends the entries of the outbox one after the other, until the adapter is closed.
-    async fn send(&self) {
+    fn with_outbox<R>(&self, change: impl FnOnce(&mut Outbox<Confirm>, Instant) -> R) -> Option<R> {
+        let now = Instant::now();
+        lock(&self.outbox).as_mut().map(|outbox| change(outbox, now))
+    }
+
+    /// Appends the entries of the outbox one after the other. Returns `None` when the adapter is closed.
+    async fn send(&self) -> Option<()> {
+        let random = || u64::from_be_bytes(random_bytes());
         loop {
-            let entry = lock(&self.outbox).entry(random);
-            let Some((id, entry)) = entry else {
-                self.emptied.notify_waiters();
-                self.filled.notified().await;
-                continue;
-            };
-            let outcome = match timeout(ANSWER_TIMEOUT, self.log.append(id, entry)).await {
-                Ok(Ok(())) => Ok(()),
-                Ok(Err(AdapterError::Closed)) => return self.close(),
-                failed if !lock(&self.outbox).is_expired(Instant::now()) => {
-                    if let Ok(Err(error)) = failed {
-                        tracing::debug!(%error, "the log does not take an entry; trying again");
-                        sleep(RETRY_DELAY).await;
+            match self.with_outbox(|outbox, now| outbox.poll_step(now, random))? {
+                SendStep::Wait(until) => drop(timeout_at(until.into(), self.filled.notified()).await),
+                SendStep::GiveUp(confirms) => self.settle(confirms, || Err(BroadcastError::Unconfirmed)),
+                SendStep::Append { id, entry, timeout: limit } => {
+                    match timeout(limit, self.log.append(id, entry)).await {
+                        Ok(Ok(())) => self.settle(self.with_outbox(Outbox::handle_confirmed)?, || Ok(())),
+                        Ok(Err(AdapterError::Closed)) => return None,
+                        failed => {
+                            tracing::debug!(?failed, "the log does not take an entry; trying again");
+                            self.with_outbox(Outbox::handle_failure)?;
+                        }
                     }
-                    continue;
                 }
-                _ => Err(()),
-            };
-            let confirms = lock(&self.outbox).settle();
-            for confirm in confirms {
-                // Most senders do not wait for the result.
-                let _ = confirm.send(outcome.map_err(|()| BroadcastError::Unconfirmed));
             }
         }
     }
 
-    /// Drops all messages, because the log is closed.
-    fn close(&self) {
-        let mut outbox = lock(&self.outbox);
-        while outbox.entry(random).is_some() {
-            outbox.settle();
+    fn settle(&self, confirms: Vec<Confirm>, result: impl Fn() -> Result<(), BroadcastError>) {
+        for confirm in confirms {
+            // Most senders do not wait for the result.
+            let _ = confirm.send(result());
         }
-        self.emptied.notify_waiters();
+        self.settled.notify_waiters();
     }
 
-    /// Reads the log and hands each message to `reader`, until the adapter is closed.
-    async fn read(&self, reader: Reader) {
-        let mut cursor: Option<Cursor> = None;
-        let (mut is_other_log, mut was_live) = (false, false);
+    /// Reads the log into the feed, until the adapter is closed.
+    async fn read(&self, log: &Arc<Log>, workers: &Workers, subscribers: &Subscribers) {
+        let (mut reader, feed) = (Reader::new(Instant::now()), log.feed());
         loop {
-            let bounds = match self.log.bounds().await {
-                Ok(bounds) => bounds,
+            let result = match reader.poll_step(feed, Instant::now()) {
+                ReadStep::Wait(until) => {
+                    sleep_until(until.into()).await;
+                    continue;
+                }
+                ReadStep::Fill => {
+                    self.with_outbox(Outbox::request_entry);
+                    self.filled.notify_one();
+                    continue;
+                }
+                ReadStep::Bounds => {
+                    self.log.bounds().await.map(|bounds| reader.handle_bounds(bounds, feed, Instant::now()))
+                }
+                ReadStep::Entries { after } => self.log.read(after).await.map(|entries| {
+                    reader.handle_entries(&entries, feed, now(), |broadcast| subscribers.deliver(broadcast));
+                }),
+            };
+            match result {
+                // An error only means that a worker has ended.
+                Ok(()) => drop(log.wake(workers)),
                 Err(AdapterError::Closed) => return,
                 Err(error) => {
                     tracing::debug!(%error, "the log cannot be read; trying again");
-                    sleep(RETRY_DELAY).await;
-                    continue;
+                    reader.handle_failure(Instant::now());
                 }
-            };
-            if is_other_log || !cursor.as_mut().is_some_and(|cursor| cursor.resume(bounds)) {
-                if cursor.is_some() {
-                    tracing::warn!("the log of the cluster has lost messages: clients are told of a gap");
-                }
-                was_live |= self.is_ready.send_replace(false);
-                reader.restart(bounds);
-                cursor = Some(Cursor::new(bounds));
             }
-            let Some(reading) = &mut cursor else { continue };
-            is_other_log = match self.read_on(reading, &reader, was_live).await {
-                Stop::OtherLog => true,
-                Stop::Engine(AdapterError::Closed) => return,
-                Stop::Engine(error) => {
-                    tracing::debug!(%error, "reading the log was interrupted; going on");
-                    sleep(RETRY_DELAY).await;
-                    false
-                }
-            };
+            reader.take_losses().iter().for_each(|loss| tracing::warn!("{loss}"));
+            self.is_live.send_if_modified(|is_live| std::mem::replace(is_live, reader.is_live()) != reader.is_live());
         }
     }
-
-    /// Reads until the connection is lost, or the log has lost messages.
-    async fn read_on(&self, cursor: &mut Cursor, reader: &Reader, was_live: bool) -> Stop {
-        let go_live_if_ready = |cursor: &Cursor| {
-            if cursor.is_ready() && !self.is_ready() {
-                reader.go_live(was_live);
-                self.is_ready.send_replace(true);
-            }
-        };
-        loop {
-            go_live_if_ready(cursor);
-            let entries = match self.log.read(cursor.after()).await {
-                Ok(entries) => entries,
-                Err(error) => return Stop::Engine(error),
-            };
-            for entry in entries {
-                go_live_if_ready(cursor);
-                match cursor.take(&entry) {
-                    Taken::Next(entry, mark) => reader.take_entry(entry, mark, self.is_ready()).await,
-                    Taken::Known => {}
-                    Taken::Lost => return Stop::OtherLog,
-                }
-            }
-        }
-    }
-}
-
-/// Why a node reads no further.
-enum Stop {
-    Engine(AdapterError),
-    OtherLog,
-}
-
-fn random() -> u64 {
-    u64::from_be_bytes(random_bytes())
 }

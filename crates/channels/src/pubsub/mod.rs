@@ -38,10 +38,8 @@ use std::sync::{Arc, OnceLock};
 pub use adapter::{
     Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, LogBounds, LogEntry, LogLimits, SharedLog,
 };
-pub(crate) use broadcast::BroadcastContext;
-#[cfg(test)]
-pub(crate) use broadcast::Logged;
 pub use broadcast::{Broadcast, SubscriberId};
+pub(crate) use broadcast::{BroadcastContext, Logged};
 pub(crate) use channel_subscriptions::ChannelSubscriptions;
 pub use channel_subscriptions::SubscribeError;
 pub use envelope::{Envelope, EnvelopeError, TooLarge};
@@ -52,7 +50,7 @@ pub use inbound::{Inbound, InboundError};
 pub use intercept::{Delivery, Intercepted, View};
 use local::{Local, PRESENCE_EVENT, SURVEY_EVENT};
 pub(crate) use log::Log;
-use log_follower::Confirmed;
+use log_follower::{Confirmed, LogFollower};
 pub(crate) use member::{Lane, Member, MemberId, SOCKET};
 #[cfg(test)]
 pub(crate) use registry::tests::connection;
@@ -66,7 +64,7 @@ use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, PayloadRef, Topic, Top
 pub(crate) use wingbeat_transport::ConnectionId;
 use wingbeat_transport::Workers;
 
-use crate::history::{self, History, HistoryId, HistoryRequest};
+use crate::history::{self, History, HistoryId, HistoryRequest, Patterns};
 use crate::random::random_bytes;
 use crate::serializers::Serializers;
 use crate::telemetry::Telemetry;
@@ -141,7 +139,8 @@ impl PubSub {
             Some(adapter) => Some(adapter.log(LogLimits { max_age, max_bytes }).ok_or(NoSharedLog)?),
             None => None,
         };
-        let log = Arc::new(Log::new(histories, shared, self.local.context.clone()));
+        let follower = shared.map(|shared| LogFollower::new(shared, max_age));
+        let log = Arc::new(Log::new(Patterns::new(histories), follower, self.local.context.clone()));
         assert!(self.log.set(log).is_ok(), "an endpoint starts once");
         Ok(())
     }
@@ -155,7 +154,7 @@ impl PubSub {
         topic: &str,
         join: PayloadRef<'_>,
     ) -> Result<Option<(HistoryId, HistoryRequest)>, String> {
-        let Some(history) = self.log().and_then(|log| log.find(topic)) else { return Ok(None) };
+        let Some(history) = self.log().and_then(|log| log.feed().patterns().find(topic)) else { return Ok(None) };
         Ok(HistoryRequest::read(join)?.map(|request| (history, request)))
     }
 
@@ -222,16 +221,16 @@ impl PubSub {
     ) -> Result<Option<Confirmed>, BroadcastError> {
         let payload = sendable(event, payload)?;
         if let Some(log) = self.log()
-            && let Some(history) = log.find(topic)
+            && let Some(history) = log.feed().patterns().find(topic)
             && event != events::DISCONNECT
         {
             self.telemetry().note_broadcast(topic, event, &payload);
             let (Some(follower), Some(adapter)) = (log.follower(), self.adapter.get()) else {
-                log.append(history, &self.local, (topic, event, payload), except)?;
+                log.append((history, topic, event, payload), except, &self.local)?;
                 return Ok(None);
             };
             let envelope = envelope(adapter.as_ref(), topic, event, &payload)?;
-            return Ok(Some(log.send(follower, envelope, except)?));
+            return Ok(Some(follower.push(log.feed().prepare(envelope, except, log::now()))?));
         }
         self.send(topic, event, payload, except).map(|()| None)
     }

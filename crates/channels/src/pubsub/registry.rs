@@ -215,6 +215,11 @@ impl Registry {
         }
     }
 
+    /// Whether `event` reaches members in `lane` at all.
+    pub(crate) fn hears(&self, lane: Lane, event: &str) -> bool {
+        self.path(lane, event) != DeliveryPath::Nowhere
+    }
+
     /// The lanes of `members` in which a broadcast of `event` may be dropped for slow clients, with their policies.
     /// Other lanes of the worker are left out.
     pub(crate) fn dropping(&self, members: &Members, event: &str) -> Vec<(Lane, Arc<SlowPolicy>)> {

@@ -1,6 +1,4 @@
-//! A simulated client, which checks that it gets the right messages. [`Client::join`] and [`Client::beat`] also answer
-//! joins and heartbeats as `multiplexer/recovery.rs` does. Change both together, or the simulation tests something else
-//! than the server.
+//! A simulated client with its connection, which checks that it gets the right messages.
 
 use std::collections::{HashSet, VecDeque};
 
@@ -8,27 +6,33 @@ use serde_json::json;
 use wingbeat_phoenix::IntoPayload as _;
 
 use super::*;
-use crate::pubsub::{Lane, Member};
+use crate::history::Client as Connection;
+use crate::pubsub::{Lane, MemberIndex};
 use crate::serializers::SerializerId;
 
 /// What the server sends.
-pub(super) enum Frame {
-    Joined(RecoveryState, Position, Author),
+enum Frame {
+    Joined(Answer),
     Message(Position, u64),
     Heartbeat(Position),
     Gap(Position),
+    /// Of another topic. It only fills the connection.
+    Other,
 }
 
 /// A connection with one join, which the worker answers later.
 struct Link {
     node: usize,
     worker: usize,
-    member: MemberId,
+    member: Member,
     request: HistoryRequest,
-    is_member: bool,
+    /// Set once the worker has handled the join.
+    index: Option<MemberIndex>,
     /// Whether the client has got the answer.
     has_answer: bool,
     frames: VecDeque<Frame>,
+    /// The server has seen the connection congested, and waits for it to drain.
+    is_congested: bool,
 }
 
 pub(super) struct Client {
@@ -37,204 +41,184 @@ pub(super) struct Client {
     /// The last position that it got, which it sends when it joins again.
     at: Option<Position>,
     author: Option<Author>,
-    /// It has got all its messages up to here.
-    heard: Place,
     /// The messages that it got since it last loaded its state.
     numbers: HashSet<u64>,
     link: Option<Link>,
-    /// The first violation of a rule. It is allowed only if the log has lost its newest entries and the client is told
-    /// of a gap later.
-    broken: Option<String>,
-    pub(super) reach: Reach,
+    has_announcement: bool,
+}
+
+impl Connection for Link {
+    fn send_answer(&mut self, answer: Answer) {
+        self.frames.push_back(Frame::Joined(answer));
+    }
+
+    fn send(&mut self, broadcast: &Broadcast) -> bool {
+        let position = broadcast.as_logged().expect("it has a history").position;
+        self.frames.push_back(Frame::Message(position, broadcast.event().parse().expect("a number")));
+        true
+    }
+
+    fn send_gap(&mut self, at: Position) {
+        self.frames.push_back(Frame::Gap(at));
+    }
+
+    fn is_congested(&mut self) -> bool {
+        self.is_congested |= self.frames.len() > 3;
+        self.is_congested
+    }
 }
 
 impl Client {
     pub(super) fn new(index: usize) -> Self {
-        Self {
-            index,
-            topic: index % TOPICS.len(),
-            at: None,
-            author: None,
-            heard: Place::default(),
-            numbers: HashSet::new(),
-            link: None,
-            broken: None,
-            reach: Reach::default(),
-        }
+        let (topic, numbers) = (index % TOPICS.len(), HashSet::new());
+        Self { index, topic, at: None, author: None, numbers, link: None, has_announcement: false }
     }
 
     pub(super) fn is_at(&self, node: usize) -> bool {
         self.link.as_ref().is_some_and(|link| link.node == node)
     }
 
-    pub(super) fn lose_link(&mut self) {
-        self.link = None;
+    pub(super) fn is_member(&self, member: MemberId) -> bool {
+        self.link.as_ref().is_some_and(|link| link.member.id == member)
     }
 
     /// Cuts the connection. Frames that the client has not read are lost.
-    pub(super) fn cut(&mut self, nodes: &mut [Node]) {
-        if let Some(link) = self.link.take() {
-            let worker = &mut nodes[link.node].workers[link.worker];
-            worker.members.retain(|(member, ..)| *member != link.member);
-            worker.progress.forget(link.member);
+    pub(super) fn cut(&mut self, nodes: &[Node], world: &World) {
+        if let Some(Link { node, worker, member, index: Some(index), .. }) = self.link.take() {
+            let (worker, topic) = (&nodes[node].workers[worker], &world.topics[self.topic]);
+            worker.registry.unsubscribe(topic, index);
+            worker.progress.forget(topic, member.id);
         }
     }
 
-    pub(super) fn send(&mut self, member: MemberId, frame: Frame) {
-        if let Some(link) = self.link.as_mut().filter(|link| link.member == member) {
-            link.frames.push_back(frame);
+    /// Sends a new message, and returns `true`. Every third client has a route that sends nothing while it is congested.
+    pub(super) fn offer(&mut self, broadcast: &Broadcast) -> bool {
+        let may_wait = self.index.is_multiple_of(3);
+        self.link.as_mut().is_some_and(|link| !(may_wait && link.is_congested()) && link.send(broadcast))
+    }
+
+    pub(super) fn send_gap(&mut self, at: Position) {
+        self.link.iter_mut().for_each(|link| link.send_gap(at));
+    }
+
+    pub(super) fn hear_announcement(&mut self) {
+        self.has_announcement = true;
+    }
+
+    pub(super) fn check_announcement(&mut self, node: usize, topic: usize, world: &mut World) -> Result<(), String> {
+        let has_heard = std::mem::take(&mut self.has_announcement);
+        let link = self.link.as_ref().filter(|link| link.node == node && link.index.is_some() && self.topic == topic);
+        world.reach.announced_while_congested += u64::from(link.is_some_and(|link| link.is_congested));
+        match link.is_some() && !has_heard {
+            true => Err(format!("{} has joined, but missed a broadcast that is not logged", self.index)),
+            false => Ok(()),
         }
     }
 
     /// Broadcasts a message to all other clients, or to all.
-    pub(super) fn say(&mut self, nodes: &mut [Node], world: &mut World) {
+    pub(super) fn say(&self, nodes: &mut [Node], world: &mut World) {
         let Some(link) = self.link.as_ref().filter(|link| link.has_answer) else { return };
-        let subscriber = SubscriberId::channel(link.member, link.request.author);
-        let from = world.random.chance(50).then_some((self.index, subscriber, link.worker));
+        let from =
+            world.random.chance(50).then_some((self.index, SubscriberId::channel(link.member.id, link.request.author)));
         nodes[link.node].broadcast(self.topic, from, world);
     }
 
-    /// Answers a heartbeat. The reply carries a position even before the join is answered, because the connection may
-    /// have another topic with a history.
+    /// Sends a heartbeat. Before the join is handled, the reply has the position of another topic of the connection.
     pub(super) fn beat(&mut self, nodes: &[Node], world: &World) {
         let Some(link) = &mut self.link else { return };
-        let progress = &nodes[link.node].workers[link.worker].progress;
-        let knows = |at: &Position| nodes[link.node].state.knows(*at) && !progress.is_behind(world.connection);
-        if let Some(at) = progress.delivered().filter(knows) {
-            link.frames.push_back(Frame::Heartbeat(at));
+        let (node, member) = (&nodes[link.node], (world.topics[self.topic].clone(), link.member.id));
+        let at = node.workers[link.worker].progress.position(&node.feed, [member].into_iter());
+        link.frames.extend(at.map(Frame::Heartbeat));
+    }
+
+    /// Connects and sends a join. If the client has done so, the worker handles the join.
+    pub(super) fn join(&mut self, nodes: &mut [Node], world: &mut World) {
+        let Some(link) = &mut self.link else { return self.connect(nodes, world) };
+        let Node { feed, workers, .. } = &mut nodes[link.node];
+        let Worker { progress, registry, timer } = &mut workers[link.worker];
+        if link.index.is_some() {
+            return;
+        }
+        // A node that is not ready refuses the join, unless it has stopped being ready while `Channel::join` ran.
+        if progress.delivered(feed).is_none() && world.random.chance(80) {
+            return self.link = None;
+        }
+        let (topic, request) = (&world.topics[self.topic], link.request);
+        let replay = Replay { feed, progress, registry, topic, member: link.member };
+        link.index = Some(replay.join(feed.patterns().find(topic).expect("it has one"), &request, link, world.now));
+        if let Some(at) = progress.take_timer() {
+            *timer = Some(at);
+            world.reach.ahead += 1;
         }
     }
 
-    /// Connects and sends a join. If the client has done so, the worker answers the join.
-    pub(super) fn join(&mut self, nodes: &mut [Node], limits: &Patterns, world: &mut World) {
-        let Some(link) = &mut self.link else {
-            let (node, member) = (world.random.index(nodes.len()), world.new_member());
-            let worker = world.random.index(nodes[node].workers.len());
-            let author = self.author.filter(|_| !world.has(Fault::ForgetsAuthor)).map(|author| author.to_string());
-            let history = json!({ "at": self.at.map(|at| at.to_string()), "self": author });
-            let payload = json!({ "phx_history": history }).into_payload().expect("JSON");
-            let request = HistoryRequest::read(payload.borrow()).expect("it is right").expect("it asks");
-            let (is_member, has_answer, frames) = (false, false, VecDeque::new());
-            self.link = Some(Link { node, worker, member, request, is_member, has_answer, frames });
-            return;
-        };
-        if link.is_member {
-            return;
-        }
-        let node = &mut nodes[link.node];
-        let delivered = node.workers[link.worker].progress.delivered();
-        let Some(delivered) = delivered.filter(|delivered| node.state.knows(*delivered)) else {
-            // The join is refused, and the client tries again.
-            self.link = None;
-            return;
-        };
-        let (topic, request) = (TOPICS[self.topic], link.request);
-        let hears = |broadcast: &crate::pubsub::Broadcast| {
-            let author = broadcast.as_logged().and_then(|logged| logged.author);
-            author.is_none() || author != request.author
-        };
-        let history = limits.find(topic).expect("it has one");
-        let Recovery { state, after, missed } =
-            node.state.answer(history, topic, &request, delivered.place, hears, world.now);
-        let at = if missed > 0 || after.place > delivered.place { after } else { delivered };
-        let is_hidden = state == RecoveryState::Gap && world.has(Fault::HidesGap);
-        let state = if is_hidden { RecoveryState::Recovered } else { state };
-        self.reach.ahead += u64::from(after.place > delivered.place);
-        link.frames.push_back(Frame::Joined(
-            state,
-            at,
-            request.author.unwrap_or_else(|| SubscriberId::author_of(link.member)),
-        ));
-        let mut heard = at;
-        if let Some(messages) = node.state.between(history, topic, at.place, delivered) {
-            for (_, broadcast) in messages {
-                heard = broadcast.as_logged().expect("it has a history").position;
-                if hears(broadcast) {
-                    link.frames.push_back(Frame::Message(heard, broadcast.event().parse().expect("a number")));
-                }
-            }
-        }
-        link.is_member = true;
-        let (worker, member) = (link.worker, link.member);
-        if world.has(Fault::LateMember) {
-            while node.deliver_next(worker, &mut [], world) {}
-        }
-        let worker = &mut node.workers[worker];
-        if !world.has(Fault::ForgetsAhead) {
-            let member = Member { id: member, serializer: SerializerId::all().next().expect("one"), lane: Lane::FAST };
-            worker.progress.admit(member, &topic.into(), (heard, delivered), request.author, world.now);
-        }
-        worker.members.push((member, self.index, self.topic));
+    fn connect(&mut self, nodes: &[Node], world: &mut World) {
+        let node = world.random.index(nodes.len());
+        let worker = world.random.index(nodes[node].workers.len());
+        let author = self.author.filter(|_| !world.has(Fault::ForgetsAuthor)).map(|author| author.to_string());
+        let history = json!({ "at": self.at.map(|at| at.to_string()), "self": author, "last": self.index % 2 * 9 });
+        let payload = json!({ "phx_history": history }).into_payload().expect("JSON");
+        let request = HistoryRequest::read(payload.borrow()).expect("it is right").expect("it asks");
+        let member =
+            Member { id: world.new_member(), serializer: SerializerId::all().next().expect("one"), lane: Lane::FAST };
+        let frames = (0..world.random.index(2) * 4).map(|_| Frame::Other).collect();
+        self.link =
+            Some(Link { node, worker, member, request, index: None, has_answer: false, frames, is_congested: false });
     }
 
-    pub(super) fn receive_all(&mut self, world: &mut World) -> Result<(), String> {
-        while self.link.as_ref().is_some_and(|link| !link.frames.is_empty()) {
-            self.receive(world)?;
+    /// Takes the next frame. Returns `false` if there is none.
+    pub(super) fn receive(&mut self, nodes: &[Node], world: &mut World) -> Result<bool, String> {
+        let Some(link) = &mut self.link else { return Ok(false) };
+        let Some(frame) = link.frames.pop_front() else { return Ok(false) };
+        if link.frames.len() <= 1 && std::mem::take(&mut link.is_congested) && !world.has(Fault::NeverDrains) {
+            let Node { feed, workers, .. } = &nodes[link.node];
+            let Worker { progress, registry, .. } = &workers[link.worker];
+            Replay { feed, progress, registry, topic: &world.topics[self.topic], member: link.member }.resume(link);
         }
-        Ok(())
-    }
-
-    /// Takes the next frame.
-    pub(super) fn receive(&mut self, world: &mut World) -> Result<(), String> {
-        let Some(link) = &mut self.link else { return Ok(()) };
-        let Some(frame) = link.frames.pop_front() else { return Ok(()) };
+        if let Frame::Joined(Answer { author, .. }) = frame {
+            (self.author, link.has_answer) = (Some(author), true);
+        }
         match frame {
-            Frame::Gap(at) | Frame::Joined(RecoveryState::Gap | RecoveryState::New, at, _) => {
+            Frame::Gap(_) if world.has(Fault::HidesGap) => {}
+            Frame::Gap(at) | Frame::Joined(Answer { state: RecoveryState::Gap | RecoveryState::New, at, .. }) => {
                 // The client loads its state again.
-                (self.at, self.heard, self.broken) = (Some(at), at.place, None);
+                self.at = Some(at);
                 self.numbers.clear();
-                self.reach.gaps += 1;
+                world.reach.gaps += 1;
             }
-            Frame::Joined(RecoveryState::Recovered, at, _) => {
-                self.hear_upto(at, world);
-                self.reach.recovered += 1;
+            Frame::Joined(Answer { at, .. }) => {
+                self.move_to(at, None, world)?;
+                world.reach.recovered += 1;
             }
             Frame::Message(position, number) => {
-                let (_, author) = world.messages[number as usize];
-                if position.place <= self.heard || !self.numbers.insert(number) {
-                    self.broken = Some(format!("{} heard {number} again, or too late", self.index));
-                } else if author == Some(self.index) {
-                    self.broken = Some(format!("{} heard its own message {number}", self.index));
+                if !self.numbers.insert(number) {
+                    return Err(format!("{} heard {number} again", self.index));
                 }
-                self.reach.heard += 1;
-                self.hear_upto(position, world);
+                self.move_to(position, Some(number), world)?;
+                world.reach.heard += 1;
             }
-            Frame::Heartbeat(at) => {
-                if link.has_answer || world.has(Fault::EagerHeartbeat) {
-                    self.hear_upto(at, world);
-                }
+            Frame::Heartbeat(at) if link.has_answer || world.has(Fault::EagerHeartbeat) => {
+                self.move_to(at, None, world)?
             }
+            Frame::Heartbeat(_) | Frame::Other => {}
         }
-        if let Some(broken) = self.broken.take_if(|_| !world.has_lost_end) {
-            return Err(broken);
-        }
-        if let Frame::Joined(_, _, author) = frame {
-            self.author = Some(author);
-            if let Some(link) = &mut self.link {
-                link.has_answer = true;
-            }
-        }
-        Ok(())
+        Ok(true)
     }
 
-    /// The client has got all its messages up to `at`.
-    fn hear_upto(&mut self, at: Position, world: &World) {
-        if let Some(number) = world.missing(self.index, self.topic, self.heard..at.place)
-            && self.broken.is_none()
-        {
-            self.broken = Some(format!("{} did not hear {number} before {at}", self.index));
+    /// Takes the position `to`, which came with the message `heard`. There must be no other for this client on the way.
+    fn move_to(&mut self, to: Position, heard: Option<u64>, world: &World) -> Result<(), String> {
+        let (index, Some(from)) = (self.index, self.at.replace(to)) else { return Err("no answer".into()) };
+        let mut due =
+            world.truth.between(from, to).ok_or_else(|| format!("{index} went from {from} to {to} without a gap"))?;
+        due.retain(|number| matches!(world.messages[*number as usize], (topic, author) if topic == self.topic && author != Some(index)));
+        match due == heard.as_slice() {
+            true => Ok(()),
+            false => Err(format!("{index} heard {heard:?} between {from} and {to}, expected {due:?}")),
         }
-        (self.at, self.heard) = (Some(at), self.heard.max(at.place));
     }
 
-    pub(super) fn check_all_heard(&self, world: &World) -> Result<(), String> {
-        if let Some(broken) = &self.broken {
-            return Err(broken.clone());
-        }
-        let end = Place::end_of(u64::MAX);
-        match world.missing(self.index, self.topic, self.heard..end) {
-            Some(number) => Err(format!("{} never heard {number}", self.index)),
-            None => Ok(()),
-        }
+    pub(super) fn check_all_heard(&mut self, world: &World) -> Result<(), String> {
+        let end = world.truth.end().ok_or("the log is still empty")?;
+        self.move_to(end, None, world).map_err(|broken| format!("in the end, {broken}"))
     }
 }

@@ -1,12 +1,13 @@
 //! A simulated engine with a log, which fails at random. It keeps the rules of [`SharedLog`](crate::pubsub::SharedLog):
-//! offsets start at 1 and have no gaps, and an entry with a known id is not appended again.
+//! offsets have no gaps, an entry with a known id is not appended again, and a read fails rather than continue one log
+//! with the entries of another.
 
 use std::collections::HashSet;
 
 use bytes::Bytes;
 
 use super::*;
-use crate::pubsub::{LogBounds, LogEntry};
+use crate::pubsub::{Envelope, LogBounds, LogEntry};
 
 #[derive(Default)]
 pub(super) struct Engine {
@@ -15,7 +16,17 @@ pub(super) struct Engine {
     /// The number of old entries that it has dropped.
     dropped: u64,
     is_away: bool,
-    pub(super) lost_ends: u64,
+    /// How often all connections were cut.
+    cuts: u32,
+    /// How often the log was emptied while the connections stayed.
+    flushes: u32,
+}
+
+/// The counters of the engine at the time of a node's last read.
+#[derive(Default)]
+pub(super) struct Session {
+    cuts: u32,
+    flushes: u32,
 }
 
 impl Engine {
@@ -24,51 +35,58 @@ impl Engine {
         if self.is_away {
             return false;
         }
-        if self.ids.insert(id) {
+        if self.ids.insert(id) || world.has(Fault::ForgetsIds) {
             self.entries.push(bytes.clone());
-            let entry = Entry::decode(bytes).expect("a node wrote it");
-            for (index, message) in (1..).zip(entry.messages) {
-                let place = Place { offset: self.bounds_now().last, index };
-                world.log.push(LogMessage { place, number: node::number_of(&message.envelope) });
-            }
+            let Entry { mark, messages } = Entry::decode(bytes).expect("a node wrote it");
+            let number = |message: &Message| {
+                let envelope = Envelope::decode(&message.envelope, usize::MAX).expect("a node wrote it");
+                envelope.event().parse::<u64>().expect("a number")
+            };
+            world.truth.add(mark, self.entries.len() as u64, (1..).zip(messages.iter().map(number)).collect());
         }
-        world.random.chance(80)
-    }
-
-    fn bounds_now(&self) -> LogBounds {
-        LogBounds { first: self.dropped + 1, last: self.entries.len() as u64 }
+        !world.has_faults || world.random.chance(80)
     }
 
     pub(super) fn bounds(&self) -> Option<LogBounds> {
-        (!self.is_away).then(|| self.bounds_now())
+        (!self.is_away).then_some(LogBounds { first: self.dropped + 1, last: self.entries.len() as u64 })
     }
 
-    /// At most `most` entries after `after`.
-    pub(super) fn read(&self, after: u64, most: usize) -> Option<Vec<LogEntry>> {
-        if self.is_away {
+    /// A few entries after `after`; `None` for an error.
+    pub(super) fn read(&self, after: u64, session: &mut Session, world: &mut World) -> Option<Vec<LogEntry>> {
+        if self.is_away || std::mem::replace(&mut session.cuts, self.cuts) != self.cuts {
             return None;
         }
         let after = after.max(self.dropped);
-        let entries = (after + 1..).zip(self.entries.iter().skip(after as usize)).take(most);
-        Some(entries.map(|(offset, entry)| LogEntry { offset, entry: entry.clone() }).collect())
+        let entries = (after + 1..).zip(self.entries.iter().skip(after as usize)).take(1 + world.random.index(4));
+        let entries: Vec<_> = entries.map(|(offset, entry)| LogEntry { offset, entry: entry.clone() }).collect();
+        // The node has to notice a shorter log itself.
+        let is_long_enough = self.entries.len() as u64 >= after;
+        let is_replaced = is_long_enough && std::mem::replace(&mut session.flushes, self.flushes) != self.flushes;
+        (!is_replaced || world.has(Fault::ReadsAnyLog)).then_some(entries)
     }
 
-    /// Fails at random. All nodes lose their connections.
-    pub(super) fn fail(&mut self, nodes: &mut [Node], world: &mut World) {
+    /// Fails at random.
+    pub(super) fn fail(&mut self, world: &mut World) {
+        let length = self.entries.len() as u64;
         match world.random.within(0..10) {
-            0..5 => self.is_away = !self.is_away,
-            5..7 => self.dropped += world.random.within(0..self.entries.len() as u64 + 1 - self.dropped) / 2,
-            7 if self.entries.len() as u64 > self.dropped => {
+            0..4 => self.is_away = !self.is_away,
+            4..6 => self.dropped += world.random.within(0..length + 1 - self.dropped) / 2,
+            6 if length > self.dropped => {
                 // Lose the entries that were not on disk yet.
-                let kept = world.random.within(self.dropped..self.entries.len() as u64);
+                let kept = world.random.within(self.dropped..length);
                 self.entries.truncate(kept as usize);
-                world.log.retain(|message| message.place.offset <= kept);
-                world.has_lost_end = true;
-                self.lost_ends += 1;
+                world.truth.head = self.entries.last().map(|entry| (Entry::read_mark(entry), kept));
+                world.reach.lost_ends += 1;
+            }
+            7 => {
+                (self.entries, self.dropped, world.truth.head) = (Vec::new(), 0, None);
+                self.flushes += 1;
+                world.reach.flushes += 1;
+                return;
             }
             _ => {}
         }
-        nodes.iter_mut().for_each(Node::lose_engine);
+        self.cuts += 1;
     }
 
     pub(super) fn recover(&mut self) {

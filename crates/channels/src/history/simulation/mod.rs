@@ -1,92 +1,89 @@
-//! Simulates clients that connect and disconnect while messages are sent, on one node or on several that share the log
-//! of an engine. The engine loses answers, connections and its newest entries. Nodes read late and restart, and nodes of
-//! an older release cannot read all entries. Connections are cut between two messages.
+//! Runs the state machines of this folder with clients that connect, disconnect and read slowly while messages are
+//! sent, on one node or on several that share the log of an engine. The engine loses answers, connections, its newest
+//! entries or all of them. Nodes read late and restart, and nodes of an older release cannot read all entries.
 //!
-//! Each client must get each message of its topic once and in order, or be told of a gap. A seed determines the whole
-//! schedule: `HISTORY_SEED=n` runs only the schedule with this seed, `HISTORY_SCHEDULES=n` runs n schedules. Each
-//! [`Fault`] breaks one rule on purpose, and the simulation must notice it.
+//! Each client must get each message of its topic once and in order, or be told of a gap, at the latest [`QUIET`] after
+//! the last fault. A seed determines the whole schedule: `HISTORY_SEED=n` runs only the schedule with this seed,
+//! `HISTORY_SCHEDULES=n` runs n schedules. Each [`Fault`] breaks one rule on purpose, and the simulation must notice it.
 
 mod client;
 mod engine;
 mod node;
+mod truth;
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant, SystemTime};
 
-use tokio::time::Instant;
-use wingbeat_phoenix::{Payload, TopicPattern};
+use wingbeat_phoenix::{Payload, Topic, TopicPattern};
 
+use super::batch::Entry;
+use super::position::Place;
 use super::*;
-use crate::pubsub::{BroadcastContext, ConnectionId, MemberId, SubscriberId, connection};
+use crate::pubsub::{Broadcast, BroadcastContext, ConnectionId, Member, MemberId, Registry, SubscriberId, connection};
 use crate::random::Random;
-use client::{Client, Frame};
-use engine::Engine;
-use node::Node;
+use client::Client;
+use engine::{Engine, Session};
+use node::{Node, Worker};
+use truth::Truth;
 
 const SCHEDULES: u64 = 10_000;
 const STEPS: usize = 250;
 const TOPICS: [&str; 2] = ["log:0", "log:1"];
 
-/// A rule that is broken on purpose: the simulation must notice.
+/// The time at the end of a schedule in which nothing fails and nobody sends.
+const QUIET: Duration = Duration::from_secs(15);
+
+/// A rule for the code around the state machines that is broken on purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
-    /// A client becomes a member some time after it got what it missed.
-    LateMember,
-    /// A worker forgets that a client is ahead of it.
-    ForgetsAhead,
     /// A client joins again without its author.
     ForgetsAuthor,
     /// A client takes the position of a heartbeat before its join is answered.
     EagerHeartbeat,
-    /// A client is not told of a gap.
+    /// A client is not told of a gap after its join.
     HidesGap,
-    /// Broadcasts of a client on the same worker overtake older ones in the worker's queue.
-    OwnMessagesFirst,
-    /// An entry is sent again under another id.
-    NewIdOnRetry,
-    /// A node continues to read a log that has lost its newest entries.
+    /// The engine appends an entry again that it has got before.
+    ForgetsIds,
+    /// A read continues with the entries of another log.
     ReadsAnyLog,
-    /// A node tells nobody of an entry that it cannot read.
-    SkipsUnreadable,
+    /// A read waits for ever if there is no entry.
+    ReadsForEver,
+    /// A worker does not run its timer.
+    NoTimer,
+    /// A replay is not resumed when its client has read.
+    NeverDrains,
 }
 
-const FAULTS: [Fault; 9] = [
-    Fault::LateMember,
-    Fault::ForgetsAhead,
+const FAULTS: [Fault; 8] = [
     Fault::ForgetsAuthor,
     Fault::EagerHeartbeat,
     Fault::HidesGap,
-    Fault::OwnMessagesFirst,
-    Fault::NewIdOnRetry,
+    Fault::ForgetsIds,
     Fault::ReadsAnyLog,
-    Fault::SkipsUnreadable,
+    Fault::ReadsForEver,
+    Fault::NoTimer,
+    Fault::NeverDrains,
 ];
-
-/// A message in the log.
-#[derive(Clone, Copy, Debug)]
-struct LogMessage {
-    place: Place,
-    number: u64,
-}
 
 /// State that all parts of the simulation share.
 struct World {
     random: Random,
     now: Instant,
     fault: Option<Fault>,
+    /// Whether the engine still loses answers.
+    has_faults: bool,
     context: Arc<BroadcastContext>,
     connection: ConnectionId,
     instances: u32,
+    topics: [Topic; 2],
     /// By number: the topic, and the client that does not get the message.
     messages: Vec<(usize, Option<usize>)>,
-    /// The messages in the log, in order.
-    log: Vec<LogMessage>,
-    has_lost_end: bool,
+    truth: Truth,
+    reach: Reach,
 }
 
-/// Counts events over all schedules: an event that never happens is not tested.
+/// Counts events: one that never happens is not tested.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reach {
     heard: u64,
@@ -94,21 +91,38 @@ struct Reach {
     gaps: u64,
     ahead: u64,
     lost_ends: u64,
+    flushes: u64,
+    announced_while_congested: u64,
+}
+
+impl Reach {
+    fn counts(self) -> [u64; 7] {
+        [
+            self.heard,
+            self.recovered,
+            self.gaps,
+            self.ahead,
+            self.lost_ends,
+            self.flushes,
+            self.announced_while_congested,
+        ]
+    }
 }
 
 impl World {
     fn new(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Self {
-        let (context, now) = (Arc::default(), Instant::now());
         Self {
             random: Random(seed),
-            now,
+            now: Instant::now(),
             fault,
-            context,
+            has_faults: true,
+            context: Arc::default(),
             connection,
             instances: 0,
+            topics: TOPICS.map(Topic::from),
             messages: Vec::new(),
-            log: Vec::new(),
-            has_lost_end: false,
+            truth: Truth::default(),
+            reach: Reach::default(),
         }
     }
 
@@ -116,105 +130,79 @@ impl World {
         self.fault == Some(fault)
     }
 
+    fn moment(&self) -> Moment {
+        Moment { instant: self.now, wall: SystemTime::UNIX_EPOCH }
+    }
+
     fn new_member(&mut self) -> MemberId {
         self.instances += 1;
         MemberId { connection: self.connection, instance: self.instances }
     }
-
-    /// The first message of `topic` between two places that `client` should have got.
-    fn missing(&self, client: usize, topic: usize, between: Range<Place>) -> Option<u64> {
-        let start = self.log.partition_point(|message| message.place <= between.start);
-        let messages = self.log[start..].iter().take_while(|message| message.place < between.end);
-        messages.map(|message| message.number).find(|number| {
-            let (of, author) = self.messages[*number as usize];
-            of == topic && author != Some(client)
-        })
-    }
-}
-
-fn patterns(random: &mut Random) -> Patterns {
-    let history = History::new().with_max_messages(random.within(3..40) as usize);
-    Patterns::new(vec![(TopicPattern::parse("log:*").expect("a pattern"), history)])
 }
 
 /// Runs one schedule. `Err` says which rule was broken.
 fn run(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Result<Reach, String> {
-    let mut world = World::new(seed, fault, connection);
+    let world = &mut World::new(seed, fault, connection);
     let has_engine = world.random.chance(70);
     let mut engine = has_engine.then(Engine::default);
     let count = if has_engine { world.random.within(1..4) } else { 1 };
-    let limits = patterns(&mut world.random);
-    let mut nodes: Vec<_> = (0..count).map(|_| Node::new(&limits, has_engine, &mut world.random)).collect();
+    let history = History::new().with_max_messages(world.random.within(3..40) as usize);
+    let history = history.with_max_age(Duration::from_secs(if world.random.chance(20) { 5 } else { 300 }));
+    let mut nodes: Vec<_> = (0..count).map(|_| Node::new(history, has_engine, world)).collect();
     let mut clients: Vec<_> = (0..world.random.within(1..6) as usize).map(Client::new).collect();
     for _ in 0..STEPS {
-        world.now += world.random.upto(Duration::from_millis(20));
-        let node = world.random.index(nodes.len());
-        let client = world.random.index(clients.len());
+        let most = if world.random.chance(2) { 3_000 } else { 100 };
+        world.now += world.random.upto(Duration::from_millis(most));
+        let (node, client) = (world.random.index(nodes.len()), world.random.index(clients.len()));
+        let (worker, topic) = (world.random.index(nodes[node].workers.len()), world.random.index(TOPICS.len()));
         match world.random.within(0..100) {
-            0..20 => clients[client].say(&mut nodes, &mut world),
-            20..25 => nodes[node].say(&mut world),
-            25..45 => nodes[node].work(engine.as_mut(), &mut world),
-            45..60 => nodes[node].deliver(&mut clients, &mut world),
-            60..80 => clients[client].receive(&mut world)?,
-            80..88 => clients[client].join(&mut nodes, &limits, &mut world),
-            88..92 => clients[client].beat(&nodes, &world),
-            92..96 => clients[client].cut(&mut nodes),
-            96..98 => {
-                if let Some(engine) = &mut engine {
-                    engine.fail(&mut nodes, &mut world);
-                }
-            }
+            0..12 => clients[client].say(&mut nodes, world),
+            12..17 => nodes[node].broadcast(topic, None, world),
+            17..20 => nodes[node].announce(node, topic, &mut clients, world)?,
+            20..42 => drop(nodes[node].work(engine.as_mut(), world)),
+            42..55 => nodes[node].turn(worker, &mut clients, world),
+            55..78 => drop(clients[client].receive(&nodes, world)?),
+            78..90 => clients[client].join(&mut nodes, world),
+            90..93 => clients[client].beat(&nodes, world),
+            93..96 => clients[client].cut(&nodes, world),
+            96..98 => engine.iter_mut().for_each(|engine| engine.fail(world)),
             _ if world.random.chance(20) && has_engine => {
-                clients.iter_mut().filter(|client| client.is_at(node)).for_each(Client::lose_link);
-                nodes[node] = Node::new(&limits, true, &mut world.random);
+                clients.iter_mut().filter(|client| client.is_at(node)).for_each(|client| client.cut(&nodes, world));
+                nodes[node] = Node::new(history, true, world);
             }
             _ => {}
         }
     }
-    settle(engine.as_mut(), &mut nodes, &mut clients, &limits, &mut world)?;
-    let mut reach = clients.iter().fold(Reach::default(), |sum, client| Reach {
-        heard: sum.heard + client.reach.heard,
-        recovered: sum.recovered + client.reach.recovered,
-        gaps: sum.gaps + client.reach.gaps,
-        ahead: sum.ahead + client.reach.ahead,
-        ..sum
-    });
-    reach.lost_ends = engine.map_or(0, |engine| engine.lost_ends);
-    Ok(reach)
+    world.has_faults = false;
+    engine.iter_mut().for_each(Engine::recover);
+    pass_quiet_time(engine.as_mut(), &mut nodes, &mut clients, world)?;
+    clients.iter_mut().try_for_each(|client| client.check_all_heard(world))?;
+    Ok(world.reach)
 }
 
-/// Ends all failures and sends no more messages of clients. Then every client must get all its messages.
-fn settle(
+/// Lets [`QUIET`] pass. Everyone does what is due, and clients without a connection join.
+fn pass_quiet_time(
     mut engine: Option<&mut Engine>,
     nodes: &mut [Node],
     clients: &mut [Client],
-    limits: &Patterns,
     world: &mut World,
 ) -> Result<(), String> {
-    if let Some(engine) = &mut engine {
-        engine.recover();
-    }
-    for round in 0..4 {
-        if round == 2 {
-            // One more message for each topic, after the time for which a client may be ahead.
-            world.now += Duration::from_secs(5);
-            (0..TOPICS.len()).for_each(|topic| nodes[0].broadcast(topic, None, world));
+    let end = world.now + QUIET;
+    while world.now < end {
+        world.now += Duration::from_millis(500);
+        for client in &mut *clients {
+            client.join(nodes, world);
+            client.join(nodes, world);
         }
-        for _ in 0..200 {
-            nodes.iter_mut().for_each(|node| node.work(engine.as_deref_mut(), world));
+        while nodes.iter_mut().any(|node| node.work(engine.as_deref_mut(), world)) {}
+        for node in &mut *nodes {
+            (0..node.workers.len()).for_each(|worker| node.turn(worker, clients, world));
         }
         for client in &mut *clients {
-            client.join(nodes, limits, world);
-            client.join(nodes, limits, world);
-        }
-        for _ in 0..400 {
-            nodes.iter_mut().for_each(|node| node.deliver(clients, world));
-        }
-        for client in &mut *clients {
-            client.receive_all(world)?;
+            while client.receive(nodes, world)? {}
         }
     }
-    clients.iter().try_for_each(|client| client.check_all_heard(world))
+    Ok(())
 }
 
 fn env(name: &str) -> Option<u64> {
@@ -230,28 +218,16 @@ fn each_client_hears_each_message_once_and_in_order_or_is_told_of_a_gap() {
     }
     let schedules = env("HISTORY_SCHEDULES").unwrap_or(SCHEDULES);
     let threads = thread::available_parallelism().map_or(1, |count| count.get() as u64);
-    let some = |thread: u64| {
-        let mut sum = Reach::default();
-        for seed in (thread..schedules).step_by(threads as usize) {
-            let reach = run(seed, None, connection).unwrap_or_else(|broken| panic!("HISTORY_SEED={seed}: {broken}"));
-            sum.heard += reach.heard;
-            sum.recovered += reach.recovered;
-            sum.gaps += reach.gaps;
-            sum.ahead += reach.ahead;
-            sum.lost_ends += reach.lost_ends;
-        }
-        sum
-    };
-    let reached: Vec<_> = thread::scope(|scope| {
+    let add = |sum: [u64; 7], counts: [u64; 7]| std::array::from_fn(|index| sum[index] + counts[index]);
+    let one = |seed| run(seed, None, connection).unwrap_or_else(|broken| panic!("HISTORY_SEED={seed}: {broken}"));
+    let some =
+        |thread: u64| (thread..schedules).step_by(threads as usize).map(|seed| one(seed).counts()).fold([0; 7], add);
+    let reach = thread::scope(|scope| {
         let running: Vec<_> = (0..threads).map(|thread| scope.spawn(move || some(thread))).collect();
-        running
-            .into_iter()
-            .map(|running| running.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            .collect()
+        let results = running.into_iter().map(thread::ScopedJoinHandle::join);
+        results.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).fold([0; 7], add)
     });
-    let all = |count: fn(&Reach) -> u64| reached.iter().map(count).sum::<u64>();
-    let reach = [all(|r| r.heard), all(|r| r.recovered), all(|r| r.gaps), all(|r| r.ahead), all(|r| r.lost_ends)];
-    println!("heard, recovered, gaps, ahead, lost ends: {reach:?}");
+    println!("heard, recovered, gaps, ahead, lost ends, flushes, announced while congested: {reach:?}");
     assert!(reach.iter().all(|count| *count * 50 > schedules), "something hardly ever happens: {reach:?}");
 }
 

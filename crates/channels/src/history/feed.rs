@@ -1,0 +1,221 @@
+//! The log as one node has it: it keeps the recent messages, and feeds the queue of each worker.
+//!
+//! Under one lock, a message gets its position and is added to all queues. If the lock were released in between,
+//! workers could deliver in different orders.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Instant, SystemTime};
+
+use bytes::Bytes;
+use wingbeat_phoenix::{Payload, Topic};
+
+use super::authors::Authors;
+use super::batch::{Entry, EntryError, Message};
+use super::marks::Marks;
+use super::position::{Place, Position};
+use super::queue::{Item, Queue};
+use super::state::{HistoryId, LogState, Patterns};
+use crate::pubsub::{Broadcast, BroadcastContext, Envelope, EnvelopeError, Logged, SubscriberId};
+
+/// See the [module](self).
+pub(crate) struct Feed {
+    patterns: Patterns,
+    context: Arc<BroadcastContext>,
+    is_shared: bool,
+    state: Mutex<LogState>,
+    /// Set when the endpoint has workers.
+    queues: OnceLock<Queues>,
+    /// The senders on this node, so that they do not get their own messages from the log of the cluster.
+    senders: Mutex<Authors<SubscriberId>>,
+}
+
+struct Queues {
+    /// The newest message from before there were workers.
+    start: Position,
+    by_worker: Box<[Mutex<Queue>]>,
+}
+
+/// The time, on both clocks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Moment {
+    pub(crate) instant: Instant,
+    pub(crate) wall: SystemTime,
+}
+
+/// The queue of a worker is full.
+#[derive(Debug)]
+pub(crate) struct Full;
+
+/// Something in the log cannot be decoded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unreadable {
+    #[error("cannot read an entry in the log of the cluster ({0})")]
+    Entry(EntryError),
+    #[error("cannot read a message in the log of the cluster ({0})")]
+    Message(EnvelopeError),
+}
+
+/// Ignores poisoning, because no code panics while it holds such a lock.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Feed {
+    /// The log of a single node, whose entries all have `own_mark`. With `None`, a [`Reader`](super::Reader) fills it.
+    pub(crate) fn new(patterns: Patterns, own_mark: Option<u32>, context: Arc<BroadcastContext>) -> Self {
+        let marks = own_mark.map_or_else(|| Marks::shared(0), |mark| Marks::Same { mark, last: 0 });
+        let (state, is_shared) = (Mutex::new(LogState::new(&patterns, marks)), own_mark.is_none());
+        Self { patterns, context, is_shared, state, queues: OnceLock::new(), senders: Mutex::default() }
+    }
+
+    /// Creates a queue for each worker. Later calls do nothing.
+    pub(crate) fn start(&self, workers: usize) {
+        let state = self.state();
+        self.queues.get_or_init(|| Queues {
+            start: state.last(),
+            by_worker: (0..workers).map(|_| Mutex::default()).collect(),
+        });
+    }
+
+    /// Which topics have a history.
+    pub(crate) fn patterns(&self) -> &Patterns {
+        &self.patterns
+    }
+
+    /// All kept messages of `topic`, oldest first.
+    pub(crate) fn recent(&self, topic: &Topic, now: Instant) -> Vec<Broadcast> {
+        self.patterns.find(topic).map(|history| self.state().recent(history, topic, now)).unwrap_or_default()
+    }
+
+    /// Makes a message for the log of the cluster. `except` will not get it when it comes back from there.
+    pub(crate) fn prepare(&self, envelope: Bytes, except: Option<SubscriberId>, now: Moment) -> Message {
+        let author = except.map(SubscriberId::author);
+        if let (Some(author), Some(except)) = (author, except) {
+            lock(&self.senders).add(author, except, now.instant);
+        }
+        Message { author, sent_at: now.wall, envelope }
+    }
+
+    /// Adds a message to the log of a single node. `publish` gets it in the order of the log.
+    pub(crate) fn append(
+        &self,
+        (history, topic, event, payload): (HistoryId, &Topic, &str, Payload),
+        except: Option<SubscriberId>,
+        now: Moment,
+        publish: impl FnOnce(&Broadcast),
+    ) -> Result<(), Full> {
+        let mut state = self.state();
+        if self.is_full() {
+            return Err(Full);
+        }
+        let position = state.begin_entry(0);
+        let logged = Logged { position, author: except.map(SubscriberId::author), sent_at: now.wall };
+        let broadcast = Broadcast::logged(self.context.clone(), topic.clone(), event, payload, except, logged);
+        state.add(Some(history), broadcast.clone(), position.place, now.instant);
+        self.note_bytes(&state);
+        publish(&broadcast);
+        self.post(&Item::Message(broadcast));
+        Ok(())
+    }
+
+    /// Drops what waits for a worker that has ended.
+    pub(crate) fn discard(&self, worker: usize) {
+        self.take_items(worker);
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, LogState> {
+        lock(&self.state)
+    }
+
+    /// The position at which workers start. `None` in a cluster, where an [`Item::Resume`] tells them.
+    pub(super) fn first_position(&self) -> Option<Position> {
+        (!self.is_shared).then(|| self.queues.get().map_or_else(|| self.state().last(), |queues| queues.start))
+    }
+
+    pub(super) fn take_items(&self, worker: usize) -> VecDeque<Item> {
+        self.queues().get(worker).map(|queue| lock(queue).take_items()).unwrap_or_default()
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.queues().iter().any(|queue| lock(queue).is_full())
+    }
+
+    /// Forgets all messages. The next entry is the one after the offset `after`.
+    pub(super) fn restart(&self, after: u64) {
+        let mut state = self.state();
+        *state = LogState::new(&self.patterns, Marks::shared(after));
+        self.note_bytes(&state);
+        self.post(&Item::Pause);
+    }
+
+    /// The node has read all old entries.
+    pub(super) fn resume(&self) {
+        let state = self.state();
+        self.post(&Item::Resume(state.last()));
+    }
+
+    /// Adds the next entry of the shared log. Without `publish` it is an old one, which workers do not deliver.
+    pub(super) fn add_entry(
+        &self,
+        entry: Result<Entry, EntryError>,
+        mark: u32,
+        now: Moment,
+        publish: Option<&impl Fn(&Broadcast)>,
+    ) -> Option<Unreadable> {
+        let post = |item: Item| publish.into_iter().for_each(|_| self.post(&item));
+        let mut state = self.state();
+        let mut position = state.begin_entry(mark);
+        let messages = match entry {
+            Ok(Entry { messages, .. }) => messages,
+            Err(error) => {
+                position.place = Place::end_of(position.place.offset);
+                state.skip(position.place);
+                post(Item::Gap(position));
+                return Some(Unreadable::Entry(error));
+            }
+        };
+        if messages.is_empty() {
+            post(Item::Empty(position));
+        }
+        let mut unreadable = None;
+        for message in messages {
+            position.place.index += 1;
+            match self.decode(&message, position) {
+                Ok(broadcast) => {
+                    state.add(self.patterns.find(broadcast.topic()), broadcast.clone(), position.place, now.instant);
+                    publish.into_iter().for_each(|publish| publish(&broadcast));
+                    post(Item::Message(broadcast));
+                }
+                Err(error) => {
+                    state.skip(position.place);
+                    post(Item::Gap(position));
+                    unreadable = Some(Unreadable::Message(error));
+                }
+            }
+        }
+        self.note_bytes(&state);
+        unreadable
+    }
+
+    fn decode(&self, message: &Message, position: Position) -> Result<Broadcast, EnvelopeError> {
+        let Message { author, sent_at, envelope } = message;
+        let envelope = Envelope::decode(envelope, usize::MAX)?;
+        let except = author.and_then(|author| lock(&self.senders).get(author));
+        let logged = Logged { position, author: *author, sent_at: *sent_at };
+        let (context, topic) = (self.context.clone(), Topic::from(envelope.topic()));
+        Ok(Broadcast::logged(context, topic, envelope.event(), envelope.payload().clone(), except, logged))
+    }
+
+    fn queues(&self) -> &[Mutex<Queue>] {
+        self.queues.get().map_or(&[], |queues| &queues.by_worker)
+    }
+
+    fn post(&self, item: &Item) {
+        self.queues().iter().for_each(|queue| lock(queue).push(item.clone()));
+    }
+
+    fn note_bytes(&self, state: &LogState) {
+        self.context.telemetry.shared_tally().history_bytes.set(state.bytes() as u64);
+    }
+}

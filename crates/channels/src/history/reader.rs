@@ -1,0 +1,160 @@
+//! The reader of a node: it decides what to ask the shared log next, and passes the entries to the [`Feed`].
+//!
+//! ```text
+//!             has entries
+//!   Bounds ───────────────► Entries ─┐ entries
+//!    ▲  │ empty              │  ▲────┘
+//!    │  └─► Fill             │
+//!    └───────┴───────────────┘ an error, no entries for a while, or entries of another log
+//! ```
+//!
+//! The reader never starts on an empty log, but has the outbox append an entry first. So each position that a client
+//! gets has the mark of an entry, and fits no other log.
+
+use std::time::{Duration, Instant};
+
+use super::cursor::{Cursor, Taken};
+use super::feed::{Feed, Moment, Unreadable};
+use super::outbox::RETRY_DELAY;
+use crate::pubsub::{Broadcast, LogBounds, LogEntry};
+
+/// How often the reader checks whether a worker with a full queue has caught up.
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The first and the longest delay before the reader looks at an empty log again.
+const MIN_EMPTY_DELAY: Duration = Duration::from_millis(5);
+const MAX_EMPTY_DELAY: Duration = Duration::from_millis(500);
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Reader {
+    /// `None` until the log has an entry to start with.
+    cursor: Option<Cursor>,
+    phase: Phase,
+    not_before: Instant,
+    empty_delay: Duration,
+    is_live: bool,
+    losses: Vec<Loss>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// Needs the bounds, and then compares its newest entry with that of the log.
+    Interrupted,
+    /// Needs the bounds, because a log that was replaced by a shorter one looks like a quiet one.
+    Quiet,
+    Empty,
+    Reading,
+}
+
+/// What the caller has to do next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReadStep {
+    /// Ask for the bounds, and call [`Reader::handle_bounds`] or [`Reader::handle_failure`].
+    Bounds,
+    /// Read the entries after this offset, and call [`Reader::handle_entries`] or [`Reader::handle_failure`].
+    Entries { after: u64 },
+    /// Call [`Outbox::request_entry`](super::Outbox::request_entry).
+    Fill,
+    /// Wait until this time.
+    Wait(Instant),
+}
+
+/// Why clients are told of a gap.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Loss {
+    #[error(
+        "the log of the cluster has lost messages: clients are told of a gap. If nobody has emptied the broker, check \
+         that it keeps its data on disk and evicts nothing"
+    )]
+    OtherLog,
+    #[error("{0}: clients are told of a gap. Check that all nodes run the same release")]
+    Unreadable(Unreadable),
+}
+
+impl Reader {
+    pub(crate) fn new(now: Instant) -> Self {
+        let (phase, empty_delay) = (Phase::Interrupted, MIN_EMPTY_DELAY);
+        Self { cursor: None, phase, not_before: now, empty_delay, is_live: false, losses: Vec::new() }
+    }
+
+    /// Whether the node has read the old entries, and delivers new ones.
+    pub(crate) fn is_live(&self) -> bool {
+        self.is_live
+    }
+
+    /// The next step.
+    pub(crate) fn poll_step(&mut self, feed: &Feed, now: Instant) -> ReadStep {
+        match (self.phase, &self.cursor) {
+            (Phase::Empty, _) => {
+                self.phase = Phase::Interrupted;
+                ReadStep::Fill
+            }
+            _ if now < self.not_before => ReadStep::Wait(self.not_before),
+            (Phase::Reading, Some(_)) if feed.is_full() => ReadStep::Wait(now + CHECK_INTERVAL),
+            (Phase::Reading, Some(cursor)) => ReadStep::Entries { after: cursor.after() },
+            _ => ReadStep::Bounds,
+        }
+    }
+
+    /// What has to be logged.
+    pub(crate) fn take_losses(&mut self) -> Vec<Loss> {
+        std::mem::take(&mut self.losses)
+    }
+
+    pub(crate) fn handle_bounds(&mut self, bounds: LogBounds, feed: &Feed, now: Instant) {
+        let is_quiet = std::mem::replace(&mut self.phase, Phase::Reading) == Phase::Quiet;
+        if self.cursor.as_mut().is_some_and(|cursor| (is_quiet && cursor.is_at_end(bounds)) || cursor.resume(bounds)) {
+            return;
+        }
+        self.forget_log(feed);
+        if bounds.first > bounds.last || bounds.last == 0 {
+            (self.phase, self.not_before) = (Phase::Empty, now + self.empty_delay);
+            self.empty_delay = MAX_EMPTY_DELAY.min(2 * self.empty_delay);
+            return;
+        }
+        let cursor = Cursor::new(bounds);
+        feed.restart(cursor.after());
+        (self.cursor, self.empty_delay) = (Some(cursor), MIN_EMPTY_DELAY);
+    }
+
+    /// `publish` gets each new message, in the order of the log.
+    pub(crate) fn handle_entries(
+        &mut self,
+        entries: &[LogEntry],
+        feed: &Feed,
+        now: Moment,
+        publish: impl Fn(&Broadcast),
+    ) {
+        if entries.is_empty() {
+            self.phase = Phase::Quiet;
+        }
+        for entry in entries {
+            let Some(cursor) = &mut self.cursor else { return };
+            match cursor.take(entry) {
+                Taken::Next(entry, mark) => {
+                    let unreadable = feed.add_entry(entry, mark, now, self.is_live.then_some(&publish));
+                    self.losses.extend(unreadable.map(Loss::Unreadable));
+                }
+                Taken::Known => {}
+                Taken::Lost => return self.forget_log(feed),
+            }
+            if !self.is_live && cursor.is_ready() {
+                self.is_live = true;
+                feed.resume();
+            }
+        }
+    }
+
+    pub(crate) fn handle_failure(&mut self, now: Instant) {
+        (self.phase, self.not_before) = (Phase::Interrupted, now + RETRY_DELAY);
+    }
+
+    /// What the node has read is not the start of the log that the engine has now.
+    fn forget_log(&mut self, feed: &Feed) {
+        if self.cursor.take().is_some() && std::mem::take(&mut self.is_live) {
+            self.losses.push(Loss::OtherLog);
+            feed.restart(0);
+        }
+    }
+}

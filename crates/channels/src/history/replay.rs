@@ -1,0 +1,123 @@
+//! Sends one client the messages that it has missed, as fast as it reads them.
+//!
+//! The client gets the last missed message and is in step with its worker in the same turn. Between two turns, the
+//! worker could deliver a new message, and the client would miss it.
+
+use std::time::Instant;
+
+use wingbeat_phoenix::Topic;
+
+use super::feed::Feed;
+use super::position::{Author, Position};
+use super::progress::{Progress, Standing};
+use super::request::{HistoryRequest, Recovery, RecoveryState};
+use super::state::HistoryId;
+use crate::pubsub::{Broadcast, Member, MemberIndex, Registry, SubscriberId};
+
+/// The number of missed messages that are sent before the server checks whether the client reads them.
+const MESSAGES_PER_STEP: usize = 64;
+
+/// The connection of the member that a [`Replay`] is for.
+pub(crate) trait Client {
+    fn send_answer(&mut self, answer: Answer);
+
+    /// Returns `false` if the connection is closing.
+    fn send(&mut self, broadcast: &Broadcast) -> bool;
+
+    /// Tells the client that it has missed messages before `at`.
+    fn send_gap(&mut self, at: Position);
+
+    /// If this returns `true`, the caller calls [`Replay::resume`] once the client has read.
+    fn is_congested(&mut self) -> bool;
+}
+
+/// The answer to a history request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Answer {
+    pub(crate) state: RecoveryState,
+    /// The number of missed messages that follow.
+    pub(crate) missed: usize,
+    pub(crate) at: Position,
+    pub(crate) author: Author,
+}
+
+/// One member of a topic with history, and what its worker knows.
+pub(crate) struct Replay<'a> {
+    pub(crate) feed: &'a Feed,
+    pub(crate) progress: &'a Progress,
+    pub(crate) registry: &'a Registry,
+    pub(crate) topic: &'a Topic,
+    pub(crate) member: Member,
+}
+
+impl Replay<'_> {
+    /// Adds the member to its topic, answers its request, and starts to send what it has missed.
+    pub(crate) fn join(
+        &self,
+        history: HistoryId,
+        request: &HistoryRequest,
+        client: &mut impl Client,
+        now: Instant,
+    ) -> MemberIndex {
+        let Self { feed, progress, registry, topic, member } = *self;
+        let index = registry.subscribe(topic, member);
+        if let Some(author) = request.author {
+            progress.note_author(author, member.id, now);
+        }
+        let answer = progress.delivered(feed).and_then(|delivered| {
+            let may_get = |broadcast: &Broadcast| self.may_get(broadcast, request.author);
+            Some((delivered, feed.state().answer(history, topic, request, delivered, may_get, now)?))
+        });
+        let Some((delivered, Recovery { state, after, missed })) = answer else {
+            progress.set(topic, member, Some(Standing::Paused));
+            return index;
+        };
+        // If missed messages follow, each carries its own position. Otherwise the client has everything that this
+        // worker has delivered.
+        let (at, standing) = match missed {
+            0 if after.place > delivered.place => (after, Some(Progress::joins_ahead(after, now))),
+            0 => (delivered, None),
+            _ => (after, Some(Standing::Behind { heard: after, author: request.author })),
+        };
+        let author = request.author.unwrap_or_else(|| SubscriberId::author_of(member.id));
+        client.send_answer(Answer { state, missed, at, author });
+        progress.set(topic, member, standing);
+        self.resume(client);
+        index
+    }
+
+    /// Sends missed messages until the member is in step, or its client is congested.
+    pub(crate) fn resume(&self, client: &mut impl Client) {
+        let Self { feed, progress, topic, member, .. } = *self;
+        let Some(Standing::Behind { mut heard, author }) = progress.standing(topic, member.id) else { return };
+        let Some(history) = feed.patterns().find(topic) else { return };
+        let standing = loop {
+            let Some(delivered) = progress.delivered(feed) else { break Some(Standing::Paused) };
+            let missed = feed.state().between(history, topic, (heard.place, delivered), MESSAGES_PER_STEP);
+            match missed {
+                Some(missed) if missed.is_empty() => break None,
+                _ if client.is_congested() => break Some(Standing::Behind { heard, author }),
+                Some(missed) => {
+                    heard = missed.last().and_then(Broadcast::as_logged).map_or(delivered, |logged| logged.position);
+                    if !missed.iter().filter(|missed| self.may_get(missed, author)).all(|missed| client.send(missed)) {
+                        break Some(Standing::Paused);
+                    }
+                }
+                None => {
+                    // The client reads so slowly that the next messages are no longer kept.
+                    client.send_gap(delivered);
+                    break None;
+                }
+            }
+        };
+        progress.set(topic, member, standing);
+    }
+
+    /// Whether the client gets `broadcast`: it did not send it, and its channel does not exclude the event.
+    fn may_get(&self, broadcast: &Broadcast, own: Option<Author>) -> bool {
+        let author = broadcast.as_logged().and_then(|logged| logged.author);
+        let is_own = (author.is_some() && author == own)
+            || [broadcast.except(), self.progress.find_author(author)].contains(&Some(self.member.id));
+        !is_own && self.registry.hears(self.member.lane, broadcast.event())
+    }
+}

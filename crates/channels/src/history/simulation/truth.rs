@@ -1,0 +1,46 @@
+//! Every entry that was ever appended, also to logs that are lost. Each entry knows the one before it, so the entries
+//! form trees, and a client has missed nothing only if it walks along one branch.
+
+use std::collections::HashMap;
+
+use super::*;
+
+#[derive(Default)]
+pub(super) struct Truth {
+    /// By mark and offset.
+    entries: HashMap<(u32, u64), Appended>,
+    /// The newest entry of the log that exists now.
+    pub(super) head: Option<(u32, u64)>,
+}
+
+struct Appended {
+    before: Option<(u32, u64)>,
+    /// The numbers of the messages, with their index in the entry.
+    messages: Vec<(u32, u64)>,
+}
+
+impl Truth {
+    pub(super) fn add(&mut self, mark: u32, offset: u64, messages: Vec<(u32, u64)>) {
+        let before = self.head.replace((mark, offset));
+        self.entries.insert((mark, offset), Appended { before, messages });
+    }
+
+    /// The position after all messages of the log that exists now.
+    pub(super) fn end(&self) -> Option<Position> {
+        self.head.map(|(mark, offset)| Position { mark, place: Place::end_of(offset) })
+    }
+
+    /// The numbers of the messages after `from` and up to `to`. `None` if `to` does not continue `from`.
+    pub(super) fn between(&self, from: Position, to: Position) -> Option<Vec<u64>> {
+        let (mut key, mut numbers) = ((to.mark, to.place.offset), Vec::new());
+        loop {
+            let Appended { before, messages } = self.entries.get(&key)?;
+            let places = messages.iter().map(|(index, number)| (Place { offset: key.1, index: *index }, *number));
+            numbers.extend(places.filter(|(place, _)| from.place < *place && *place <= to.place).map(|(_, n)| n));
+            if key == (from.mark, from.place.offset) {
+                return (from.place <= to.place).then_some(numbers);
+            }
+            key = (*before)?;
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! An adapter whose log a test can empty, or make refuse entries. Its reads do not notice another log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::watch;
+use wingbeat_channels::pubsub::{Adapter, AdapterError, BoxFuture, Inbound, LogBounds, LogEntry, LogLimits, SharedLog};
+
+/// How long a read waits for an entry.
+const READ_TIMEOUT: Duration = Duration::from_millis(50);
+
+#[derive(Clone, Default)]
+pub(super) struct Broker(Arc<watch::Sender<State>>);
+
+#[derive(Default)]
+pub(super) struct State {
+    pub(super) entries: Vec<Bytes>,
+    pub(super) is_away: bool,
+    pub(super) is_full: bool,
+    is_closed: bool,
+}
+
+impl Broker {
+    pub(super) fn change(&self, change: impl FnOnce(&mut State)) {
+        self.0.send_modify(change);
+    }
+
+    /// Whether no node refers to it any more.
+    pub(super) fn is_unused(&self) -> bool {
+        Arc::strong_count(&self.0) == 1
+    }
+
+    fn check(&self) -> Result<(), AdapterError> {
+        match *self.0.borrow() {
+            State { is_closed: true, .. } => Err(AdapterError::Closed),
+            State { is_away: true, .. } => Err(AdapterError::Engine("no connection".into())),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Adapter for Broker {
+    fn node_name(&self) -> &str {
+        "one"
+    }
+
+    fn start(&self, _: Inbound) -> Result<(), AdapterError> {
+        Ok(())
+    }
+
+    fn broadcast(&self, _: &str, _: Bytes) -> Result<(), AdapterError> {
+        self.check()
+    }
+
+    fn direct_broadcast(&self, _: &str, _: &str, _: Bytes) -> Result<(), AdapterError> {
+        self.check()
+    }
+
+    fn shutdown(&self) {
+        self.change(|state| state.is_closed = true);
+    }
+
+    fn log(&self, _: LogLimits) -> Option<Arc<dyn SharedLog>> {
+        Some(Arc::new(self.clone()))
+    }
+
+    fn is_connected(&self) -> bool {
+        self.check().is_ok()
+    }
+}
+
+impl SharedLog for Broker {
+    fn append(&self, _: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>> {
+        Box::pin(async move {
+            self.check()?;
+            if self.0.borrow().is_full {
+                return Err(AdapterError::Engine("out of memory".into()));
+            }
+            self.change(|state| state.entries.push(entry));
+            Ok(())
+        })
+    }
+
+    fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
+        Box::pin(
+            async move { self.check().map(|()| LogBounds { first: 1, last: self.0.borrow().entries.len() as u64 }) },
+        )
+    }
+
+    fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
+        Box::pin(async move {
+            let mut changes = self.0.subscribe();
+            let has_more = changes.wait_for(|state| state.entries.len() as u64 > after);
+            drop(tokio::time::timeout(READ_TIMEOUT, has_more).await);
+            self.check()?;
+            let entries = (1..).zip(self.0.borrow().entries.clone()).skip(after as usize);
+            Ok(entries.map(|(offset, entry)| LogEntry { offset, entry }).collect())
+        })
+    }
+}

@@ -1,0 +1,79 @@
+//! Tests nodes whose broker is away, refuses entries or loses the log.
+
+use std::time::Instant;
+
+use wingbeat_websocket::CloseCode;
+
+use super::broker::Broker;
+use super::*;
+
+pub(super) fn block_on<T>(future: impl Future<Output = T>) -> T {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");
+    runtime.block_on(async { tokio::time::timeout(Duration::from_secs(20), future).await }).expect("it ends in time")
+}
+
+/// Waits for a state that no event announces.
+#[track_caller]
+pub(super) fn until(what: &str, holds: impl Fn() -> bool) {
+    let end = Instant::now() + Duration::from_secs(20);
+    while !holds() {
+        assert!(Instant::now() < end, "expected that {what}");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+pub(super) fn ready_node(broker: &Broker) -> TestServer {
+    let server = node(broker.clone());
+    block_on(server.handle.ready());
+    server
+}
+
+#[track_caller]
+fn expect_gap(client: &mut Client) {
+    let [_, _, _, event, payload]: [Value; 5] = read(&client.recv());
+    assert_eq!((&event, &payload["state"]), (&json!("phx_history"), &json!("gap")), "{payload}");
+}
+
+#[test]
+fn members_are_told_of_a_gap_if_the_log_is_emptied_while_the_connection_stays() {
+    let broker = Broker::default();
+    let server = ready_node(&broker);
+    let mut client = server.connect("2.0.0");
+    join(&mut client, &json!({}));
+    server.say(1);
+    assert_eq!(said(&mut client).1, 1);
+    broker.change(|state| state.entries.clear());
+    expect_gap(&mut client);
+    server.say(2);
+    assert_eq!(said(&mut client).1, 2);
+}
+
+#[test]
+fn a_client_from_a_longer_log_is_told_of_a_gap_although_nobody_sends() {
+    let server = ready_node(&Broker::default());
+    let mut client = server.connect("2.0.0");
+    assert_eq!(join(&mut client, &json!({ "at": "@9f3c.20.1" }))["state"], "recovered", "the node may only be late");
+    expect_gap(&mut client);
+}
+
+#[test]
+fn a_position_from_before_the_first_message_fits_no_other_log() {
+    let (one, other) = (ready_node(&Broker::default()), ready_node(&Broker::default()));
+    let first = position(&one);
+    one.say(1);
+    block_on(one.handle.flush());
+    let before_last = join(&mut one.connect("2.0.0"), &json!({ "last": 5 }))["at"].clone();
+    for at in [first, before_last] {
+        let state = |server: &TestServer| join(&mut server.connect("2.0.0"), &json!({ "at": at }))["state"].clone();
+        assert_eq!([state(&one), state(&other)], ["recovered", "gap"], "{at}");
+    }
+}
+
+#[test]
+fn the_thread_of_the_log_ends_with_the_endpoint() {
+    let broker = Broker::default();
+    let TestServer { running, handle } = ready_node(&broker);
+    block_on(running.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO));
+    drop(handle);
+    until("nothing refers to the log any more", || broker.is_unused());
+}
