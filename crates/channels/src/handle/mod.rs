@@ -90,6 +90,12 @@ impl EndpointHandle {
         self.pubsub().start(workers);
         self.0.presence.follow();
         self.0.pubsub.answer_surveys();
+        #[cfg(feature = "metrics")]
+        {
+            let pubsub = Arc::downgrade(&self.0.pubsub);
+            let is_unavailable = move || pubsub.upgrade().is_some_and(|pubsub| !pubsub.is_broker_available());
+            crate::telemetry::publish_broker(workers, is_unavailable);
+        }
     }
 
     pub(crate) fn presence_service(&self) -> &Arc<Service> {
@@ -149,8 +155,15 @@ impl EndpointHandle {
         self.pubsub().ready().await;
     }
 
+    /// Whether broadcasts reach other nodes now: the adapter is connected, and the broker does not refuse the log of
+    /// topics with [history](crate::Endpoint::with_history). `true` without an adapter. Use it for alerts, not for a load
+    /// balancer: all nodes lose their broker at the same time.
+    pub fn is_broker_available(&self) -> bool {
+        self.pubsub().is_broker_available()
+    }
+
     /// Waits until the adapter has sent all broadcasts of this node. Call it at the end of the program, after the
-    /// connections are closed.
+    /// connections are closed. Stops waiting, with a warning, if the broker confirms no broadcast for 5 seconds.
     pub async fn flush(&self) {
         self.pubsub().flush().await;
     }

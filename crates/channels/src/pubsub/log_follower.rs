@@ -1,19 +1,27 @@
 //! Connects a node to the log of its cluster: a thread makes the calls that the [`Outbox`] and the [`Reader`] ask for,
 //! and gives them the results.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{sleep_until, timeout, timeout_at};
 use wingbeat_transport::Workers;
 
-use super::adapter::{AdapterError, SharedLog};
+use super::adapter::{Adapter, AdapterError, SharedLog};
 use super::error::BroadcastError;
 use super::log::{Log, now};
 use super::subscription::Subscribers;
-use crate::history::{Message, Outbox, ReadStep, Reader, SendStep, lock};
+use crate::history::{Call, Message, Outage, Outbox, ReadStep, Reader, SendStep, lock};
+use crate::limits::{LogThrottle, rate};
 use crate::random::random_bytes;
+use crate::telemetry::Telemetry;
+
+/// How long a flush waits for the next confirmation. The program is about to end, and its supervisor waits, too.
+const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
+
+/// The time between two warnings about messages that were given up.
+const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// Reports the result to the sender of a message.
 type Confirm = oneshot::Sender<Result<(), BroadcastError>>;
@@ -24,20 +32,33 @@ pub(super) type Confirmed = oneshot::Receiver<Result<(), BroadcastError>>;
 /// Appends to the shared log and reads it.
 pub(super) struct LogFollower {
     log: Arc<dyn SharedLog>,
+    adapter: Weak<dyn Adapter>,
+    telemetry: Arc<Telemetry>,
+    outage: Mutex<Outage>,
+    confirmed_at: Mutex<Instant>,
     /// `None` once the adapter is closed.
     outbox: Mutex<Option<Outbox<Confirm>>>,
     /// Notified when something is added to the outbox.
     filled: Notify,
-    /// Notified when messages have left the outbox.
+    /// Notified after each step of the outbox, and when the adapter is closed.
     settled: Notify,
     is_live: watch::Sender<bool>,
 }
 
 impl LogFollower {
     /// `max_age` is how long the log keeps its entries.
-    pub(super) fn new(log: Arc<dyn SharedLog>, max_age: Duration) -> Self {
+    pub(super) fn new(
+        log: Arc<dyn SharedLog>,
+        max_age: Duration,
+        adapter: &Arc<dyn Adapter>,
+        telemetry: Arc<Telemetry>,
+    ) -> Self {
         Self {
             log,
+            adapter: Arc::downgrade(adapter),
+            telemetry,
+            outage: Mutex::default(),
+            confirmed_at: Mutex::new(Instant::now()),
             outbox: Mutex::new(Some(Outbox::new(max_age, Instant::now()))),
             filled: Notify::new(),
             settled: Notify::new(),
@@ -76,6 +97,11 @@ impl LogFollower {
         *self.is_live.borrow()
     }
 
+    /// Whether the engine refuses to append or to read.
+    pub(super) fn is_refused(&self) -> bool {
+        lock(&self.outage).is_refused()
+    }
+
     /// Waits until the node has read the old entries of the log.
     pub(super) async fn ready(&self) {
         // This cannot fail: `self` keeps the sender.
@@ -91,13 +117,24 @@ impl LogFollower {
         Ok(confirmed)
     }
 
-    /// Waits until all messages are appended or given up.
+    /// Waits until all messages are appended, or the engine confirms nothing any more.
     pub(super) async fn flush(&self) {
+        // The caller's runtime may have no timers, so each attempt of the log's thread wakes this.
+        let begun = Instant::now();
         loop {
             // Created before the check, so that it also notices if the outbox becomes empty right after it.
             let settled = self.settled.notified();
-            if self.with_outbox(|outbox, _| outbox.unconfirmed()).unwrap_or(0) == 0 {
+            let messages = self.with_outbox(|outbox, _| outbox.unconfirmed()).unwrap_or(0);
+            if messages == 0 {
                 return;
+            }
+            let unanswered_for = lock(&self.confirmed_at).max(begun).elapsed();
+            if unanswered_for >= FLUSH_PATIENCE {
+                return tracing::warn!(
+                    messages,
+                    "the broker has confirmed no broadcast for {FLUSH_PATIENCE:?}: those that wait are lost if the program \
+                     ends now"
+                );
             }
             settled.await;
         }
@@ -110,31 +147,62 @@ impl LogFollower {
 
     /// Appends the entries of the outbox one after the other. Returns `None` when the adapter is closed.
     async fn send(&self) -> Option<()> {
-        let random = || u64::from_be_bytes(random_bytes());
+        let (random, warnings) = (|| u64::from_be_bytes(random_bytes()), LogThrottle::new(WARN_EVERY));
         loop {
             match self.with_outbox(|outbox, now| outbox.poll_step(now, random))? {
                 SendStep::Wait(until) => drop(timeout_at(until.into(), self.filled.notified()).await),
-                SendStep::GiveUp(confirms) => self.settle(confirms, || Err(BroadcastError::Unconfirmed)),
+                SendStep::GiveUp(confirms) => self.give_up(confirms, &warnings),
                 SendStep::Append { id, entry, timeout: limit } => {
-                    match timeout(limit, self.log.append(id, entry)).await {
-                        Ok(Ok(())) => self.settle(self.with_outbox(Outbox::handle_confirmed)?, || Ok(())),
-                        Ok(Err(AdapterError::Closed)) => return None,
-                        failed => {
-                            tracing::debug!(?failed, "the log does not take an entry; trying again");
+                    let no_answer = |_| Err(AdapterError::Engine(format!("no answer within {limit:?}").into()));
+                    match timeout(limit, self.log.append(id, entry)).await.unwrap_or_else(no_answer) {
+                        Ok(()) => {
+                            self.note_success(Call::Append);
+                            *lock(&self.confirmed_at) = Instant::now();
+                            // Most senders do not wait for the result.
+                            let confirms = self.with_outbox(Outbox::handle_confirmed)?;
+                            confirms.into_iter().for_each(|confirm| drop(confirm.send(Ok(()))));
+                        }
+                        Err(AdapterError::Closed) => return None,
+                        Err(error) => {
+                            self.note_failure(Call::Append, &error);
                             self.with_outbox(Outbox::handle_failure)?;
                         }
                     }
                 }
             }
+            self.settled.notify_waiters();
         }
     }
 
-    fn settle(&self, confirms: Vec<Confirm>, result: impl Fn() -> Result<(), BroadcastError>) {
-        for confirm in confirms {
-            // Most senders do not wait for the result.
-            let _ = confirm.send(result());
+    fn give_up(&self, confirms: Vec<Confirm>, warnings: &LogThrottle) {
+        self.telemetry.shared_tally().broadcasts_given_up.add(confirms.len() as u64);
+        confirms.into_iter().for_each(|confirm| drop(confirm.send(Err(BroadcastError::Unconfirmed))));
+        if warnings.admit(rate::now()).is_some() {
+            let total = self.telemetry.stats().broadcasts_given_up;
+            tracing::warn!(
+                total,
+                "giving up broadcasts that the broker has not confirmed within 45 s: check the broker"
+            );
         }
-        self.settled.notify_waiters();
+    }
+
+    fn note_failure(&self, call: Call, error: &AdapterError) {
+        let is_connected = self.adapter.upgrade().is_some_and(|adapter| adapter.is_connected());
+        if !lock(&self.outage).handle_failure(call, is_connected, Instant::now()) {
+            return tracing::debug!(%error, ?call, "a call to the log of the cluster failed; trying again");
+        }
+        tracing::warn!(
+            %error,
+            ?call,
+            "the broker refuses the log of the cluster, so broadcasts to topics with history wait; trying again. Check \
+             that the broker can keep a log, has room for it, and lets this user read and write it"
+        );
+    }
+
+    fn note_success(&self, call: Call) {
+        if lock(&self.outage).handle_success(call) {
+            tracing::warn!("the broker accepts the log of the cluster again");
+        }
     }
 
     /// Reads the log into the feed, until the adapter is closed.
@@ -155,6 +223,7 @@ impl LogFollower {
                     self.log.bounds().await.map(|bounds| reader.handle_bounds(bounds, feed, Instant::now()))
                 }
                 ReadStep::Entries { after } => self.log.read(after).await.map(|entries| {
+                    self.note_success(Call::Read);
                     reader.handle_entries(&entries, feed, now(), |broadcast| subscribers.deliver(broadcast));
                 }),
             };
@@ -163,7 +232,7 @@ impl LogFollower {
                 Ok(()) => drop(log.wake(workers)),
                 Err(AdapterError::Closed) => return,
                 Err(error) => {
-                    tracing::debug!(%error, "the log cannot be read; trying again");
+                    self.note_failure(Call::Read, &error);
                     reader.handle_failure(Instant::now());
                 }
             }

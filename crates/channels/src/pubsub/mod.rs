@@ -27,6 +27,7 @@ mod log;
 mod log_follower;
 mod member;
 mod presence;
+mod readiness;
 mod registry;
 mod subscription;
 mod survey;
@@ -72,7 +73,7 @@ use crate::telemetry::Telemetry;
 /// The broadcasts of one endpoint.
 pub(crate) struct PubSub {
     local: Arc<Local>,
-    adapter: OnceLock<Box<dyn Adapter>>,
+    adapter: OnceLock<Arc<dyn Adapter>>,
     /// The log of the topics with history, if there are any.
     log: OnceLock<Arc<Log>>,
     /// The name of this node if there is no adapter.
@@ -119,7 +120,7 @@ impl PubSub {
     /// # Panics
     /// If there is an adapter already.
     pub(crate) fn set_adapter(&self, adapter: Box<dyn Adapter>) {
-        assert!(self.adapter.set(adapter).is_ok(), "an endpoint has one adapter, and this one has it already");
+        assert!(self.adapter.set(adapter.into()).is_ok(), "an endpoint has one adapter, and this one has it already");
     }
 
     /// Starts the adapter and then calls `start`. Shuts the adapter down if `start` fails.
@@ -135,11 +136,11 @@ impl PubSub {
     /// Keeps the broadcasts of these topics. Called once, before the endpoint accepts connections.
     pub(crate) fn keep_histories(&self, histories: Vec<(TopicPattern, History)>) -> Result<(), NoSharedLog> {
         let (max_age, max_bytes) = history::limits(&histories);
-        let shared = match self.adapter.get() {
-            Some(adapter) => Some(adapter.log(LogLimits { max_age, max_bytes }).ok_or(NoSharedLog)?),
-            None => None,
+        let follow = |adapter: &Arc<dyn Adapter>| {
+            let shared = adapter.log(LogLimits { max_age, max_bytes }).ok_or(NoSharedLog)?;
+            Ok(LogFollower::new(shared, max_age, adapter, self.telemetry().clone()))
         };
-        let follower = shared.map(|shared| LogFollower::new(shared, max_age));
+        let follower = self.adapter.get().map(follow).transpose()?;
         let log = Arc::new(Log::new(Patterns::new(histories), follower, self.local.context.clone()));
         assert!(self.log.set(log).is_ok(), "an endpoint starts once");
         Ok(())
@@ -233,33 +234,6 @@ impl PubSub {
             return Ok(Some(follower.push(log.feed().prepare(envelope, except, log::now()))?));
         }
         self.send(topic, event, payload, except).map(|()| None)
-    }
-
-    /// Whether the node has read the old entries in the log of its cluster, its adapter is connected, and it is not
-    /// draining.
-    pub(crate) fn is_ready(&self) -> bool {
-        if self.telemetry().is_draining() {
-            return false;
-        }
-        let has_log = self.log().and_then(|log| log.follower()).is_none_or(|follower| follower.is_ready());
-        has_log && self.adapter.get().is_none_or(|adapter| adapter.is_connected())
-    }
-
-    /// Waits until the node has read the old entries in the log of its cluster.
-    pub(crate) async fn ready(&self) {
-        if let Some(follower) = self.log().and_then(|log| log.follower()) {
-            follower.ready().await;
-        }
-    }
-
-    /// Waits until the engine has all broadcasts of this node.
-    pub(crate) async fn flush(&self) {
-        if let Some(follower) = self.log().and_then(|log| log.follower()) {
-            follower.flush().await;
-        }
-        if let Some(adapter) = self.adapter.get() {
-            adapter.flush().await;
-        }
     }
 
     /// Ends the channels of all sockets with this `id` in `topic`, on all nodes.

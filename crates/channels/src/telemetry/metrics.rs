@@ -20,6 +20,7 @@ const COUNTERS: &[(&str, &str)] = &[
     ("wingbeat_channels_handled_total", "Events that handle_in has handled"),
     ("wingbeat_channels_exceptions_total", "Callbacks of joined channels that panicked"),
     ("wingbeat_channels_broadcasts_total", "Broadcasts that were sent"),
+    ("wingbeat_channels_broadcasts_given_up_total", "Broadcasts that the broker did not confirm in time"),
     ("wingbeat_channels_presences_unheard_total", "Messages of other nodes' presences that were not heard"),
     ("wingbeat_channels_deliveries_total", "Messages that broadcasts became, one for each member"),
     ("wingbeat_channels_dropped_total", "Messages of broadcasts dropped because their client does not read"),
@@ -54,12 +55,27 @@ pub(super) fn publish(telemetry: &Arc<Telemetry>, workers: &Workers) {
     }
 }
 
+/// Makes the first worker publish whether the broker is unavailable. The endpoints of a process add up.
+pub(crate) fn publish_broker(workers: &Workers, is_unavailable: impl Fn() -> bool + Send + 'static) {
+    const NAME: &str = "wingbeat_channels_broker_unavailable";
+    describe_gauge!(NAME, Unit::Count, "1 while the broker is away or refuses the log of histories");
+    let Some(worker) = workers.ids().next() else { return };
+    let mut before = 0.0;
+    let publish = move || {
+        let after = f64::from(is_unavailable());
+        gauge!(NAME).increment(after - std::mem::replace(&mut before, after));
+    };
+    // An error only means that the worker has ended.
+    let _ = workers.run_always(worker, move |turn| turn.at_publish(publish));
+}
+
 fn record(before: &ChannelStats, after: &ChannelStats) {
     for (name, before, after) in [
         ("wingbeat_channels_disconnects_total", before.disconnects, after.disconnects),
         ("wingbeat_channels_handled_total", before.handled, after.handled),
         ("wingbeat_channels_exceptions_total", before.exceptions, after.exceptions),
         ("wingbeat_channels_broadcasts_total", before.broadcasts, after.broadcasts),
+        ("wingbeat_channels_broadcasts_given_up_total", before.broadcasts_given_up, after.broadcasts_given_up),
         ("wingbeat_channels_deliveries_total", before.deliveries, after.deliveries),
         ("wingbeat_channels_dropped_total", before.dropped, after.dropped),
         ("wingbeat_channels_presences_unheard_total", before.presences_unheard, after.presences_unheard),

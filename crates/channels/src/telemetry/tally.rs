@@ -114,4 +114,6 @@ figures! {
     recovered_messages,
     /// The memory that histories take now, in bytes.
     history_bytes,
+    /// Broadcasts to topics with history that the node gave up, because the broker did not confirm them in time.
+    broadcasts_given_up,
 }

@@ -77,3 +77,20 @@ fn the_thread_of_the_log_ends_with_the_endpoint() {
     drop(handle);
     until("nothing refers to the log any more", || broker.is_unused());
 }
+
+#[test]
+fn a_broker_that_refuses_the_log_is_unavailable_until_it_accepts_it_again() {
+    let broker = Broker::default();
+    let server = ready_node(&broker);
+    let mut client = server.connect("2.0.0");
+    join(&mut client, &json!({}));
+    assert!(server.handle.is_broker_available());
+    broker.change(|state| state.is_full = true);
+    server.say(1);
+    until("the broker is unavailable", || !server.handle.is_broker_available());
+    // This does not wait until the message is given up.
+    block_on(server.handle.flush());
+    broker.change(|state| state.is_full = false);
+    assert_eq!(said(&mut client).1, 1);
+    until("the broker is available", || server.handle.is_broker_available());
+}

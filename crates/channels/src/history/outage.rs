@@ -1,0 +1,57 @@
+//! Whether the engine refuses the log. The node retries without end, but warns only once.
+
+use std::time::{Duration, Instant};
+
+/// How long calls must fail before they count as refused. Shorter failures are normal, for example during an election.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// What a node asks the log for. An engine can refuse one of them alone.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Call {
+    Append,
+    Read,
+}
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct Outage {
+    /// By [`Call`].
+    failing_since: [Option<Instant>; 2],
+    is_refused: bool,
+}
+
+impl Outage {
+    pub(crate) fn is_refused(&self) -> bool {
+        self.is_refused
+    }
+
+    /// Returns whether to warn now. The adapter itself warns of a lost connection.
+    pub(crate) fn handle_failure(&mut self, call: Call, is_connected: bool, now: Instant) -> bool {
+        let since = &mut self.failing_since[call as usize];
+        *since = is_connected.then(|| since.unwrap_or(now));
+        since.is_some_and(|since| now >= since + PATIENCE) && !std::mem::replace(&mut self.is_refused, true)
+    }
+
+    /// Returns whether this ends an outage that the node has warned of.
+    pub(crate) fn handle_success(&mut self, call: Call) -> bool {
+        self.failing_since[call as usize] = None;
+        self.failing_since == [None; 2] && std::mem::take(&mut self.is_refused)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lasting_refusal_is_reported_once_and_so_is_its_end() {
+        let (mut outage, start) = (Outage::default(), Instant::now());
+        let mut fail =
+            |call, is_connected, seconds| outage.handle_failure(call, is_connected, start + seconds * PATIENCE);
+        assert_eq!([0, 5].map(|at| fail(Call::Read, false, at)), [false; 2], "the adapter has warned");
+        assert_eq!([6, 7, 8].map(|at| fail(Call::Read, true, at)), [false, true, false]);
+        assert_eq!([8, 9].map(|at| fail(Call::Append, true, at)), [false; 2]);
+        assert_eq!((outage.handle_success(Call::Read), outage.is_refused()), (false, true));
+        assert_eq!([(); 2].map(|()| outage.handle_success(Call::Append)), [true, false]);
+    }
+}

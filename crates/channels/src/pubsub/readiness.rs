@@ -1,0 +1,43 @@
+//! What a node knows about its broker: whether it has read the log, whether the broker works, and whether it has all
+//! broadcasts.
+
+use super::{LogFollower, PubSub};
+
+impl PubSub {
+    /// Whether the node has read the old entries in the log of its cluster, its adapter is connected, and it is not
+    /// draining.
+    pub(crate) fn is_ready(&self) -> bool {
+        !self.telemetry().is_draining() && self.follower().is_none_or(LogFollower::is_ready) && self.is_connected()
+    }
+
+    /// Waits until the node has read the old entries in the log of its cluster.
+    pub(crate) async fn ready(&self) {
+        if let Some(follower) = self.follower() {
+            follower.ready().await;
+        }
+    }
+
+    /// Whether the adapter is connected; `true` if there is none.
+    pub(crate) fn is_connected(&self) -> bool {
+        self.adapter.get().is_none_or(|adapter| adapter.is_connected())
+    }
+
+    /// Whether the adapter is connected, and the engine does not refuse the log.
+    pub(crate) fn is_broker_available(&self) -> bool {
+        self.is_connected() && !self.follower().is_some_and(LogFollower::is_refused)
+    }
+
+    /// Waits until the engine has all broadcasts of this node, or does not answer.
+    pub(crate) async fn flush(&self) {
+        if let Some(follower) = self.follower() {
+            follower.flush().await;
+        }
+        if let Some(adapter) = self.adapter.get() {
+            adapter.flush().await;
+        }
+    }
+
+    fn follower(&self) -> Option<&LogFollower> {
+        self.log()?.follower().map(|follower| &**follower)
+    }
+}
