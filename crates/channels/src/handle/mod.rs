@@ -142,17 +142,20 @@ impl EndpointHandle {
         self.pubsub().broadcast_confirmed(&topic.into(), event, payload).await
     }
 
-    /// Whether a load balancer may send clients to this node: its adapter, if there is one, is connected, it knows the
-    /// recent messages of topics with [history](crate::Endpoint::with_history), and it is not
-    /// [draining](crate::Running::drain).
+    /// Whether a load balancer may send clients to this node. With an adapter, that is once the node has connected, and
+    /// knows the presences of other nodes and the recent messages of topics with
+    /// [history](crate::Endpoint::with_history). It stays ready until it [drains](crate::Running::drain), also while its
+    /// [broker is away](Self::is_broker_available).
     pub fn is_ready(&self) -> bool {
-        self.pubsub().is_ready()
+        self.pubsub().is_ready() && self.0.presence.has_greeted()
     }
 
-    /// Waits until this node knows the recent messages of topics with [history](crate::Endpoint::with_history). Returns
-    /// at once if it shares no log with other nodes.
+    /// Waits until this node knows the recent messages of topics with [history](crate::Endpoint::with_history), and the
+    /// presences of other nodes. Returns at once if it shares no log with other nodes.
     pub async fn ready(&self) {
-        self.pubsub().ready().await;
+        if self.pubsub().ready().await {
+            self.0.presence.greeted().await;
+        }
     }
 
     /// Whether broadcasts reach other nodes now: the adapter is connected, and the broker does not refuse the log of

@@ -28,6 +28,9 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 /// lost them, and their changes are requested later.
 const MAX_WAITING: usize = 1_000;
 
+/// How often a node that starts checks whether it is connected, and has the presences of the others.
+const GREET_EVERY: Duration = Duration::from_millis(50);
+
 impl WireMeta for Meta {
     fn bytes(&self) -> &[u8] {
         self.as_json().as_bytes()
@@ -39,6 +42,17 @@ impl WireMeta for Meta {
 }
 
 impl Service {
+    /// Whether this node has been connected, and has got the presences of the others. Stays `true`.
+    pub(crate) fn has_greeted(&self) -> bool {
+        !self.pubsub.has_adapter() || *self.greeting_shards.borrow() == Some(0)
+    }
+
+    /// Waits until a node with an adapter [has greeted](Self::has_greeted) the others.
+    pub(crate) async fn greeted(&self) {
+        // This cannot fail: `self` keeps the sender.
+        let _ = self.greeting_shards.subscribe().wait_for(|shards| *shards == Some(0)).await;
+    }
+
     /// Starts the replication with other nodes, if there is an adapter.
     pub(crate) fn follow(self: &Arc<Self>) {
         let options = self.replication.get_or_init(ReplicationOptions::default);
@@ -46,6 +60,8 @@ impl Service {
         let Some(max_bytes) = self.pubsub.max_presence_bytes(shards) else { return };
         let replica = self.replica();
         let (mut inboxes, ignored_log) = (Vec::new(), Arc::new(LogThrottle::new(WARN_EVERY)));
+        let mut nodes = Vec::new();
+        self.greeting_shards.send_replace(Some(shards));
         for index in 0..shards {
             self.lock(index).state.replicate(replica.clone(), options.max_delta_size);
             let (sender, inbox) = mpsc::channel(MAX_WAITING);
@@ -58,13 +74,21 @@ impl Service {
                 inbox,
                 alive: self.alive.subscribe(),
                 begun,
+                greet_at: Some(begun),
                 ignored_log: ignored_log.clone(),
                 says_goodbye: options.permdown_on_shutdown,
                 goodbye: Replication::<Meta>::goodbye(shards, &replica),
                 replication: Replication::new(options.clone(), shards, max_bytes, random, Duration::ZERO),
             };
-            self.spawn(index, node.run());
+            nodes.push(node);
         }
+        // First, or answers to the greeting could be lost.
+        self.receive(inboxes);
+        nodes.into_iter().for_each(|node| self.spawn(node.index, node.run()));
+    }
+
+    /// Passes the messages of other nodes to the inboxes of their shards.
+    fn receive(&self, inboxes: Vec<mpsc::Sender<Bytes>>) {
         let telemetry = self.pubsub.telemetry().clone();
         let (too_many_shards, too_much) = (LogThrottle::new(WARN_EVERY), LogThrottle::new(WARN_EVERY));
         self.pubsub.receive_presences(move |shard, message| {
@@ -106,6 +130,8 @@ struct Node {
     alive: watch::Receiver<()>,
     /// The state machine counts its time from here.
     begun: Instant,
+    /// `None` once the shard has the presences of the other nodes.
+    greet_at: Option<Instant>,
     replication: Replication<Meta>,
     /// Limits the warnings about ignored messages. Shared by all shards, because a node with another number of shards
     /// affects all of them.
@@ -119,6 +145,7 @@ impl Node {
     async fn run(mut self) {
         loop {
             let timeout = self.begun + self.replication.next_timeout();
+            let timeout = self.greet_at.map_or(timeout, |at| at.min(timeout));
             // The timeout comes first: a flood of messages must not keep this node from sending heartbeats.
             let message = tokio::select! {
                 biased;
@@ -131,6 +158,19 @@ impl Node {
             };
             let Some(service) = self.service.upgrade() else { return };
             self.handle(&service, message.as_deref());
+            if self.greet_at.is_some_and(|at| at <= Instant::now()) {
+                self.greet(&service);
+            }
+        }
+    }
+
+    fn greet(&mut self, service: &Service) {
+        let (is_connected, now) = (self.pubsub.is_connected(), self.begun.elapsed());
+        let (is_done, output) = self.replication.greet(&service.lock(self.index).state, is_connected, now);
+        output.messages.iter().for_each(|(to, message)| self.send(to, message));
+        self.greet_at = (!is_done).then(|| Instant::now() + GREET_EVERY);
+        if is_done {
+            service.greeting_shards.send_modify(|shards| *shards = shards.map(|shards| shards - 1));
         }
     }
 

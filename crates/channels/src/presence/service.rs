@@ -55,6 +55,8 @@ pub(crate) struct Service {
     pub(crate) replication: OnceLock<ReplicationOptions>,
     /// Dropped with the service. The replication tasks end then.
     pub(super) alive: watch::Sender<()>,
+    /// The number of shards that do not have the presences of other nodes yet; `None` before the start.
+    pub(super) greeting_shards: watch::Sender<Option<usize>>,
 }
 
 impl Service {
@@ -69,6 +71,7 @@ impl Service {
             hasher: RandomState::new(),
             replication: OnceLock::new(),
             alive: watch::Sender::new(()),
+            greeting_shards: watch::Sender::new(None),
         }
     }
 

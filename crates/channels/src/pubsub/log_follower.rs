@@ -1,6 +1,7 @@
 //! Connects a node to the log of its cluster: a thread makes the calls that the [`Outbox`] and the [`Reader`] ask for,
 //! and gives them the results.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
@@ -43,6 +44,7 @@ pub(super) struct LogFollower {
     /// Notified after each step of the outbox, and when the adapter is closed.
     settled: Notify,
     is_live: watch::Sender<bool>,
+    has_been_live: AtomicBool,
 }
 
 impl LogFollower {
@@ -63,6 +65,7 @@ impl LogFollower {
             filled: Notify::new(),
             settled: Notify::new(),
             is_live: watch::Sender::new(false),
+            has_been_live: AtomicBool::new(false),
         }
     }
 
@@ -92,9 +95,9 @@ impl LogFollower {
         }
     }
 
-    /// Whether all that was in the log when this node started has been read.
-    pub(super) fn is_ready(&self) -> bool {
-        *self.is_live.borrow()
+    /// Whether the node has read the old entries once. It may be reading another log now.
+    pub(super) fn has_been_live(&self) -> bool {
+        self.has_been_live.load(Ordering::Relaxed)
     }
 
     /// Whether the engine refuses to append or to read.
@@ -237,6 +240,7 @@ impl LogFollower {
                 }
             }
             reader.take_losses().iter().for_each(|loss| tracing::warn!("{loss}"));
+            self.has_been_live.fetch_or(reader.is_live(), Ordering::Relaxed);
             self.is_live.send_if_modified(|is_live| std::mem::replace(is_live, reader.is_live()) != reader.is_live());
         }
     }

@@ -4,17 +4,20 @@
 use super::{LogFollower, PubSub};
 
 impl PubSub {
-    /// Whether the node has read the old entries in the log of its cluster, its adapter is connected, and it is not
-    /// draining.
+    /// Whether the node has read the log of its cluster once, and is not draining.
     pub(crate) fn is_ready(&self) -> bool {
-        !self.telemetry().is_draining() && self.follower().is_none_or(LogFollower::is_ready) && self.is_connected()
+        !self.telemetry().is_draining() && self.follower().is_none_or(LogFollower::has_been_live)
     }
 
-    /// Waits until the node has read the old entries in the log of its cluster.
-    pub(crate) async fn ready(&self) {
-        if let Some(follower) = self.follower() {
-            follower.ready().await;
-        }
+    /// Waits until the node has read the old entries in the log of its cluster. Returns whether there is such a log.
+    pub(crate) async fn ready(&self) -> bool {
+        let Some(follower) = self.follower() else { return false };
+        follower.ready().await;
+        true
+    }
+
+    pub(crate) fn has_adapter(&self) -> bool {
+        self.adapter.get().is_some()
     }
 
     /// Whether the adapter is connected; `true` if there is none.

@@ -94,3 +94,29 @@ fn a_broker_that_refuses_the_log_is_unavailable_until_it_accepts_it_again() {
     assert_eq!(said(&mut client).1, 1);
     until("the broker is available", || server.handle.is_broker_available());
 }
+
+#[test]
+fn a_node_that_was_ready_stays_so_while_the_broker_is_away_or_has_lost_the_log() {
+    let broker = Broker::default();
+    let server = ready_node(&broker);
+    server.say(1);
+    until("the node has read it", || server.handle.history("chat:1").len() == 1);
+    broker.change(|state| state.is_away = true);
+    assert_eq!((server.handle.is_ready(), server.handle.is_broker_available()), (true, false));
+    broker.change(|state| (state.is_away, state.is_full, state.entries) = (false, true, Vec::new()));
+    until("the node notices the loss", || server.handle.history("chat:1").is_empty());
+    assert!(server.handle.is_ready());
+}
+
+#[test]
+fn a_node_is_ready_once_it_has_the_presences_of_the_others() {
+    let hub = Hub::new();
+    let old = node(hub.node("old"));
+    block_on(old.handle.ready());
+    let _tracked = old.handle.track("plain:1", "ann", json!({})).expect("room");
+    for name in ["new", "newer", "newest"] {
+        let new = node(hub.node(name));
+        until("the node is ready", || new.handle.is_ready());
+        assert!(block_on(new.handle.presence("plain:1", "ann")).is_some());
+    }
+}

@@ -8,6 +8,7 @@
 //! - **A silent replica is first down, then forgotten.** A replica that says that it leaves is forgotten at once, and
 //!   its late messages are ignored.
 
+mod greeting;
 mod message;
 mod options;
 mod parts;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use greeting::Greeting;
 use message::{Body, Message, Part, clock_bytes, head_bytes};
 pub(crate) use message::{MessageError, WireMeta};
 pub use options::{ReplicationOptions, ReplicationOptionsError};
@@ -46,6 +48,7 @@ pub(crate) struct Replication<M> {
     silent_periods: u32,
     sampled_periods: u32,
     last_id: u64,
+    greeting: Option<Greeting>,
 }
 
 /// Another node, in the run that this node knows.
@@ -159,6 +162,7 @@ impl<M: WireMeta> Replication<M> {
             silent_periods,
             sampled_periods: 0,
             last_id: 0,
+            greeting: None,
         }
     }
 
@@ -229,6 +233,7 @@ impl<M: WireMeta> Replication<M> {
             }
             Body::Permdown => {}
         }
+        self.request_if_greeting(state, &from, now, &mut output);
         Ok(output)
     }
 
@@ -394,14 +399,22 @@ impl<M: WireMeta> Replication<M> {
         }
         // A peer that did not answer may be asked again next time.
         self.peers.values_mut().for_each(|peer| peer.did_not_answer = false);
-        for (name, clocks) in wanted {
-            let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.pending.is_none()) else { continue };
-            self.last_id += 1;
-            peer.pending =
-                Some(PendingRequest { parts: Parts { id: self.last_id, next: 0 }, early: BTreeMap::new(), since: now });
-            let request = Body::Request { id: self.last_id, clocks };
-            output.messages.push(self.message(To::Node(name), state, request));
-        }
+        wanted.into_iter().for_each(|request| self.send_request(state, request, now, output));
+    }
+
+    /// Asks a node for the changes after these clocks, unless it has not answered an earlier request yet.
+    fn send_request(
+        &mut self,
+        state: &State<M>,
+        (name, clocks): (Arc<str>, Vec<(Replica, u64)>),
+        now: Duration,
+        output: &mut Output<M>,
+    ) {
+        let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.pending.is_none()) else { return };
+        self.last_id += 1;
+        peer.pending =
+            Some(PendingRequest { parts: Parts { id: self.last_id, next: 0 }, early: BTreeMap::new(), since: now });
+        output.messages.push(self.message(To::Node(name), state, Body::Request { id: self.last_id, clocks }));
     }
 
     /// The replicas that are up and of which other nodes have seen more, and how far this node has seen them.
