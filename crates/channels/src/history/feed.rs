@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use wingbeat_phoenix::{Payload, Topic};
@@ -112,7 +112,7 @@ impl Feed {
         let position = state.begin_entry(0);
         let logged = Logged { position, author: except.map(SubscriberId::author), sent_at: now.wall };
         let broadcast = Broadcast::logged(self.context.clone(), topic.clone(), event, payload, except, logged);
-        state.add(Some(history), broadcast.clone(), position.place, now.instant);
+        state.add(Some(history), (broadcast.clone(), Duration::ZERO), position.place, now.instant);
         self.note_bytes(&state);
         publish(&broadcast);
         self.post(&Item::Message(broadcast));
@@ -183,7 +183,14 @@ impl Feed {
             position.place.index += 1;
             match self.decode(&message, position) {
                 Ok(broadcast) => {
-                    state.add(self.patterns.find(broadcast.topic()), broadcast.clone(), position.place, now.instant);
+                    // The clocks of nodes differ, so they count only where the node has not seen the message arrive.
+                    let age = now.wall.duration_since(message.sent_at).ok().filter(|_| publish.is_none());
+                    state.add(
+                        self.patterns.find(broadcast.topic()),
+                        (broadcast.clone(), age.unwrap_or_default()),
+                        position.place,
+                        now.instant,
+                    );
                     publish.into_iter().for_each(|publish| publish(&broadcast));
                     post(Item::Message(broadcast));
                 }

@@ -2,7 +2,7 @@
 //! the place up to which messages of a topic were dropped: a client that has missed one of these must be told of a gap.
 
 use std::collections::{HashMap, VecDeque};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use wingbeat_phoenix::Topic;
 
@@ -35,7 +35,8 @@ struct Recent {
 struct Kept {
     broadcast: Broadcast,
     place: Place,
-    since: Instant,
+    /// `None` if that is too far in the future.
+    expires_at: Option<Instant>,
 }
 
 impl Memory {
@@ -55,15 +56,16 @@ impl Memory {
         *self = Self::new(self.limits, place);
     }
 
-    /// Adds the newest message. Drops old messages that exceed the limits.
-    pub(crate) fn add(&mut self, broadcast: Broadcast, place: Place, now: Instant) {
+    /// Adds the newest message, which has the age `age` already. Drops old messages that exceed the limits.
+    pub(crate) fn add(&mut self, (broadcast, age): (Broadcast, Duration), place: Place, now: Instant) {
         let topic = broadcast.topic().clone();
         self.bytes += broadcast.memory_bytes();
         self.messages += 1;
         self.order.push_back((place, topic.clone()));
         let dropped = self.dropped;
         let recent = self.topics.entry(topic.clone()).or_insert_with(|| Recent { messages: VecDeque::new(), dropped });
-        recent.messages.push_back(Kept { broadcast, place, since: now });
+        let expires_at = now.checked_add(self.limits.max_age.saturating_sub(age));
+        recent.messages.push_back(Kept { broadcast, place, expires_at });
         if recent.messages.len() > self.limits.max_messages {
             self.drop_oldest_of(&topic);
         }
@@ -75,7 +77,7 @@ impl Memory {
     pub(crate) fn expire(&mut self, now: Instant) {
         while let Some((place, topic)) = self.order.front() {
             let kept = self.topics.get(topic).and_then(|recent| recent.messages.front());
-            let is_young = |kept: &Kept| now.saturating_duration_since(kept.since) <= self.limits.max_age;
+            let is_young = |kept: &Kept| kept.expires_at.is_none_or(|at| now <= at);
             if kept.is_some_and(|kept| kept.place == *place && is_young(kept)) {
                 break;
             }

@@ -1,7 +1,7 @@
 //! What a node has read of the log: the recent messages of all topics with history, and their order. Offsets are
 //! counted here, so [`LogState::begin_entry`] must be called for every entry of the log, even for one that cannot be read.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use wingbeat_phoenix::{Topic, TopicPattern};
 
@@ -61,11 +61,17 @@ impl LogState {
         self.last()
     }
 
-    /// Adds the next message.
-    pub(crate) fn add(&mut self, history: Option<HistoryId>, broadcast: Broadcast, place: Place, now: Instant) {
+    /// Adds the next message, with its age.
+    pub(crate) fn add(
+        &mut self,
+        history: Option<HistoryId>,
+        message: (Broadcast, Duration),
+        place: Place,
+        now: Instant,
+    ) {
         self.last = place;
         if let Some(HistoryId(index)) = history {
-            self.memories[index].add(broadcast, place, now);
+            self.memories[index].add(message, place, now);
         }
     }
 

@@ -120,3 +120,19 @@ fn a_node_is_ready_once_it_has_the_presences_of_the_others() {
         assert!(block_on(new.handle.presence("plain:1", "ann")).is_some());
     }
 }
+
+#[test]
+fn a_node_that_starts_does_not_renew_the_age_of_messages() {
+    let broker = Broker::default();
+    let old = ready_node(&broker);
+    (1..=2).for_each(|number| {
+        block_on(old.handle.broadcast_confirmed("chat:1", "said", json!({ "n": number }))).expect("room")
+    });
+    broker.change(|state| {
+        // Sets the time of the first message to 1970.
+        let entry = state.entries.iter_mut().find(|entry| entry.len() > 25).expect("one with messages");
+        *entry = [&entry[..17], &[0; 8], &entry[25..]].concat().into();
+    });
+    let kept = ready_node(&broker).handle.history("chat:1");
+    assert_eq!(kept.iter().map(|kept| kept.payload().as_json()).collect::<Vec<_>>(), [Some(r#"{"n":2}"#)]);
+}
