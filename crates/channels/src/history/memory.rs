@@ -10,6 +10,13 @@ use super::options::History;
 use super::position::Place;
 use crate::pubsub::Broadcast;
 
+/// What a kept message takes besides itself: its places in the lists, the buffer of its frame, and the overhead of each
+/// allocation. Measured as the resident memory of a server with short messages.
+const MESSAGE_BYTES: usize = 512;
+
+/// The same for a topic with messages. Its table may be half empty.
+const TOPIC_BYTES: usize = 256;
+
 /// The kept messages by topic.
 #[derive(Debug)]
 pub(crate) struct Memory {
@@ -48,7 +55,7 @@ impl Memory {
 
     /// The approximate size of the kept messages, in bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.messages * MESSAGE_BYTES + self.topics.len() * TOPIC_BYTES
     }
 
     /// Drops all messages. All others up to `place` count as dropped, too.
@@ -63,13 +70,16 @@ impl Memory {
         self.messages += 1;
         self.order.push_back((place, topic.clone()));
         let dropped = self.dropped;
-        let recent = self.topics.entry(topic.clone()).or_insert_with(|| Recent { messages: VecDeque::new(), dropped });
+        let recent = self
+            .topics
+            .entry(topic.clone())
+            .or_insert_with(|| Recent { messages: VecDeque::with_capacity(1), dropped });
         let expires_at = now.checked_add(self.limits.max_age.saturating_sub(age));
         recent.messages.push_back(Kept { broadcast, place, expires_at });
         if recent.messages.len() > self.limits.max_messages {
             self.drop_oldest_of(&topic);
         }
-        while self.bytes > self.limits.max_bytes && self.drop_oldest() {}
+        while self.bytes() > self.limits.max_bytes && self.drop_oldest() {}
         self.expire(now);
     }
 
@@ -114,6 +124,8 @@ impl Memory {
         if recent.messages.is_empty() {
             self.dropped = self.dropped.max(recent.dropped);
             self.topics.remove(topic);
+        } else if recent.messages.capacity() > 4 * recent.messages.len() {
+            recent.messages.shrink_to(2 * recent.messages.len());
         }
     }
 
@@ -154,5 +166,26 @@ impl Recent {
         let end = self.messages.partition_point(|kept| kept.place <= upto);
         let start = self.messages.partition_point(|kept| kept.place <= after);
         self.messages.range(start.min(end)..end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use wingbeat_phoenix::Payload;
+
+    use super::*;
+
+    /// A topic with one short message takes about 1 KiB of resident memory.
+    #[test]
+    fn the_limit_counts_what_small_topics_take_besides_their_messages() {
+        let (mut memory, now) = (Memory::new(History::new().with_max_bytes(1 << 20), Place::default()), Instant::now());
+        for offset in 1..5_000 {
+            let broadcast =
+                Broadcast::new(Arc::default(), format!("log:{offset}").into(), "said", Payload::empty(), None);
+            memory.add((broadcast, Duration::ZERO), Place { offset, index: 0 }, now);
+        }
+        assert!((900..1_200).contains(&memory.topics.len()), "{} topics", memory.topics.len());
     }
 }
