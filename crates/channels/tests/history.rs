@@ -247,6 +247,20 @@ fn missed_messages_exclude_own_and_filtered_ones() {
     assert_eq!(join(&mut other, &json!({ "at": told["at"] }))["missed"], 4);
 }
 
+#[test]
+fn events_that_are_left_out_reach_members_and_push_nothing_out_of_the_history() {
+    let server = serve(History::new().with_max_messages(1).without_events(&["typing"]));
+    let mut client = server.connect("2.0.0");
+    let start = join(&mut client, &json!({}))["at"].clone();
+    server.say(1);
+    assert_eq!(said(&mut client).1, 1);
+    server.handle.broadcast("chat:1", "typing", json!({})).expect("the workers live");
+    client.expect(&[r#"[null,null,"chat:1","typing",{}]"#]);
+    let mut back = server.connect("2.0.0");
+    let told = join(&mut back, &json!({ "at": start }));
+    assert_eq!((&told["state"], &told["missed"], said(&mut back).1), (&json!("recovered"), &json!(1), 1));
+}
+
 /// The position of the newest message, as a client gets it that joins now.
 fn position(server: &TestServer) -> Value {
     join(&mut server.connect("2.0.0"), &json!({}))["at"].clone()

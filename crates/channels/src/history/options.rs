@@ -20,13 +20,14 @@ pub struct History {
     pub(super) max_messages: usize,
     pub(super) max_age: Duration,
     pub(super) max_bytes: usize,
+    pub(super) without_events: &'static [&'static str],
 }
 
 impl History {
     /// 100 messages a topic, 5 minutes, 64 MiB.
     #[must_use]
     pub const fn new() -> Self {
-        Self { max_messages: 100, max_age: Duration::from_secs(300), max_bytes: 64 << 20 }
+        Self { max_messages: 100, max_age: Duration::from_secs(300), max_bytes: 64 << 20, without_events: &[] }
     }
 
     /// Sets how many messages of one topic are kept. Default: 100. Beyond it the oldest of the topic is dropped.
@@ -46,6 +47,13 @@ impl History {
     #[must_use]
     pub const fn with_max_bytes(self, max_bytes: usize) -> Self {
         Self { max_bytes, ..self }
+    }
+
+    /// Sets the events that are not kept, such as `typing`. Default: none. They are broadcast as in a topic without
+    /// history: a client that is away misses them, and they can overtake messages that are kept.
+    #[must_use]
+    pub const fn without_events(self, events: &'static [&'static str]) -> Self {
+        Self { without_events: events, ..self }
     }
 }
 

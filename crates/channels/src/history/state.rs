@@ -29,6 +29,11 @@ impl Patterns {
     pub(crate) fn find(&self, topic: &str) -> Option<HistoryId> {
         self.0.iter().position(|(pattern, _)| pattern.matches(topic)).map(HistoryId)
     }
+
+    /// The history that keeps broadcasts of `event` to `topic`, if there is one.
+    pub(crate) fn find_keeping(&self, topic: &str, event: &str) -> Option<HistoryId> {
+        self.find(topic).filter(|HistoryId(index)| !self.0[*index].1.without_events.contains(&event))
+    }
 }
 
 /// The log as far as this node has read it.

@@ -222,7 +222,7 @@ impl PubSub {
     ) -> Result<Option<Confirmed>, BroadcastError> {
         let payload = sendable(event, payload)?;
         if let Some(log) = self.log()
-            && let Some(history) = log.feed().patterns().find(topic)
+            && let Some(history) = log.feed().patterns().find_keeping(topic, event)
             && event != events::DISCONNECT
         {
             self.telemetry().note_broadcast(topic, event, &payload);
