@@ -401,7 +401,7 @@ impl Drop for PubSub {
 impl std::fmt::Debug for PubSub {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("PubSub")
-            .field("node", &self.adapter.get().map(|adapter| adapter.node_name()))
+            .field("node", &self.adapter.get().map(Adapter::node_name))
             .finish_non_exhaustive()
     }
 }

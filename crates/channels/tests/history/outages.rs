@@ -126,7 +126,7 @@ fn a_node_that_starts_does_not_renew_the_age_of_messages() {
     let broker = Broker::default();
     let old = ready_node(&broker);
     (1..=2).for_each(|number| {
-        block_on(old.handle.broadcast_confirmed("chat:1", "said", json!({ "n": number }))).expect("room")
+        block_on(old.handle.broadcast_confirmed("chat:1", "said", json!({ "n": number }))).expect("room");
     });
     broker.change(|state| {
         // Sets the time of the first message to 1970.

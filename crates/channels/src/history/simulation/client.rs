@@ -198,7 +198,7 @@ impl Client {
                 world.reach.heard += 1;
             }
             Frame::Heartbeat(at) if link.has_answer || world.has(Fault::EagerHeartbeat) => {
-                self.move_to(at, None, world)?
+                self.move_to(at, None, world)?;
             }
             Frame::Heartbeat(_) | Frame::Other => {}
         }
