@@ -89,8 +89,14 @@ impl Dispatcher {
         {
             let RecentEvent { head, event, join_ref, .. } = &self.recent;
             if let Some(entry) = self.channels.get_mut(&channel) {
-                let event = &head[event.clone()];
-                entry.listeners.handle_event(&ReceivedEvent { event, payload, join_ref: *join_ref, position: None });
+                let (event, join_ref) = (&head[event.clone()], *join_ref);
+                entry.listeners.handle_event(&ReceivedEvent {
+                    event,
+                    payload,
+                    join_ref,
+                    is_early: false,
+                    position: None,
+                });
             }
             return;
         }
@@ -115,6 +121,7 @@ impl Dispatcher {
                     && self.serializer.has_heads()
                     && incoming.message_ref.is_none()
                     && !self.listeners.want_messages()
+                    && !self.session.is_joining(channel)
                 {
                     self.recent.remember(text, &incoming, channel, self.session.join_ref(channel));
                 }
@@ -147,9 +154,13 @@ impl Dispatcher {
         if let Some(channel) = channel
             && let Some(entry) = self.channels.get_mut(&channel)
         {
-            let join_ref = self.session.join_ref(channel);
-            let (payload, position) = (incoming.payload, incoming.message_ref.as_deref());
-            entry.listeners.handle_event(&ReceivedEvent { event: &incoming.event, payload, join_ref, position });
+            entry.listeners.handle_event(&ReceivedEvent {
+                event: &incoming.event,
+                payload: incoming.payload,
+                join_ref: self.session.join_ref(channel),
+                is_early: self.session.is_joining(channel),
+                position: incoming.message_ref.as_deref(),
+            });
         }
         self.listeners.handle_message(incoming);
         channel

@@ -254,6 +254,7 @@ mod tests {
                 event,
                 payload: PayloadRef::Binary(payload).into(),
                 join_ref: None,
+                is_early: false,
                 position: None,
             });
         };

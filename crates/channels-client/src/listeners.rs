@@ -35,6 +35,8 @@ pub(crate) struct ReceivedEvent<'a> {
     pub(crate) payload: RawPayload<'a>,
     /// The ref of the channel's current join.
     pub(crate) join_ref: Option<u64>,
+    /// Whether the reply to that join is still to come.
+    pub(crate) is_early: bool,
     /// The event's position in the history of the topic, if the server keeps one.
     pub(crate) position: Option<&'a str>,
 }

@@ -418,6 +418,26 @@ async fn an_invalid_address_is_refused_at_once() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_presence_diff_before_the_reply_to_the_join_is_discarded() {
+    let (_server, mut client, socket) = Server::with_client().await;
+    let room = socket.channel("room:1", json!({}));
+    let presence = wingbeat_channels_client::Presence::new(&room);
+    room.join();
+    let join = client.expect("phx_join").await;
+    let arrives = |key: &str| {
+        let diff = json!({ "joins": { key: { "metas": [{ "phx_ref": key }] } }, "leaves": {} });
+        json!([null, null, "room:1", "presence_diff", diff])
+    };
+    client.send(arrives("ghost")).await;
+    client.send(arrives("second ghost")).await;
+    client.reply(&join, "ok", json!({})).await;
+    client.send(arrives("ada")).await;
+    client.send(json!([join[0], null, "room:1", "presence_state", {}])).await;
+    socket.ping_answered_by(&mut client).await;
+    assert_eq!(presence.list().keys().collect::<Vec<_>>(), ["ada"]);
+}
+
 /// Waits until the client has handled all earlier calls.
 trait Settled {
     async fn ping_answered_by(&self, client: &mut support::Client);

@@ -100,6 +100,10 @@ impl PresenceInner {
     }
 
     fn handle_diff(&self, received: &ReceivedEvent<'_>) {
+        // A diff before the reply to the join was for an earlier channel, which has missed the diffs behind it.
+        if received.is_early {
+            return;
+        }
         match received.payload.parse() {
             Ok(diff) => {
                 let changes = lock(&self.tracker).handle_diff(diff, received.join_ref);

@@ -300,6 +300,11 @@ impl<A> Session<A> {
         self.channels.get(&channel)?.join_ref
     }
 
+    /// Whether the channel waits for the reply to its join.
+    pub(crate) fn is_joining(&self, channel: ChannelId) -> bool {
+        self.channels.get(&channel).is_some_and(|record| record.state == ChannelState::Joining)
+    }
+
     pub(crate) fn state(&self) -> SocketState {
         match self.connection {
             _ if !self.is_wanted => SocketState::Disconnected,

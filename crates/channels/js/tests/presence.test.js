@@ -101,6 +101,17 @@ test("ch_t34_each_join_waits_for_its_own_state", () => {
   assert.deepEqual(heard, ["join dora: undefined, 4", "leave ada: , 1", "sync"]);
 });
 
+test("a diff from before the reply to the join is not applied", () => {
+  const { presence, state, diff } = present();
+  latest().drop();
+  mock.timers.tick(100);
+  latest().open();
+  diff(who("ghost", "1"));
+  latest().reply();
+  state(who("ada", "2"));
+  assert.deepEqual(refs(presence.state), ["ada 2"]);
+});
+
 test("ch_t35_keys_of_every_name_are_keys", () => {
   const { presence, state, diff } = present();
   const names = ["__proto__", "constructor", "toString", "hasOwnProperty"];
