@@ -81,11 +81,19 @@ impl ConnectionQuota {
     }
 
     pub(crate) fn take(&self) -> Option<ConnectionPermit> {
+        let permit = self.try_take();
+        if permit.is_none() {
+            self.log_refusal("connections");
+        }
+        permit
+    }
+
+    /// As [`take`](Self::take), without a log line.
+    pub(crate) fn try_take(&self) -> Option<ConnectionPermit> {
         if self.taken.fetch_add(1, Ordering::Relaxed) < self.most {
             return Some(ConnectionPermit(self.uncounted.clone()));
         }
         self.taken.fetch_sub(1, Ordering::Relaxed);
-        self.log_refusal("connections");
         None
     }
 

@@ -103,8 +103,12 @@ fn admit(turn: &mut Turn, server: &ServerState, index: u8, socket: Socket, peer:
         Err(exceeded) => {
             turn.state.stats.turned_away += 1;
             if listener.tls.is_none() {
-                // One small write to an empty socket buffer: it succeeds, or the client is gone.
-                let _ = send(&socket, if exceeded == QuotaExceeded::Server { FULL_HEAD } else { TOO_MANY_HEAD });
+                turn_away(
+                    turn,
+                    server,
+                    socket,
+                    if exceeded == QuotaExceeded::Server { FULL_HEAD } else { TOO_MANY_HEAD },
+                );
             }
             return;
         }
@@ -130,5 +134,17 @@ fn admit(turn: &mut Turn, server: &ServerState, index: u8, socket: Socket, peer:
         (connection.listener, connection.phase) = (index, phase);
         let deadline = connection.turn.deadlines.after(server.config.handshake_timeout);
         connection.set_deadline(deadline);
+    }
+}
+
+/// Sends a refusal, and ignores input until the client closes the connection: a reset would keep a client that still
+/// sends from reading it. If too many refused clients wait already, this only sends.
+fn turn_away(turn: &mut Turn, server: &ServerState, socket: Socket, head: &[u8]) {
+    // One small write to an empty socket buffer: it succeeds, or the client is gone.
+    let _ = send(&socket, head);
+    if let Some(permit) = server.turned_away.try_take()
+        && let Some(mut connection) = turn.insert(socket.into(), server.default_options.clone(), permit)
+    {
+        connection.linger();
     }
 }

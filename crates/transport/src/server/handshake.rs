@@ -56,10 +56,8 @@ impl Handshakes {
             let trust = &self.server.listener(connection.listener).trust;
             let names_others = trust.as_ref().is_some_and(|trust| trust.includes(Some(client)));
             if !names_others && !self.server.quota.assign(&mut connection.permit, client.ip()) {
-                if !connection.stream.is_encrypted() {
-                    let _ = connection.stream.write(TOO_MANY_HEAD);
-                }
-                cx.end(End::Lose);
+                let is_told = !connection.stream.is_encrypted() && connection.stream.write(TOO_MANY_HEAD).is_ok();
+                cx.end(if is_told { End::Finish } else { End::Lose });
                 return Some(input.len());
             }
         }

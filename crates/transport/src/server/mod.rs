@@ -44,6 +44,9 @@ use crate::websocket::WebSocket;
 use crate::worker::inbox::{Inbox, InboxReceiver, Workers};
 use crate::worker::watchdog::{self, Watchdog};
 
+/// How many refused connections may stay open until their clients have read the refusal. Each takes a file descriptor.
+const MAX_TURNED_AWAY: usize = 64;
+
 /// Builds a server: add mounts, then call [`start`](Self::start).
 ///
 /// ```no_run
@@ -215,6 +218,7 @@ impl Server {
             routes,
             workers: Workers::new(inboxes, quota.clone()),
             quota,
+            turned_away: ConnectionQuota::new(MAX_TURNED_AWAY, None, false),
             listeners,
             observer: self.observer,
             config,

@@ -21,6 +21,8 @@ pub(crate) struct ServerState {
     pub(crate) routes: Routes,
     pub(crate) workers: Workers,
     pub(crate) quota: ConnectionQuota,
+    /// Counts connections that were refused because of `quota`, and that their clients have not closed yet.
+    pub(crate) turned_away: ConnectionQuota,
     pub(crate) observer: Option<Arc<dyn Observer>>,
 }
 
