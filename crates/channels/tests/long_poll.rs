@@ -210,7 +210,9 @@ fn ch_l8_a_batch_has_at_most_100_lines() {
     let server = serve(LONG);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     let lines: Vec<_> = (1..=101).map(|n| format!(r#"[null,"{n}","phoenix","heartbeat",{{}}]"#)).collect();
-    assert_eq!(poller.post(&lines.join("\n")), 200);
+    assert_eq!(poller.post(&lines[..100].join("\n")), 200);
+    assert_eq!(poller.poll().messages().len(), 100);
+    assert_eq!(poller.post(&lines.join("\n")), 408, "the last line is dropped");
     assert_eq!(poller.poll().messages().len(), 100);
     assert_eq!(poller.post(HEARTBEAT), 200);
     assert_eq!(poller.poll().messages(), [HEARTBEAT_REPLY], "and the next is no worse for it");
@@ -373,6 +375,16 @@ fn a_refusal_reaches_a_client_that_is_still_sending() {
     let foreign = post(&format!("origin: http://evil.example\r\ncontent-length: {}", body.len()), &body);
     assert_eq!(Answer::of(&http(poller.address, &foreign)).status(), 403);
     assert_eq!(Poller { token: "gone".into(), ..poller }.post(&body), 410);
+}
+
+#[test]
+fn a_full_server_tells_a_client_that_is_still_sending() {
+    let mut config = Config::new();
+    config.transport.max_connections = 0;
+    let running = raw(config, LongPollOptions::new());
+    let poller = Poller { address: running.local_addr(), path: "/raw/longpoll?a=1".into(), token: "any".into() };
+    let answer = poller.post_as("application/x-ndjson", &" ".repeat(20_000_000));
+    assert!(answer.starts_with("HTTP/1.1 503 "), "{answer}");
 }
 
 #[test]
@@ -682,7 +694,7 @@ fn bodies_and_sessions_have_limits() {
         raw(config, LongPollOptions::new().with_body_limits(10, Duration::from_millis(100)).with_max_lines(2));
     let address = running.local_addr();
     let poller = Poller::open(address, "/raw/longpoll?a=1");
-    assert_eq!(poller.post("[1]\n[2]\n[3"), 200, "two lines of ten bytes");
+    assert_eq!(poller.post("[1]\n[2]\n[3"), 408, "ten bytes, of which two lines count");
     assert_eq!(poller.poll().messages(), ["[1]", "[2]"]);
     assert!(poller.post_as("application/x-ndjson", "[1]\n[2]\n[3]").starts_with("HTTP/1.1 400 "));
     let slow = format!("POST {} HTTP/1.1\r\nhost: h\r\ncontent-length: 9\r\n\r\n[", poller.target());

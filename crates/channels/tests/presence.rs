@@ -466,6 +466,28 @@ async fn ch_t14_a_slow_fetch_does_not_reorder_diffs() {
     assert_eq!((joins, leaves), (vec![("quick".into(), vec![json!(2)])], vec![("slow".into(), vec![json!(1)])]));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_second_list_does_not_undo_the_diffs_that_came_during_its_fetch() {
+    let (endpoint, gate, _) = named();
+    let handle = endpoint.handle();
+    gate.add_permits(2);
+    let (_slow, gone) = (handle.track("room:1", "slow", json!({})), handle.track("room:1", "gone", json!({})));
+    let room = join(&endpoint, "room:1", json!({})).await;
+    let mut present = TestPresence::new(&room);
+    present.wait_for("both", |present| present.keys().eq(["gone", "slow"])).await;
+    quiet(&endpoint).await;
+    gate.forget_permits(2);
+    room.push("state", json!({}));
+    quiet(&endpoint).await;
+    drop(gone);
+    let _new = handle.track("room:1", "new", json!({}));
+    present.wait_for("the diffs", |present| present.keys().eq(["new", "slow"])).await;
+    gate.add_permits(1);
+    quiet(&endpoint).await;
+    present.settle().await;
+    assert_eq!((gate.available_permits(), present.keys().collect::<Vec<_>>()), (0, vec!["new", "slow"]));
+}
+
 /// Has a slow `fetch`.
 struct SlowFetch;
 

@@ -36,6 +36,8 @@ pub struct Context<C: Channel> {
     pub(crate) message_ref: Option<RefBuf>,
     pub(crate) instance: u32,
     pub(crate) has_joined: bool,
+    /// The client has got a list of presences, so it applies diffs at once.
+    pub(crate) has_presences: bool,
     pub(crate) rare: Option<Box<RareState>>,
 }
 
@@ -152,7 +154,8 @@ impl<C: Channel> Context<C> {
             panic!("socket_ref is for handle_in: there is no message to answer here")
         };
         SocketRef {
-            connection: self.client.connection.clone(),
+            workers: self.endpoint().pubsub().workers().expect("a channel runs on a worker").clone(),
+            channel: self.member(),
             serializer: self.client.mounted.serializers.get(self.client.serializer).clone(),
             topic: self.topic.clone(),
             join_ref: self.join_ref.clone(),

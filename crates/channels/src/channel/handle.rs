@@ -7,13 +7,13 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use wingbeat_phoenix::{EncodeError, Name, Outgoing, RefBuf, Serializer, Topic};
-use wingbeat_transport::{ConnectionHandle, SendError};
+use wingbeat_transport::{ConnectionHandle, SendError, Turn, Workers};
 
 use super::command::ChannelCommand;
 use super::info::Info;
 use super::outcome::Reply;
 use crate::history::Author;
-use crate::pubsub::{MemberId, SubscriberId};
+use crate::pubsub::{Dismissals, MemberId, SubscriberId};
 use crate::serializers::encode;
 
 /// How long [`ChannelHandle::call`] waits for an answer, as Elixir's `GenServer.call` does.
@@ -133,7 +133,8 @@ debug_as_sentence!(CallError);
 /// A reference to a client's message. Any task can reply to it later, and more than once (rows A4, A5).
 #[derive(Clone, Debug)]
 pub struct SocketRef {
-    pub(super) connection: ConnectionHandle,
+    pub(super) workers: Workers,
+    pub(super) channel: MemberId,
     pub(super) serializer: Arc<dyn Serializer>,
     pub(super) topic: Topic,
     pub(super) join_ref: RefBuf,
@@ -142,7 +143,7 @@ pub struct SocketRef {
 
 impl SocketRef {
     /// Sends a reply. `Ok` means that it is in the inbox of the connection's worker. It is dropped if the connection is
-    /// closed by then, and the client ignores it if it has left the channel.
+    /// closed by then, or if the client was kicked or has expired. The client ignores it if it has left the channel.
     ///
     /// # Errors
     /// The worker has stopped, its inbox is full, or the client's serializer cannot encode the reply. The client then
@@ -156,7 +157,14 @@ impl SocketRef {
             status: &reply.status,
             payload: reply.payload.as_ref(),
         };
-        Ok(self.connection.reply(encode(&*self.serializer, &outgoing)?)?)
+        let (channel, message) = (self.channel, encode(&*self.serializer, &outgoing)?);
+        let send = move |turn: &mut Turn| {
+            if !turn.local::<Dismissals>().contains(channel) {
+                // A worker accepts all commands from its own jobs.
+                let _ = turn.workers().handle(channel.connection).reply(message);
+            }
+        };
+        Ok(self.workers.run(channel.connection.worker(), send)?)
     }
 }
 

@@ -69,7 +69,8 @@ pub(crate) struct JoinRequest<S: Socket> {
 pub(crate) fn join<C: Channel>(request: JoinRequest<C::Socket>) -> Activation {
     let JoinRequest { client, topic, join_ref, instance, payload, author } = request;
     let rare = author.map(|author| Box::new(RareState::returned(author)));
-    let mut cx = Context { client, topic, join_ref, message_ref: None, instance, has_joined: false, rare };
+    let mut cx =
+        Context { client, topic, join_ref, message_ref: None, instance, has_joined: false, has_presences: false, rare };
     Box::pin(async move {
         let topic = cx.topic.clone();
         let timeout = cx.client.mounted.options.join_timeout;

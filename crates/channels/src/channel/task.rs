@@ -1,6 +1,8 @@
 //! Runs a callback that has to wait as a task, with its time limits. The multiplexer gets exactly one report about each
 //! task, however it ends: without it, the topic would stay busy forever.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -13,14 +15,14 @@ use crate::callback::{discard, poll_once};
 use crate::reason::Reason;
 
 tokio::task_local! {
-    static IS_DISMISSED: bool;
+    static IS_DISMISSED: Arc<AtomicBool>;
 }
 
 /// Whether the current callback finishes its work for a client that was [dismissed](Reason::is_dismissal) meanwhile.
 /// The callback has borrowed its context, so only its task can tell it.
 #[inline]
 pub(super) fn is_dismissed() -> bool {
-    IS_DISMISSED.try_with(|is_dismissed| *is_dismissed).unwrap_or(false)
+    IS_DISMISSED.try_with(|is_dismissed| is_dismissed.load(Ordering::Relaxed)).unwrap_or(false)
 }
 
 /// What a task reports to the multiplexer that started it.
@@ -68,6 +70,7 @@ impl Drop for Report {
 /// A waiting callback that runs as a task. Dropping this ends the callback in the same way as a closed connection.
 pub(crate) struct Task {
     cancel: Option<oneshot::Sender<Reason>>,
+    is_dismissed: Arc<AtomicBool>,
 }
 
 /// The time limits of a waiting callback.
@@ -90,12 +93,18 @@ impl Task {
         let (cancel, cancelled) = oneshot::channel();
         let finished = Finished { instance, done: None, cancelled, grace: limits.grace };
         let mut report = Report { connection, finished: Some(finished) };
-        tokio::spawn(async move {
+        let is_dismissed = Arc::<AtomicBool>::default();
+        tokio::spawn(IS_DISMISSED.scope(is_dismissed.clone(), async move {
             if let Some(finished) = &mut report.finished {
                 finished.done = Some(run(activation, &mut finished.cancelled, limits).await);
             }
-        });
-        Self { cancel: Some(cancel) }
+        }));
+        Self { cancel: Some(cancel), is_dismissed }
+    }
+
+    /// From now on, what the callback pushes or tracks has no effect.
+    pub(crate) fn dismiss(&self) {
+        self.is_dismissed.store(true, Ordering::Relaxed);
     }
 
     /// Tells the callback to end within its grace period, then terminates the channel with `reason`. The task then
@@ -116,16 +125,16 @@ async fn run(mut activation: Activation, cancelled: &mut oneshot::Receiver<Reaso
     };
     let reason = tokio::select! {
         biased;
-        reason = cancelled => reason.unwrap_or(Reason::Closed),
         done = &mut activation => return done,
+        reason = cancelled => reason.unwrap_or(Reason::Closed),
         () = limit => {
             discard(activation);
             return Done::JoinTimedOut;
         }
     };
-    let done = IS_DISMISSED.scope(reason.is_dismissal(), run_within(activation, limits.grace)).await;
-    if let Some(actor) = done.and_then(Done::into_actor) {
-        run_within(actor.terminate(reason), limits.grace).await;
+    if let Some(actor) = run_within(activation, limits.grace).await.and_then(Done::into_actor) {
+        // `terminate` knows the reason, so it may push its last words.
+        IS_DISMISSED.scope(Arc::default(), run_within(actor.terminate(reason), limits.grace)).await;
     }
     Done::Terminated
 }

@@ -2,15 +2,17 @@
 //! When a channel ends, its presences linger if the client may come back.
 
 use std::fmt::Display;
+use std::pin::pin;
 
-use wingbeat_phoenix::{IntoPayload, Outgoing};
+use wingbeat_phoenix::{IntoPayload, Outgoing, Payload};
 
 use super::task::is_dismissed;
 use super::{Channel, Context};
 use crate::presence::{
-    Listed, Meta, PRESENCE_COUNT, PRESENCE_STATE, PhxRef, PresenceCount, PresenceMode, Presences, PublishWhen,
-    TrackError, Tracked,
+    Listed, Meta, PRESENCE_COUNT, PRESENCE_DIFF, PRESENCE_STATE, PhxRef, PresenceCount, PresenceMode, Presences,
+    PublishWhen, TrackError, Tracked,
 };
+use crate::pubsub::{Broadcast, Lagged};
 use crate::reason::Reason;
 use crate::serializers::encode;
 
@@ -122,16 +124,52 @@ impl<C: Channel> Context<C> {
             PresenceMode::CountOnly => self.push(PRESENCE_COUNT, self.presence_count()),
             PresenceMode::Full => {
                 self.require_joined("push presences");
-                let presences = service.list(&self.topic).await;
-                let (join_ref, topic) = (self.join_ref.as_ref(), self.topic.as_str());
-                // The list keeps its encoded payload, so clients that join at the same time share it.
-                let payload = presences.payload();
-                let outgoing = Outgoing::Push { join_ref, topic, event: PRESENCE_STATE, payload };
-                match encode(self.client.serializer(), &outgoing) {
-                    Ok(message) => self.send(message),
-                    Err(error) => panic!("{error}"),
+                let may_wait = !service.rules.of(&self.topic).adds_nothing();
+                // Intercepted diffs wait for this callback, and a client without a list keeps them for it.
+                let is_overtaken = may_wait && self.has_presences && !C::INTERCEPT.contains(&PRESENCE_DIFF);
+                if is_overtaken {
+                    while Box::pin(self.push_list_and_diffs()).await.is_err() {}
+                } else {
+                    self.push_list().await;
                 }
+                self.has_presences = true;
             }
+        }
+    }
+
+    async fn push_list(&mut self) {
+        let presences = self.client.endpoint().handle.presence_service().list(&self.topic).await;
+        // The list keeps its encoded payload, so clients that join at the same time share it.
+        self.push_payload(PRESENCE_STATE, presences.payload());
+    }
+
+    /// The list undoes the diffs that the client gets while `fetch` waits, so this sends them again behind it.
+    async fn push_list_and_diffs(&mut self) -> Result<(), Lagged> {
+        let mut broadcasts = self.endpoint().subscribe(self.topic.clone());
+        let list = self.client.endpoint().handle.presence_service().list(&self.topic);
+        let (mut list, mut diffs) = (pin!(list), Vec::new());
+        let presences = loop {
+            tokio::select! {
+                biased;
+                presences = &mut list => break presences,
+                broadcast = broadcasts.recv() => diffs.extend(Some(broadcast?).filter(is_diff)),
+            }
+        };
+        self.push_payload(PRESENCE_STATE, presences.payload());
+        diffs.iter().for_each(|diff| self.push_payload(PRESENCE_DIFF, diff.payload()));
+        while let Some(broadcast) = broadcasts.try_recv()? {
+            if is_diff(&broadcast) {
+                self.push_payload(PRESENCE_DIFF, broadcast.payload());
+            }
+        }
+        Ok(())
+    }
+
+    fn push_payload(&self, event: &str, payload: &Payload) {
+        let outgoing = Outgoing::Push { join_ref: self.join_ref.as_ref(), topic: self.topic.as_str(), event, payload };
+        match encode(self.client.serializer(), &outgoing) {
+            Ok(message) => self.send(message),
+            Err(error) => panic!("{error}"),
         }
     }
 
@@ -162,4 +200,8 @@ impl<C: Channel> Context<C> {
             }
         }
     }
+}
+
+fn is_diff(broadcast: &Broadcast) -> bool {
+    broadcast.event() == PRESENCE_DIFF
 }

@@ -23,7 +23,7 @@ pub(super) enum Status {
     /// No message for the client came within the window.
     Nothing = 204,
     Forbidden = 403,
-    /// The client's messages could not be accepted within the window.
+    /// One of the client's messages was not accepted. It and those behind it are dropped.
     Timeout = 408,
     /// There is no such session.
     Gone = 410,

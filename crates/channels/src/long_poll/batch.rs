@@ -37,18 +37,14 @@ pub(super) enum FrameError {
     Utf8,
 }
 
-/// Decodes the frames of `body`: at most `max_lines` lines, the rest is ignored. Empty lines are skipped, for example
-/// the one after the last line break. (Phoenix takes them for empty binary frames and crashes.)
-pub(super) fn frames<'a>(
-    headers: &HeaderMap,
-    body: &'a [u8],
-    max_lines: usize,
-) -> impl Iterator<Item = Result<Frame<'a>, FrameError>> {
+/// Decodes the frames of `body`, one at a time. Empty lines are skipped, for example the one after the last line break.
+/// (Phoenix takes them for empty binary frames and crashes.)
+pub(super) fn frames<'a>(headers: &HeaderMap, body: &'a [u8]) -> impl Iterator<Item = Result<Frame<'a>, FrameError>> {
     let is_ndjson = headers.get(CONTENT_TYPE).is_some_and(|value| value.as_bytes() == NDJSON);
     let whole = (!is_ndjson).then(|| text(body));
     let lines = is_ndjson.then(|| body.split(|byte| *byte == b'\n')).into_iter().flatten();
     let lines = lines.map(|line| line.strip_suffix(b"\r").unwrap_or(line)).filter(|line| !line.is_empty());
-    whole.into_iter().chain(lines.take(max_lines).map(frame))
+    whole.into_iter().chain(lines.map(frame))
 }
 
 /// A text frame of version 2.0.0 is a JSON array, so a line that begins with `[` is text. All other lines are binary
@@ -80,9 +76,9 @@ mod tests {
 
     use super::*;
 
-    fn read(body: &[u8], max_lines: usize) -> Vec<Result<Frame<'_>, FrameError>> {
+    fn read(body: &[u8]) -> Vec<Result<Frame<'_>, FrameError>> {
         let headers = [(CONTENT_TYPE, "application/x-ndjson".parse().expect("a value"))].into_iter().collect();
-        frames(&headers, body, max_lines).collect()
+        frames(&headers, body).collect()
     }
 
     fn binary(bytes: &[u8]) -> Result<Frame<'_>, FrameError> {
@@ -91,35 +87,32 @@ mod tests {
 
     #[test]
     fn lines() {
-        assert_eq!(read(b"[1]\n[2]", 9), [Ok(Frame::Text("[1]")), Ok(Frame::Text("[2]"))]);
-        assert_eq!(read(b"[1]\r\nAAE=\r\n", 9), [Ok(Frame::Text("[1]")), binary(&[0, 1])]);
-        assert_eq!(read(br#"{"binary":"AAE="}"#, 9), [binary(&[0, 1])]);
-        assert_eq!(read(b"{\"binary\":\"*\"}\n{}\n{", 9), [(); 3].map(|()| Err(FrameError::Base64)));
-        assert_eq!(read(b"[1]\n", 9), [Ok(Frame::Text("[1]"))], "a line break ends a line");
-        assert_eq!(read(b"\n\r\n[1]\n\n", 9), [Ok(Frame::Text("[1]"))]);
-        assert_eq!(read(b"", 9), []);
-        assert_eq!(read(b"***\n[2]", 9), [Err(FrameError::Base64), Ok(Frame::Text("[2]"))]);
-        assert_eq!(read(b"[\xFF", 9), [Err(FrameError::Utf8)]);
-        assert_eq!(read(b"[1]\n[2]\n***", 2).len(), 2, "what is behind them is not looked at");
+        assert_eq!(read(b"[1]\n[2]"), [Ok(Frame::Text("[1]")), Ok(Frame::Text("[2]"))]);
+        assert_eq!(read(b"[1]\r\nAAE=\r\n"), [Ok(Frame::Text("[1]")), binary(&[0, 1])]);
+        assert_eq!(read(br#"{"binary":"AAE="}"#), [binary(&[0, 1])]);
+        assert_eq!(read(b"{\"binary\":\"*\"}\n{}\n{"), [(); 3].map(|()| Err(FrameError::Base64)));
+        assert_eq!(read(b"[1]\n"), [Ok(Frame::Text("[1]"))], "a line break ends a line");
+        assert_eq!(read(b"\n\r\n[1]\n\n"), [Ok(Frame::Text("[1]"))]);
+        assert_eq!(read(b""), []);
+        assert_eq!(read(b"***\n[2]"), [Err(FrameError::Base64), Ok(Frame::Text("[2]"))]);
+        assert_eq!(read(b"[\xFF"), [Err(FrameError::Utf8)]);
     }
 
     #[test]
     fn any_other_type_is_one_text() {
         for content_type in ["application/json", "application/x-ndjson; charset=utf-8", "text/plain"] {
             let headers = [(CONTENT_TYPE, content_type.parse().expect("a value"))].into_iter().collect();
-            let frames: Vec<_> = frames(&headers, b"{}\n[]", 9).collect();
+            let frames: Vec<_> = frames(&headers, b"{}\n[]").collect();
             assert_eq!(frames, [Ok(Frame::Text("{}\n[]"))], "{content_type}");
         }
-        assert_eq!(frames(&HeaderMap::new(), b"\xFF", 9).collect::<Vec<_>>(), [Err(FrameError::Utf8)]);
+        assert_eq!(frames(&HeaderMap::new(), b"\xFF").collect::<Vec<_>>(), [Err(FrameError::Utf8)]);
     }
 
     proptest! {
-        /// No body has more frames than `max_lines`. Text begins with `[`, and binary frames are not empty.
+        /// Text begins with `[`, and binary frames are not empty.
         #[test]
-        fn any_body(body: Vec<u8>, max_lines in 0..5_usize) {
-            let frames = read(&body, max_lines);
-            prop_assert!(frames.len() <= max_lines);
-            for frame in frames.into_iter().flatten() {
+        fn any_body(body: Vec<u8>) {
+            for frame in read(&body).into_iter().flatten() {
                 match frame {
                     Frame::Text(text) => prop_assert!(text.starts_with('[') && !text.contains('\n')),
                     Frame::Binary(bytes) => prop_assert!(!bytes.is_empty()),
@@ -141,7 +134,7 @@ mod tests {
                 body += &if text.is_empty() { STANDARD.encode(bytes) } else { text.clone() };
                 body += end;
             }
-            let heard = read(body.as_bytes(), 100);
+            let heard = read(body.as_bytes());
             prop_assert_eq!(heard.len(), said.len());
             for (heard, (text, bytes)) in heard.into_iter().zip(&said) {
                 let expected = if text.is_empty() { Frame::Binary(bytes.into()) } else { Frame::Text(text) };

@@ -182,8 +182,12 @@ impl<O: Opener> Polling<O> {
             }
         };
         // Decode all lines first, so that an error means that none was handled.
-        match batch::frames(&request.head.headers, &body, self.options.max_lines).collect::<Result<Vec<_>, _>>() {
-            Ok(frames) => answer::status(session.publish(permit, &frames, self.options.window).await),
+        let mut lines = batch::frames(&request.head.headers, &body);
+        match lines.by_ref().take(self.options.max_lines.max(1)).collect::<Result<Vec<_>, _>>() {
+            Ok(frames) => answer::status(match session.publish(permit, &frames, self.options.window).await {
+                Status::Ok if lines.next().is_some() => Status::Timeout,
+                status => status,
+            }),
             Err(FrameError::Base64) => answer::not_base64(),
             Err(FrameError::Utf8) => answer::failed(StatusCode::BAD_REQUEST),
         }

@@ -25,7 +25,7 @@ pub struct LongPollOptions {
     /// How long a body may take to arrive. Default: 15 s. Beyond it: 400.
     pub body_timeout: Duration,
     /// The number of lines of a body that are read. Default: 100, the most that `phoenix.js` sends. The rest is
-    /// ignored.
+    /// dropped, and the status is 408.
     pub max_lines: usize,
     /// How long a session may last. Default: 14 days. After that, the client gets a new one.
     pub max_age: Duration,

@@ -9,6 +9,7 @@ use std::any::type_name;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Instant;
 
 use bytes::Bytes;
 use http::request::Parts;
@@ -104,10 +105,11 @@ impl<S: Socket> Mount for SocketMount<S> {
         let mounted = self.0.clone();
         let mut answer = Box::pin(async move {
             let (transport, subprotocol) = (Transport::WebSocket, agreed.subprotocol.as_deref());
+            let asked_at = Instant::now();
             match mounted.connect(transport, &params, serializer, &info).await {
                 Some(Ok((socket, id, counted))) => {
                     let options = mounted.socket_options.clone();
-                    let accepted = AcceptedClient { mounted, socket, id, serializer, transport, counted };
+                    let accepted = AcceptedClient { mounted, socket, id, serializer, transport, counted, asked_at };
                     accept(&info.head, subprotocol, Box::new(Multiplexer::new(accepted)), options)
                 }
                 Some(Err(refusal)) => mounted.refuse(&refusal, &info.head, subprotocol),
@@ -146,11 +148,11 @@ impl<S: Socket> Opener for SocketMount<S> {
         let mut request = request.clone();
         let auth_token = take_header_token(&mut request.head.headers, &mounted.options);
         let info = mounted.connect_info(request, &params, auth_token);
-        let transport = Transport::LongPoll;
+        let (transport, asked_at) = (Transport::LongPoll, Instant::now());
         match mounted.connect(transport, &params, serializer, &info).await {
             Some(Ok((socket, id, counted))) => {
                 let options = mounted.polled_options.clone();
-                let accepted = AcceptedClient { mounted, socket, id, serializer, transport, counted };
+                let accepted = AcceptedClient { mounted, socket, id, serializer, transport, counted, asked_at };
                 let handler = Box::new(Multiplexer::new(accepted));
                 let (send_positions, has_ended) = (Multiplexer::<S>::send_positions, Multiplexer::<S>::has_ended);
                 Ok(Opened { handler, options, hooks: Some(SocketHooks { send_positions, has_ended }) })

@@ -53,6 +53,10 @@ impl<S: Socket> OpenSocket<S> {
                 self.interrupt(index, busy, Reason::Expired, cx);
             }
             Stage::Busy(mut busy) => {
+                // A `join` that waits is answered first.
+                if is_expiry {
+                    self.hide_if_dismissed(&self.slots[index].topic, instance, &Reason::Expired);
+                }
                 busy.mailbox.push_notification(instance, notification, &self.slots[index].topic);
                 self.slots[index].stage = Stage::Busy(busy);
             }

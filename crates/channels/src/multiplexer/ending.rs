@@ -9,7 +9,7 @@ use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Activity, Busy, Ending, JoinRef, Stage};
 use crate::callback::poll_once;
 use crate::channel::{Actor, Done};
-use crate::pubsub::MemberId;
+use crate::pubsub::{Dismissals, MemberId};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::Socket;
@@ -37,7 +37,11 @@ impl<S: Socket> OpenSocket<S> {
         cx: &mut transport::Context<'_>,
     ) {
         let topic = self.slots[index].topic.clone();
+        self.note_end(busy.instance, &reason, cx);
         self.hide_if_dismissed(&topic, busy.instance, &reason);
+        if reason.is_dismissal() {
+            busy.task.dismiss();
+        }
         let waiting = if reason == Reason::Kicked { busy.mailbox.take_joins() } else { Vec::new() };
         let error_to = match busy.activity {
             Activity::Handling(join, _) => {
@@ -74,6 +78,13 @@ impl<S: Socket> OpenSocket<S> {
         self.slots[index].stage = Stage::Busy(busy);
     }
 
+    /// Call this for a channel that ends. If its client was kicked or has expired, late replies are dropped.
+    pub(super) fn note_end(&self, instance: u32, reason: &Reason, cx: &mut transport::Context<'_>) {
+        if reason.is_dismissal() {
+            cx.turn().local::<Dismissals>().note(MemberId { connection: self.client.connection.id(), instance });
+        }
+    }
+
     /// Call this for a channel that ends, but still runs a callback. If its client was kicked, has expired or was
     /// logged out, its presences do not wait for the callback.
     pub(super) fn hide_if_dismissed(&self, topic: &Topic, instance: u32, reason: &Reason) {
@@ -103,6 +114,7 @@ impl<S: Socket> OpenSocket<S> {
         cx: &mut transport::Context<'_>,
     ) {
         self.unsubscribe(index, &join, cx);
+        self.note_end(join.instance, &reason, cx);
         let error = reason.error();
         let mut terminating = actor.terminate(reason.clone());
         if poll_once(&mut terminating).is_ready() {

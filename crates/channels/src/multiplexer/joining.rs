@@ -228,6 +228,7 @@ impl<S: Socket> OpenSocket<S> {
         cx: &mut transport::Context<'_>,
     ) {
         self.unsubscribe(index, join, cx);
+        self.note_end(join.instance, &reason, cx);
         let slot = self.slots.remove(index);
         self.send(&Outgoing::Close { join_ref: join.join_ref.given(), topic: &slot.topic }, cx);
         let mut terminating = actor.terminate(reason.clone());

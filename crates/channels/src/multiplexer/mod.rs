@@ -29,6 +29,7 @@ mod slots;
 use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use admission::Admission;
 use mailbox::Notification;
@@ -53,6 +54,8 @@ pub(crate) struct AcceptedClient<S: Socket> {
     pub(crate) serializer: SerializerId,
     pub(crate) transport: Transport,
     pub(crate) counted: Option<CountedConnection>,
+    /// When `connect` was called.
+    pub(crate) asked_at: Instant,
 }
 
 /// One client's connection.
@@ -93,7 +96,13 @@ impl<S: Socket> Handler for Multiplexer<S> {
         if let Phase::Opening(opening) = &mut self.phase
             && let Some(accepted) = opening.take()
         {
+            // `connect` may have checked the login just before it was revoked.
+            let disconnects = accepted.mounted.endpoint.handle.pubsub().disconnects();
+            let is_logged_out = accepted.id.as_deref().is_some_and(|id| disconnects.has_since(id, accepted.asked_at));
             self.phase = Phase::Open(OpenSocket::new(*accepted, cx));
+            if is_logged_out {
+                self.disconnect(CloseCode::GOING_AWAY, "", cx);
+            }
         }
     }
 

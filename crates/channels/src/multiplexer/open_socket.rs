@@ -14,7 +14,7 @@ use super::mailbox::{Mailbox, MailboxItem};
 use super::slots::{Activity, Slots, Stage};
 use crate::channel::detach;
 use crate::limits::{Bucket, Buckets, CountedConnection};
-use crate::pubsub::{Lane, Member, MemberId, MemberIndex, Registry, SOCKET};
+use crate::pubsub::{Dismissals, Lane, Member, MemberId, MemberIndex, Registry, SOCKET};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::{Client, Socket, Transport};
@@ -50,7 +50,7 @@ const _: () = assert!(size_of::<Option<MemberIndex>>() == 4);
 
 impl<S: Socket> OpenSocket<S> {
     pub(super) fn new(accepted: AcceptedClient<S>, cx: &mut transport::Context<'_>) -> Self {
-        let AcceptedClient { mounted, socket, id, serializer, transport, counted } = accepted;
+        let AcceptedClient { mounted, socket, id, serializer, transport, counted, .. } = accepted;
         let connection = cx.handle();
         let member_index = id.as_deref().map(|id| {
             let id_of_socket = MemberId { connection: connection.id(), instance: SOCKET };
@@ -162,6 +162,7 @@ impl<S: Socket> OpenSocket<S> {
     /// Ends every channel, because the connection is closed or about to be.
     pub(super) fn end(&mut self, reason: &Reason, cx: &mut transport::Context<'_>) {
         let registry = cx.turn().local::<Registry>();
+        cx.turn().local::<Dismissals>().forget(self.client.connection.id());
         let id = self.client.id.as_deref().map(Topic::from);
         if let (Some(id), Some(member_index)) = (id, self.member_index.take()) {
             registry.unsubscribe(&id, member_index);

@@ -57,14 +57,10 @@ pub(super) fn deliver_to(broadcast: &Broadcast, excluded: Option<&Excluded<'_>>,
         } else {
             send(broadcast, members, |_| true, turn);
         }
-        if *broadcast.event() == *events::DISCONNECT {
-            for member in members.iter().filter(|member| member.id.instance == SOCKET) {
-                // Further broadcasts may be delivered before the command, so close the connection here.
-                turn.close(member.id.connection, CloseCode::GOING_AWAY, "");
-                turn.info(member.id.connection, Box::new(SocketCommand::Disconnect));
-            }
-        }
     });
+    if *broadcast.event() == *events::DISCONNECT {
+        disconnect(broadcast.topic(), turn);
+    }
     registry.listeners(broadcast.topic(), |listener| {
         if !broadcast.is_not_for(listener.into()) {
             let command = SocketCommand::HandleInfo(listener.instance, broadcast.clone());
@@ -74,17 +70,32 @@ pub(super) fn deliver_to(broadcast: &Broadcast, excluded: Option<&Excluded<'_>>,
     congested
 }
 
+/// Closes the sockets with this id.
+#[cold]
+fn disconnect(id: &Topic, turn: &mut Turn) {
+    for connection in sockets(id, turn) {
+        // Further broadcasts may be delivered before the command, so close the connection here.
+        turn.close(connection, CloseCode::GOING_AWAY, "");
+        turn.info(connection, Box::new(SocketCommand::Disconnect));
+    }
+}
+
+fn sockets(id: &Topic, turn: &mut Turn) -> HashSet<ConnectionId> {
+    let of = |members: &Members| {
+        members.iter().filter(|member| member.id.instance == SOCKET).map(|socket| socket.id.connection).collect()
+    };
+    turn.local::<Registry>().visit(id, of).unwrap_or_default()
+}
+
 /// Sends a kick to the sockets with this id.
 fn kick(broadcast: &Broadcast, turn: &mut Turn) {
     let Ok(KickPayload { topic }) = broadcast.payload().parse() else { return };
-    let (registry, topic) = (turn.local::<Registry>(), Topic::from(topic));
-    let kicked = registry.visit(broadcast.topic(), |members| {
-        let sockets = members.iter().filter(|member| member.id.instance == SOCKET);
-        sockets.map(|socket| socket.id.connection).collect::<HashSet<_>>()
-    });
-    let Some(kicked) = kicked else { return };
+    let (kicked, topic) = (sockets(broadcast.topic(), turn), Topic::from(topic));
+    if kicked.is_empty() {
+        return;
+    }
     // Further broadcasts may be delivered before the commands.
-    registry.mute(&topic, |member| member.instance != SOCKET && kicked.contains(&member.connection));
+    turn.local::<Registry>().mute(&topic, |member| member.instance != SOCKET && kicked.contains(&member.connection));
     for connection in kicked {
         turn.info(connection, Box::new(SocketCommand::Kick(topic.clone())));
     }

@@ -2,13 +2,14 @@
 
 use std::sync::{Arc, OnceLock};
 
-use wingbeat_phoenix::{Payload, Topic};
+use wingbeat_phoenix::{Payload, Topic, events};
 use wingbeat_transport::{SendError, Workers};
 
 use super::broadcast::{Broadcast, BroadcastContext, SubscriberId};
 use super::envelope::Envelope;
 use super::fastlane;
 use super::in_order::InOrder;
+use super::logouts::Disconnects;
 use super::subscription::Subscribers;
 
 /// The event of presence messages between nodes.
@@ -30,6 +31,7 @@ pub(crate) struct Local {
     pub(super) presence: OnceLock<PresenceInbox>,
     /// Handles surveys of other nodes.
     pub(super) surveys: OnceLock<SurveyInbox>,
+    pub(super) disconnects: Disconnects,
     in_order: InOrder,
 }
 
@@ -47,6 +49,7 @@ impl Local {
             context: Arc::new(context),
             presence: OnceLock::new(),
             surveys: OnceLock::new(),
+            disconnects: Disconnects::default(),
             in_order: InOrder::default(),
         }
     }
@@ -58,6 +61,9 @@ impl Local {
         payload: Payload,
         except: Option<SubscriberId>,
     ) -> Broadcast {
+        if event == events::DISCONNECT {
+            self.disconnects.note(&topic);
+        }
         Broadcast::new(self.context.clone(), topic, event, payload, except)
     }
 

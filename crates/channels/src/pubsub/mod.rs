@@ -25,6 +25,7 @@ mod intercept;
 mod local;
 mod log;
 mod log_follower;
+mod logouts;
 mod member;
 mod presence;
 mod readiness;
@@ -52,6 +53,7 @@ pub use intercept::{Delivery, Intercepted, View};
 use local::{Local, PRESENCE_EVENT, SURVEY_EVENT};
 pub(crate) use log::Log;
 use log_follower::{Confirmed, LogFollower};
+pub(crate) use logouts::{Disconnects, Dismissals};
 pub(crate) use member::{Lane, Member, MemberId, SOCKET};
 #[cfg(test)]
 pub(crate) use registry::tests::connection;
@@ -326,6 +328,10 @@ impl PubSub {
         Ok(self.local.deliver(&self.local.broadcast(topic.clone(), event, payload, except))?)
     }
 
+    pub(crate) fn disconnects(&self) -> &Disconnects {
+        &self.local.disconnects
+    }
+
     pub(crate) fn subscribe(&self, topic: Topic, metadata: Option<Metadata>) -> Subscription {
         Subscription::new(self.local.subscribers.clone(), topic, metadata)
     }
@@ -400,8 +406,6 @@ impl Drop for PubSub {
 
 impl std::fmt::Debug for PubSub {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("PubSub")
-            .field("node", &self.adapter.get().map(Adapter::node_name))
-            .finish_non_exhaustive()
+        f.debug_struct("PubSub").field("node", &self.adapter.get().map(Adapter::node_name)).finish_non_exhaustive()
     }
 }

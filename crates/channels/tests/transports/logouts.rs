@@ -105,11 +105,70 @@ fn push_behind_expiry(transport: Transport) -> String {
     format!("{}; {}; bob hears {:?}", site.noted(), ada.recv(), bob.rest())
 }
 
+/// A task replies after the logout.
+fn reply_late(transport: Transport, logout: Logout) -> String {
+    let site = Site::start(|_| {});
+    let mut ada = site.enter(transport, "ada");
+    ada.push("room:1", "reply_later");
+    assert_eq!(site.noted(), "waits");
+    match logout {
+        Logout::Expiry => drop(ada.push("room:1", "expire")),
+        _ => site.handle.kick("ada", "room:1").expect("the worker takes it"),
+    }
+    let reason = site.noted();
+    site.open_gate();
+    assert_eq!(site.noted(), "has replied");
+    format!("{reason}; {}", ada.rest().join(", "))
+}
+
+/// A callback still waits when its channel is replaced, and then the client is kicked.
+fn kick_during_rejoin(transport: Transport) -> String {
+    let site = Site::start(|_| {});
+    let mut ada = site.enter(transport, "ada");
+    ada.push("room:1", "wait");
+    assert_eq!(site.noted(), "waits");
+    ada.push("room:1", "phx_join");
+    assert_eq!(ada.rest(), [""; 0]);
+    site.handle.kick("ada", "room:1").expect("the worker takes it");
+    assert_eq!(ada.recv(), "kicked");
+    site.open_gate();
+    format!("{}; {}", site.noted(), ada.rest().join(", "))
+}
+
+fn expire_during_join(transport: Transport) -> String {
+    let site = Site::start(|_| {});
+    let mut bob = site.enter(Transport::WebSocket, "bob");
+    let mut ada = transport.connect(site.address(), "name=ada");
+    ada.send(r#"["1","1","room:1","phx_join","expire"]"#);
+    assert_eq!(site.noted(), "waits");
+    see_ada_leave(&mut bob);
+    site.open_gate();
+    format!("{}; {}, {}", site.noted(), ada.recv(), ada.recv())
+}
+
+/// `connect` has checked the login before the logout, and returns after it.
+fn disconnect_during_connect(transport: Transport) -> String {
+    let site = Site::start(|_| {});
+    let address = site.address();
+    let connecting = std::thread::spawn(move || transport.connect(address, "name=slow"));
+    assert_eq!(site.noted(), "waits");
+    site.handle.disconnect("slow").expect("the worker takes it");
+    // For this `connect`, the next one, and that of a poll that finds its session gone.
+    (0..3).for_each(|_| site.open_gate());
+    let refused = connecting.join().expect("it connects").ask("room:1", "phx_join");
+    format!("{refused}; the next time {}", transport.connect(address, "name=slow").ask("room:1", "phx_join"))
+}
+
 pub(crate) fn cases() -> Vec<Case> {
     let mut cases = vec![
         Case::new("disconnect and broadcast", "end", |over| log_out_and_tell(over, "disconnect_and_tell")),
         Case::new("kick and broadcast", "phx_close", |over| log_out_and_tell(over, "kick_and_tell")),
         Case::new("a push behind an expiry", "expired; phx_error; bob hears []", push_behind_expiry),
+        Case::new("a reply after a kick", "kicked; phx_close", |over| reply_late(over, Logout::Kick)),
+        Case::new("a reply after an expiry", "expired; phx_error", |over| reply_late(over, Logout::Expiry)),
+        Case::new("a kick during a rejoin", "duplicate join; phx_close", kick_during_rejoin),
+        Case::new("an expiry during a join", "expired; ok, phx_error", expire_during_join),
+        Case::new("disconnect during connect", "end; the next time ok", disconnect_during_connect),
     ];
     for (logout, reason, last) in [
         (Logout::Disconnect, "closed", "end"),

@@ -1,8 +1,8 @@
 //! A server with rooms that have presence, and the means to make their callbacks wait.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
@@ -43,7 +43,7 @@ impl Site {
         change(&mut setup);
         let (gate, (note, notes)) = (Arc::new(Semaphore::new(0)), channel());
         let endpoint = Endpoint::new(setup.config)
-            .with_state(App { gate: gate.clone(), note: Mutex::new(note) })
+            .with_state(App { gate: gate.clone(), note })
             .socket_with::<User>("/socket", setup.options)
             .presence("room:*", PresenceOptions::new().with_window(Duration::ZERO).with_linger(LONG));
         let handle = endpoint.handle();
@@ -95,14 +95,15 @@ pub(crate) fn eventually<T>(find: impl Fn() -> Option<T>) -> T {
     }
 }
 
+#[derive(Clone)]
 struct App {
     gate: Arc<Semaphore>,
-    note: Mutex<Sender<String>>,
+    note: Sender<String>,
 }
 
 impl App {
     fn note(&self, text: impl ToString) {
-        let _ = self.note.lock().expect("no panic").send(text.to_string());
+        let _ = self.note.send(text.to_string());
     }
 
     async fn wait(&self) {
@@ -122,7 +123,7 @@ impl Socket for User {
         routes.channel::<Room>("picky").rate_limit_event("ping", Rate::per_minute(1));
     }
 
-    async fn connect(params: &Params, _: &ConnectInfo<App>) -> Result<Self, Refusal> {
+    async fn connect(params: &Params, cx: &ConnectInfo<App>) -> Result<Self, Refusal> {
         match params.get("name").unwrap_or_default() {
             "banned" => Err(Refusal::reason("banned")),
             "banned_for_now" => Err(Refusal::reason("banned").with_retry_after(LONG)),
@@ -131,6 +132,10 @@ impl Socket for User {
             "unlucky" => Err(Refusal::internal("no database")),
             "fatal" => panic!("asked for"),
             "undecided" => std::future::pending().await,
+            "slow" => {
+                cx.state().wait().await;
+                Ok(Self("slow".into()))
+            }
             name => Ok(Self(name.into())),
         }
     }
@@ -149,11 +154,15 @@ impl Channel for Room {
     type Socket = User;
     type In = RawEvent;
 
-    async fn join(topic: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+    async fn join(topic: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        cx.track(cx.socket().0.clone(), json!({})).map_err(Refusal::reason)?;
+        if payload.as_json() == Some("\"expire\"") {
+            cx.expire_in(Duration::from_millis(1));
+            cx.state().wait().await;
+        }
         if topic.subtopic() == "slow" {
             cx.state().wait().await;
         }
-        cx.track(cx.socket().0.clone(), json!({})).map_err(Refusal::reason)?;
         Ok(Self::default().into())
     }
 
@@ -164,6 +173,14 @@ impl Channel for Room {
         match &*event {
             "ping" => return Reply::status("ok").into(),
             "shout" => cx.broadcast("shout", json!({})),
+            "reply_later" => {
+                let (socket_ref, app) = (cx.socket_ref(), cx.state().clone());
+                tokio::spawn(async move {
+                    app.wait().await;
+                    socket_ref.reply(Refusal::reason("late").into()).expect("the worker takes it");
+                    app.note("has replied");
+                });
+            }
             "end_slowly" => self.ends_slowly = true,
             "wait" | "expire_and_wait" => {
                 cx.state().wait().await;
