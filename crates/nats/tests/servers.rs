@@ -56,13 +56,15 @@ async fn a_node_leaves_a_server_in_lame_duck_mode() {
     let config = |index: usize| {
         format!("pid_file: {:?}\nlame_duck_grace_period: \"5m\"\nlame_duck_duration: \"10m\"", pid_files[index])
     };
-    let Some([seed, second, _third]) = cluster(config) else { return };
+    let Some([seed, second, mut third]) = cluster(config) else { return };
+    // So the node can only move to the second server, where the test sees it.
+    third.kill();
     let [node, other] = [&seed, &second].map(|server| Node::start(Nats::connect(server.url())));
     other.reaches(&node).await;
     // A node checks each new connection with a request, and the seed accepts no more connections.
     let observer = async_nats::connect(second.url()).await.expect("a connection");
     let mut checks = observer.subscribe("wingbeat.default.nobody").await.expect("a subscription");
-    observer.flush().await.expect("it is sent");
+    observer.request("nowhere", "".into()).await.expect_err("the server has the subscription when it answers");
     let pid = std::fs::read_to_string(&pid_files[0]).expect("the server has written its id");
     assert!(Command::new("sh").args(["-c", &format!("kill -USR2 {pid}")]).status().expect("a shell").success());
     timeout(TIMEOUT, checks.next()).await.expect("the node connects to another server");
