@@ -155,17 +155,21 @@ impl Feed {
         self.post(&Item::Resume(state.last()));
     }
 
-    /// Adds the next entry of the shared log. Without `publish` it is an old one, which workers do not deliver.
+    /// Adds the next entry of the shared log. Without `publish` it is an old one, which workers do not deliver. With
+    /// `is_first`, there are no old entries, and workers resume before this one.
     pub(super) fn add_entry(
         &self,
-        entry: Result<Entry, EntryError>,
-        mark: u32,
+        (entry, mark): (Result<Entry, EntryError>, u32),
+        is_first: bool,
         now: Moment,
         publish: Option<&impl Fn(&Broadcast)>,
     ) -> Option<Unreadable> {
         let post = |item: Item| publish.into_iter().for_each(|_| self.post(&item));
         let mut state = self.state();
         let mut position = state.begin_entry(mark);
+        if is_first {
+            post(Item::Resume(position));
+        }
         let messages = match entry {
             Ok(Entry { messages, .. }) => messages,
             Err(error) => {

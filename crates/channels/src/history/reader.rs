@@ -33,6 +33,8 @@ pub(crate) struct Reader {
     phase: Phase,
     not_before: Instant,
     empty_delay: Duration,
+    /// The log was empty, so all its entries are new.
+    was_empty: bool,
     is_live: bool,
     losses: Vec<Loss>,
 }
@@ -75,7 +77,7 @@ pub(crate) enum Loss {
 impl Reader {
     pub(crate) fn new(now: Instant) -> Self {
         let (phase, empty_delay) = (Phase::Interrupted, MIN_EMPTY_DELAY);
-        Self { cursor: None, phase, not_before: now, empty_delay, is_live: false, losses: Vec::new() }
+        Self { cursor: None, phase, not_before: now, empty_delay, was_empty: false, is_live: false, losses: Vec::new() }
     }
 
     /// Whether the node has read the old entries, and delivers new ones.
@@ -110,6 +112,7 @@ impl Reader {
         self.forget_log(feed);
         if bounds.first > bounds.last || bounds.last == 0 {
             (self.phase, self.not_before) = (Phase::Empty, now + self.empty_delay);
+            self.was_empty = true;
             self.empty_delay = MAX_EMPTY_DELAY.min(2 * self.empty_delay);
             return;
         }
@@ -133,7 +136,9 @@ impl Reader {
             let Some(cursor) = &mut self.cursor else { return };
             match cursor.take(entry) {
                 Taken::Next(entry, mark) => {
-                    let unreadable = feed.add_entry(entry, mark, now, self.is_live.then_some(&publish));
+                    let is_first = std::mem::take(&mut self.was_empty);
+                    self.is_live |= is_first;
+                    let unreadable = feed.add_entry((entry, mark), is_first, now, self.is_live.then_some(&publish));
                     self.losses.extend(unreadable.map(Loss::Unreadable));
                 }
                 Taken::Known => {}

@@ -136,3 +136,16 @@ fn a_node_that_starts_does_not_renew_the_age_of_messages() {
     let kept = ready_node(&broker).handle.history("chat:1");
     assert_eq!(kept.iter().map(|kept| kept.payload().as_json()).collect::<Vec<_>>(), [Some(r#"{"n":2}"#)]);
 }
+
+#[test]
+fn the_first_messages_of_a_log_that_was_empty_reach_subscribers() {
+    let broker = Broker::default();
+    broker.change(|state| state.is_full = true);
+    let server = node(broker.clone());
+    let mut subscription = server.handle.subscribe("chat:1");
+    server.say(1);
+    until("the node has tried for a while", || !server.handle.is_broker_available());
+    assert!(!server.handle.is_ready());
+    broker.change(|state| state.is_full = false);
+    assert_eq!(block_on(subscription.recv()).expect("no lag").event(), "said");
+}
