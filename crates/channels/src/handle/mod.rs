@@ -91,7 +91,7 @@ impl EndpointHandle {
         self.0.presence.follow();
         self.0.pubsub.answer_surveys();
         #[cfg(feature = "metrics")]
-        {
+        if self.pubsub().has_adapter() {
             let pubsub = Arc::downgrade(&self.0.pubsub);
             let is_unavailable = move || pubsub.upgrade().is_some_and(|pubsub| !pubsub.is_broker_available());
             crate::telemetry::publish_broker(workers, is_unavailable);

@@ -5,12 +5,16 @@
 //! so that nothing is counted twice.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 use wingbeat_transport::Workers;
 
 use crate::telemetry::Telemetry;
 use crate::telemetry::tally::ChannelStats;
+
+/// How often the metric of the broker is updated.
+const BROKER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The names and descriptions of all counters.
 const COUNTERS: &[(&str, &str)] = &[
@@ -60,13 +64,22 @@ pub(crate) fn publish_broker(workers: &Workers, is_unavailable: impl Fn() -> boo
     const NAME: &str = "wingbeat_channels_broker_unavailable";
     describe_gauge!(NAME, Unit::Count, "1 while the broker is away or refuses the log of histories");
     let Some(worker) = workers.ids().next() else { return };
-    let mut before = 0.0;
-    let publish = move || {
-        let after = f64::from(is_unavailable());
-        gauge!(NAME).increment(after - std::mem::replace(&mut before, after));
+    let inbox = workers.clone();
+    let watch = async move {
+        let mut before = false;
+        loop {
+            let after = is_unavailable();
+            gauge!(NAME).increment(f64::from(after) - f64::from(before));
+            if before || after {
+                // An idle worker publishes nothing, but broadcasts may have been given up.
+                let _ = inbox.run(worker, |_| {});
+            }
+            before = after;
+            tokio::time::sleep(BROKER_INTERVAL).await;
+        }
     };
     // An error only means that the worker has ended.
-    let _ = workers.run_always(worker, move |turn| turn.at_publish(publish));
+    let _ = workers.run_always(worker, move |_| drop(tokio::spawn(watch)));
 }
 
 fn record(before: &ChannelStats, after: &ChannelStats) {

@@ -149,3 +149,18 @@ fn the_first_messages_of_a_log_that_was_empty_reach_subscribers() {
     broker.change(|state| state.is_full = false);
     assert_eq!(block_on(subscription.recv()).expect("no lag").event(), "said");
 }
+
+#[cfg(all(feature = "metrics", feature = "testing"))]
+#[tokio::test(start_paused = true)]
+async fn a_metric_shows_that_the_broker_is_away() {
+    let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
+    let (_installed, broker) = (metrics::set_default_local_recorder(&recorder), Broker::default());
+    let endpoint = wingbeat_channels::testing::TestEndpoint::start(endpoint().with_adapter(broker.clone()));
+    for is_away in [true, false] {
+        broker.change(|state| state.is_away = is_away);
+        endpoint.run(tokio::time::sleep(Duration::from_secs(2))).await;
+        let (text, line) =
+            (recorder.handle().render(), format!("wingbeat_channels_broker_unavailable {}", u8::from(is_away)));
+        assert!(text.lines().any(|other| other == line), "{line} in\n{text}");
+    }
+}
