@@ -2,6 +2,7 @@
 //! waits in Redis until there is an entry, and delays all later commands on its connection: so it has a connection of
 //! its own.
 
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,16 +27,25 @@ const BLOCK_TIMEOUT: Duration = Duration::from_secs(3);
 /// An entry as Redis returns it: its id, and the field with its value.
 type Entry = (String, (Value, Vec<u8>));
 
+/// An item of the index: the id of an entry, the time at which it was appended, and the number of bytes before it.
+/// Another log has other items.
+type Indexed = (String, Vec<String>);
+
+/// What `XREAD` returns: the entries of each stream.
+type Streams = Option<Vec<(Value, Vec<Entry>)>>;
+
 /// One node's access to the log.
 #[derive(Debug)]
 pub(crate) struct RedisLog {
     calls: Calls<Servers>,
     limits: LogLimits,
+    /// The newest item of the index at the last read.
+    newest: Arc<Mutex<Option<Indexed>>>,
 }
 
 impl RedisLog {
     pub(crate) fn new(calls: Calls<Servers>, limits: LogLimits) -> Self {
-        Self { calls, limits }
+        Self { calls, limits, newest: Arc::default() }
     }
 
     fn key(&self, part: &str) -> String {
@@ -72,15 +82,29 @@ impl SharedLog for RedisLog {
     }
 
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
-        let mut command = redis::cmd("XREAD");
-        command.arg("BLOCK").arg(millis(BLOCK_TIMEOUT)).arg("COUNT").arg(BATCH);
-        command.arg("STREAMS").arg(self.key("entries")).arg(format!("{after}-0"));
+        let newest = self.newest.clone();
+        // A read from the start continues nothing.
+        let known = newest.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| after > 0);
+        let mut commands = redis::pipe();
+        commands.cmd("XREAD").arg("BLOCK").arg(millis(BLOCK_TIMEOUT)).arg("COUNT").arg(BATCH);
+        commands.arg("STREAMS").arg(self.key("entries")).arg(format!("{after}-0"));
+        // Redis runs these right after the read. A log that was emptied starts at 1 again, and the connection stays.
+        commands.cmd("XREVRANGE").arg(self.key("index")).arg("+").arg("-").arg("COUNT").arg(1);
+        let start = known.as_ref().map_or("-", |(id, _)| id);
+        commands.cmd("XRANGE").arg(self.key("index")).arg(start).arg("+").arg("COUNT").arg(1);
         Box::pin(self.calls.call(move |connection| async move {
             let mut reader = connection.take_reader().await?;
-            let streams: Option<Vec<(Value, Vec<Entry>)>> =
-                command.query_async(&mut reader).await.map_err(|error| connection.handle_error(error))?;
+            let (streams, mut last, found): (Streams, Vec<Indexed>, Vec<Indexed>) =
+                commands.query_async(&mut reader).await.map_err(|error| connection.handle_error(error))?;
             // A cancelled read never gets here. That drops its connection, on which the response may still arrive.
             connection.keep_reader(reader);
+            *newest.lock().unwrap_or_else(PoisonError::into_inner) = last.pop();
+            // An item with a later id only means that the known one has expired.
+            if let Some(known) =
+                known.filter(|known| found.first().is_none_or(|found| found.0 == known.0 && found != known))
+            {
+                return Err(format!("expected entry {} in the log, but Redis has lost it", known.0).into());
+            }
             let entries = streams.into_iter().flatten().flat_map(|(_, entries)| entries);
             entries.map(|(id, (_, entry))| Ok(LogEntry { offset: offset(&id)?, entry: entry.into() })).collect()
         }))

@@ -2,6 +2,7 @@
 
 mod access;
 mod cluster;
+mod log;
 mod node;
 mod replicas;
 mod sentinel;
