@@ -11,7 +11,7 @@ use super::position::Place;
 use crate::pubsub::Broadcast;
 
 /// What a kept message takes besides itself: its places in the lists, the buffer of its frame, and the overhead of each
-/// allocation. Measured as the resident memory of a server with short messages.
+/// allocation. An upper estimate.
 const MESSAGE_BYTES: usize = 512;
 
 /// The same for a topic with messages. Its table may be half empty.
@@ -177,7 +177,7 @@ mod tests {
 
     use super::*;
 
-    /// A topic with one short message takes about 1 KiB of resident memory.
+    /// A topic with one short message takes up to 1 KiB of resident memory.
     #[test]
     fn the_limit_counts_what_small_topics_take_besides_their_messages() {
         let (mut memory, now) = (Memory::new(History::new().with_max_bytes(1 << 20), Place::default()), Instant::now());
