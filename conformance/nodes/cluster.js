@@ -8,6 +8,9 @@ import { setTimeout as pause } from "node:timers/promises";
 
 const binary = process.env.WINGBEAT_REFERENCE_APP;
 
+/** The name of the cluster. */
+export const CLUSTER = `deploy-${process.pid}`;
+
 /** One node. */
 export class Node {
   /**
@@ -20,18 +23,30 @@ export class Node {
     this.exited = once(child, "exit");
   }
 
-  /** @param {string[]} options */
-  static async start(options) {
-    if (!binary) throw new Error("WINGBEAT_REFERENCE_APP must name the reference app; `cargo xtask conformance nodes` does");
-    const child = spawn(binary, ["--listen", "127.0.0.1:0", ...options], { stdio: ["ignore", "pipe", "inherit"] });
+  /** Starts a node, and waits until it is ready. @param {string[]} options @param {string} [program] */
+  static async start(options, program) {
+    const node = await Node.launch(options, program);
+    await node.untilReady();
+    return node;
+  }
+
+  /** Starts a node, and waits until it listens. @param {string[]} options */
+  static async launch(options, program = binary) {
+    if (!program) throw new Error("WINGBEAT_REFERENCE_APP must name the reference app; `cargo xtask conformance nodes` does");
+    const child = spawn(program, ["--listen", "127.0.0.1:0", ...options], { stdio: ["ignore", "pipe", "inherit"] });
     for await (const line of createInterface({ input: child.stdout })) {
       if (!line.startsWith("listening on ")) continue;
       child.stdout.resume();
-      const node = new Node(child, line.slice("listening on ".length));
-      while (!(await node.isReady())) await pause(20);
-      return node;
+      return new Node(child, line.slice("listening on ".length));
     }
     throw new Error("a node ended before it listened");
+  }
+
+  async untilReady() {
+    while (!(await this.isReady())) {
+      if (this.child.exitCode !== null || this.child.signalCode !== null) throw new Error("a node ended before it was ready");
+      await pause(20);
+    }
   }
 
   /** Whether the node is ready for clients, as a load balancer checks it. */
@@ -53,6 +68,8 @@ export class Node {
 export class Cluster {
   /** @type {Node[]} */
   nodes = [];
+  /** @type {Node[]} also those that the load balancer does not use */
+  #launched = [];
   #options;
   #balancer = createServer((client) => {
     const node = this.nodes[Math.floor(Math.random() * this.nodes.length)];
@@ -78,12 +95,13 @@ export class Cluster {
    * @param {number} count
    * @param {string} engine
    * @param {string} url
+   * @param {string[]} options more options for each node
    */
-  static async start(t, count, engine, url) {
-    const cluster = new Cluster([`--${engine}`, url, "--cluster", `deploy-${process.pid}`]);
+  static async start(t, count, engine, url, options = []) {
+    const cluster = new Cluster([`--${engine}`, url, "--cluster", CLUSTER, ...options]);
     t.after(async () => {
       cluster.#balancer.close();
-      await Promise.all(cluster.nodes.map((node) => node.stop("SIGKILL")));
+      await Promise.all(cluster.#launched.map((node) => node.stop("SIGKILL")));
     });
     for (let index = 0; index < count; index += 1) await cluster.add();
     await once(cluster.#balancer.listen(0, "127.0.0.1"), "listening");
@@ -95,8 +113,21 @@ export class Cluster {
     return `127.0.0.1:${port}`;
   }
 
-  async add() {
-    const node = await Node.start(this.#options);
+  /** Starts a node, and adds it to the load balancer. @param {string} [program] */
+  async add(program) {
+    return this.admit(await this.launch(program));
+  }
+
+  /** Starts a node that the load balancer does not use yet. @param {string} [program] */
+  async launch(program) {
+    const node = await Node.launch(this.#options, program);
+    this.#launched.push(node);
+    return node;
+  }
+
+  /** Adds the node to the load balancer as soon as it is ready. @param {Node} node */
+  async admit(node) {
+    await node.untilReady();
     this.nodes.push(node);
     return node;
   }

@@ -1,0 +1,101 @@
+// Tests that a node of an earlier release and a new one work together, as they must during a deploy.
+
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+
+import { client } from "../phoenix/clients.js";
+import { next } from "../phoenix/suite.js";
+import { Cluster } from "./cluster.js";
+import { ENGINES, Engine } from "./engines.js";
+import { answered, connect, Listener, Speaker } from "./fleet.js";
+import { Relay } from "./relay.js";
+
+const { Presence } = await client("phoenix");
+
+const folder = process.env.WINGBEAT_EARLIER_RELEASE;
+const TOPIC = "log:releases";
+
+const portOf = (node) => Number(node.address.split(":")[1]);
+
+/** Starts a node of each release. The first one creates the log. */
+async function startNodes(t, name, first) {
+  const engine = await Engine.start(t, name);
+  const cluster = await Cluster.start(t, 0, name, engine.url);
+  const programs = [join(folder, "reference-app"), undefined];
+  for (const program of first === "earlier" ? programs : programs.reverse()) await cluster.add(program);
+  return cluster.nodes;
+}
+
+async function joinOn(t, node, topic, params = {}) {
+  const socket = connect(0, node.address);
+  t.after(() => socket.disconnect());
+  const channel = socket.channel(topic, params);
+  const presence = new Presence(channel);
+  await answered(channel.join());
+  return { channel, presence };
+}
+
+function untilListed(presence, names) {
+  return new Promise((resolve) => {
+    const look = () => names === presence.list((key) => key).sort().join() && resolve();
+    presence.onSync(look);
+    look();
+  });
+}
+
+for (const { name, skip } of ENGINES) {
+  const options = { skip: folder ? skip : "needs WINGBEAT_EARLIER_RELEASE", timeout: 60_000 };
+
+  test(`two releases on ${name} share broadcasts and presence`, options, async (t) => {
+    const nodes = await startNodes(t, name, "earlier");
+    const rooms = await Promise.all(nodes.map((node) => joinOn(t, node, "room:1")));
+    for (const [from, { channel }] of rooms.entries()) {
+      const heard = rooms.map((room) => next(room.channel, "shout"));
+      channel.push("shout", { from });
+      assert.deepEqual(await Promise.all(heard), [{ from }, { from }]);
+    }
+    for (const [stays, leaves] of [nodes, nodes.toReversed()]) {
+      const topic = `presence:${portOf(stays)}`;
+      const ann = await joinOn(t, stays, topic, { user: "ann" });
+      const bob = await joinOn(t, leaves, topic, { user: "bob" });
+      await Promise.all([ann, bob].map(({ presence }) => untilListed(presence, "ann,bob")));
+      bob.channel.leave();
+      await untilListed(ann.presence, "ann");
+    }
+  });
+
+  for (const first of ["earlier", "new"]) {
+    test(`clients move between two releases on ${name}, in a log of the ${first} one`, options, async (t) => {
+      const nodes = await startNodes(t, name, first);
+      const relay = await Relay.start(t, portOf(nodes[0]));
+      const listeners = [0, 1, 2].map((index) => new Listener(index, relay.address, TOPIC));
+      const speakers = await Promise.all(nodes.map((node) => Speaker.start(node.address, [TOPIC])));
+      t.after(() => {
+        for (const listener of listeners) listener.leave();
+        for (const speaker of speakers) speaker.disconnect();
+      });
+      await Promise.all(listeners.map(({ joined }) => joined));
+      let said = 0;
+      const sayThroughBoth = async () => {
+        for (const speaker of speakers) await speaker.say(TOPIC, ++said);
+      };
+      const untilHeard = () => Promise.all(listeners.map((one) => Promise.race([one.hears(said), one.isTold("gap")])));
+
+      // The first move has the position of a join, the others that of a message.
+      for (const node of [nodes[1], nodes[0], nodes[1]]) {
+        relay.cut();
+        await sayThroughBoth();
+        relay.target = portOf(node);
+        relay.open();
+        await untilHeard();
+        await sayThroughBoth();
+        await untilHeard();
+      }
+      for (const listener of listeners) {
+        assert.equal(listener.fault(said), undefined);
+        assert.deepEqual(listener.states, ["new", "recovered", "recovered", "recovered"], listener.name);
+      }
+    });
+  }
+}
