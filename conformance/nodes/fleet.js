@@ -208,4 +208,27 @@ export class Speaker {
   say(topic, n) {
     return answered(this.#channels.get(topic).push("say", { n }, CONFIRMED_WITHIN));
   }
+
+  /**
+   * Like `say`, for a node that may fail: a lost connection ends the wait, too.
+   * @param {string} topic
+   * @param {number} n
+   * @returns {Promise<boolean>} whether the node has confirmed the message
+   */
+  async trySay(topic, n) {
+    const channel = this.#channels.get(topic);
+    if (!channel.canPush()) return false;
+    const push = channel.push("say", { n }, CONFIRMED_WITHIN);
+    let callback;
+    const isConfirmed = await new Promise((resolve) => {
+      callback = channel.onError(() => resolve(false));
+      answered(push).then(
+        () => resolve(true),
+        () => resolve(false),
+      );
+    });
+    channel.off("phx_error", callback);
+    push.cancelTimeout();
+    return isConfirmed;
+  }
 }

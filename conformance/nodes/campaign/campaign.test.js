@@ -1,0 +1,58 @@
+// Tests that histories keep their promise while a seed chooses faults of real brokers and nodes. See ../README.md.
+
+import assert from "node:assert/strict";
+import { randomInt } from "node:crypto";
+import { test } from "node:test";
+
+import { ENGINES } from "../engines.js";
+import { brokerFaults, nodeFaults } from "./faults.js";
+import { startNats } from "./nats.js";
+import { describe, rounds } from "./plan.js";
+import { startCluster, startSentinel } from "./redis.js";
+import { play } from "./round.js";
+import { Traffic } from "./traffic.js";
+
+const SETUPS = {
+  nats: { engine: "nats", start: startNats },
+  sentinel: { engine: "redis", start: startSentinel },
+  cluster: { engine: "redis", start: startCluster },
+};
+
+const { WINGBEAT_ALL, WINGBEAT_CAMPAIGN_SETUP: chosen, WINGBEAT_CAMPAIGN_SEED, WINGBEAT_CAMPAIGN_SECONDS } = process.env;
+const seed = Number(WINGBEAT_CAMPAIGN_SEED ?? randomInt(2 ** 31));
+const seconds = Number(WINGBEAT_CAMPAIGN_SECONDS ?? 60);
+assert.ok(Number.isInteger(seed), "expected a whole number in WINGBEAT_CAMPAIGN_SEED");
+assert.ok(seconds > 0, "expected a number above 0 in WINGBEAT_CAMPAIGN_SECONDS");
+assert.ok(!chosen || chosen in SETUPS, `expected one of ${Object.keys(SETUPS)} in WINGBEAT_CAMPAIGN_SETUP`);
+
+/** The time for the start and for the last round, in seconds. */
+const RESERVE = 300;
+
+for (const [name, { engine, start }] of Object.entries(SETUPS)) {
+  const isWanted = chosen ? chosen === name : WINGBEAT_ALL;
+  const skip = isWanted ? ENGINES.find((one) => one.name === engine).skip : "needs --all or WINGBEAT_CAMPAIGN_SETUP";
+  test(`histories keep their promise under faults: ${name}`, { skip, timeout: (seconds + RESERVE) * 1_000 }, async (t) => {
+    const log = (line) => console.log(`${new Date().toISOString()} ${name}: ${line}`);
+    log(`seed ${seed}, ${seconds} s`);
+    const broker = await start(t);
+    const traffic = await Traffic.start(t, broker);
+    const plan = rounds(seed, Object.keys(brokerFaults(broker)), Object.keys(nodeFaults(traffic)));
+    const [played, failed] = [[], []];
+    let slowest = 0;
+    for (const end = performance.now() + seconds * 1_000; performance.now() < end && !t.signal.aborted; ) {
+      const round = plan.next().value;
+      const number = played.push(`round ${played.length + 1}: ${describe(round)}`);
+      log(played.at(-1));
+      const { problems, took } = await play(round, broker, traffic).catch((error) => {
+        return { problems: [`the faults did not end: ${error.message} (${error.cause?.message})`], took: 0 };
+      });
+      slowest = Math.max(slowest, Math.round(took));
+      log(`round ${number} ${problems.length > 0 ? "FAILED" : "passed"} after ${Math.round(took)} ms; ${traffic.ledger}`);
+      for (const problem of problems.slice(0, 8)) log(`  ${problem}`);
+      if (problems.length > 0) failed.push(`round ${number} failed: ${problems[0]}`);
+    }
+    log(`${failed.length} of ${played.length} rounds failed; slowest recovery ${slowest} ms; ${traffic.ledger}`);
+    const again = `WINGBEAT_CAMPAIGN_SETUP=${name} WINGBEAT_CAMPAIGN_SEED=${seed}`;
+    assert.ok(failed.length === 0, [again, ...failed, ...played].join("\n"));
+  });
+}

@@ -1,0 +1,149 @@
+// The nodes and clients of a campaign. All that the clients send and receive goes into a ledger.
+
+import { EventEmitter, once } from "node:events";
+import { setTimeout as pause } from "node:timers/promises";
+
+import { Cluster } from "../cluster.js";
+import { Listener, Speaker } from "../fleet.js";
+import { Relay } from "../relay.js";
+import { Account, Ledger } from "./ledger.js";
+
+/** @typedef {import("../cluster.js").Node} Node */
+
+const NODES = 3;
+const CLIENTS = 24;
+const TOPICS = ["log:0", "log:1", "log:2", "log:3"];
+
+/** The time between two messages of a topic, in milliseconds. */
+const INTERVAL = 200;
+
+export class Traffic {
+  ledger = new Ledger();
+  /** @type {Map<Node, Speaker>} */
+  #speakers = new Map();
+  /** @type {Set<Node>} the nodes that have to work, also those that are not ready yet */
+  #nodes = new Set();
+  /** @type {Set<string>} the topics that have a running `#speak` */
+  #speaking = new Set();
+  #isOn = false;
+  #events = new EventEmitter();
+
+  /** @param {Cluster} cluster @param {Relay} tunnel through which half of the clients connect */
+  constructor(cluster, tunnel) {
+    this.cluster = cluster;
+    this.tunnel = tunnel;
+  }
+
+  /**
+   * Starts nodes and clients, which stop when the test ends.
+   * @param {import("node:test").TestContext} t
+   * @param {import("./faults.js").Broker} broker
+   */
+  static async start(t, { engine, url, options }) {
+    const cluster = await Cluster.start(t, NODES, engine, url, options);
+    const traffic = new Traffic(cluster, await Relay.start(t, Number(cluster.address.split(":")[1])));
+    const listeners = Array.from({ length: CLIENTS }, (_, index) => traffic.#listen(index));
+    t.after(() => {
+      traffic.stop();
+      for (const listener of listeners) listener.leave();
+      for (const speaker of traffic.#speakers.values()) speaker.disconnect();
+    });
+    await Promise.all(listeners.map(({ joined }) => joined));
+    traffic.#nodes = new Set(cluster.nodes);
+    for (const node of cluster.nodes) await traffic.#use(node);
+    return traffic;
+  }
+
+  /** Sends messages to all topics, through one node after the other. */
+  resume() {
+    this.#isOn = true;
+    for (const topic of TOPICS) if (!this.#speaking.has(topic)) this.#speak(topic);
+  }
+
+  /** Sends no more messages. Those that are under way go on. */
+  stop() {
+    this.#isOn = false;
+  }
+
+  /**
+   * Stops a node and starts another. It gets clients when it is ready, which this does not wait for.
+   * @param {Node} old
+   * @param {NodeJS.Signals} signal
+   */
+  async replace(old, signal) {
+    const speaker = this.#speakers.get(old);
+    this.#speakers.delete(old);
+    this.#nodes.delete(old);
+    this.cluster.remove(old);
+    await old.stop(signal);
+    speaker?.disconnect();
+    const node = await this.cluster.launch();
+    this.#nodes.add(node);
+    // If this fails, `silences` names the node.
+    this.cluster
+      .admit(node)
+      .then(() => this.#use(node))
+      .catch(console.error);
+  }
+
+  /** Describes the clients that lack a message that was sent through each node after `since`. @param {number} since */
+  silences(since) {
+    return this.ledger.silences([...this.#nodes].map(nameOf), since);
+  }
+
+  /**
+   * Waits until `problems` returns none, or until `deadline`. Returns those that are left.
+   * @param {() => string[]} problems
+   * @param {number} deadline
+   */
+  async untilNo(problems, deadline) {
+    const signal = AbortSignal.timeout(Math.max(0, Math.ceil(deadline - performance.now())));
+    while (!signal.aborted && problems().length > 0) await once(this.#events, "change", { signal }).catch(() => {});
+    return problems();
+  }
+
+  /** @param {Node} node */
+  async #use(node) {
+    this.#speakers.set(node, await Speaker.start(node.address, TOPICS));
+  }
+
+  /** @param {number} index */
+  #listen(index) {
+    const { address } = index < CLIENTS / 2 ? this.tunnel : this.cluster;
+    const listener = new Listener(index, address, `log:${index % TOPICS.length}`);
+    const account = new Account(listener.name, listener.topic);
+    this.ledger.accounts.push(account);
+    listener.take = (n) => {
+      account.handleMessage(n);
+      this.#events.emit("change");
+    };
+    listener.takeState = (state) => {
+      // A client that comes back and is `new` has not been told of a gap.
+      if (state === "gap") account.handleGap(performance.now());
+      this.#events.emit("change");
+    };
+    return listener;
+  }
+
+  /** @param {string} topic */
+  async #speak(topic) {
+    this.#speaking.add(topic);
+    for (let turn = TOPICS.indexOf(topic); this.#isOn; turn += 1) {
+      const chosen = [...this.#speakers][turn % this.#speakers.size];
+      await Promise.all([chosen && this.#say(topic, ...chosen), pause(INTERVAL)]);
+    }
+    this.#speaking.delete(topic);
+  }
+
+  /** @param {string} topic @param {Node} node @param {Speaker} speaker */
+  async #say(topic, node, speaker) {
+    const message = this.ledger.send({ topic, node: nameOf(node), sentAt: performance.now() });
+    message.isConfirmed = await speaker.trySay(topic, message.n);
+    this.#events.emit("change");
+  }
+}
+
+/** @param {Node} node */
+function nameOf(node) {
+  return `node ${node.child.pid}`;
+}
