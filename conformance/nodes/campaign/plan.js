@@ -12,7 +12,8 @@
  * @typedef {object} Round
  * @property {Fault[]} broker one after the other
  * @property {Fault[]} nodes at the same time as those of the broker
- * @property {boolean} areClientsAway whether half of the clients are cut off from before the faults until after them
+ * @property {number} [clientsBack] cuts off half of the clients, from before the faults until this many milliseconds
+ *   after them
  * @property {"load" | "quiet" | "long quiet"} traffic when quiet, nobody sends from the first fault on
  */
 
@@ -43,16 +44,17 @@ export function* rounds(seed, brokerKinds, nodeKinds) {
     yield {
       broker: Array.from({ length: pick([1, 1, 2]) }, brokerFault),
       nodes: Array.from({ length: below(2) }, () => ({ ...nodeFault(), target: below(12) })),
-      areClientsAway: below(2) === 0,
+      ...pick([{}, {}, { clientsBack: 0 }, { clientsBack: 3_000 }]),
       traffic: pick(["load", "load", "load", "load", "quiet", "quiet", "quiet", "long quiet"]),
     };
   }
 }
 
 /** @param {Round} round */
-export function describe({ broker, nodes, areClientsAway, traffic }) {
+export function describe({ broker, nodes, clientsBack, traffic }) {
   const faults = [...broker, ...nodes].map(({ kind, target, after, lasts }) => `${kind} (${target}, +${after}, ${lasts} ms)`);
-  return [traffic, ...faults, ...(areClientsAway ? ["clients away"] : [])].join("; ");
+  if (clientsBack !== undefined) faults.push(`clients away (+${clientsBack})`);
+  return [traffic, ...faults].join("; ");
 }
 
 /** Returns a function that returns whole numbers below its argument (SplitMix32). @param {number} seed */

@@ -27,7 +27,7 @@ const AFTERMATH = 45_000;
  */
 export async function play(round, broker, traffic) {
   await broker.untilWhole();
-  if (round.areClientsAway) traffic.tunnel.cut();
+  if (round.clientsBack !== undefined) traffic.tunnel.cut();
   traffic.resume();
   await pause(LEAD);
   if (round.traffic !== "load") traffic.stop();
@@ -35,9 +35,11 @@ export async function play(round, broker, traffic) {
     inflict(round.broker, brokerFaults(broker), broker.untilWhole),
     inflict(round.nodes, nodeFaults(traffic)),
   ]);
+  const end = performance.now();
+  // Clients that come late find nodes that have already recovered.
+  await pause(round.clientsBack ?? 0);
   traffic.tunnel.open();
 
-  const end = performance.now();
   let deadline = end + RECOVERED_WITHIN;
   const problems = [];
   if (round.traffic !== "load") {
