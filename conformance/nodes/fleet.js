@@ -213,22 +213,22 @@ export class Speaker {
    * Like `say`, for a node that may fail: a lost connection ends the wait, too.
    * @param {string} topic
    * @param {number} n
-   * @returns {Promise<boolean>} whether the node has confirmed the message
+   * @returns {Promise<string | undefined>} why the node has not confirmed the message
    */
   async trySay(topic, n) {
     const channel = this.#channels.get(topic);
-    if (!channel.canPush()) return false;
+    if (!channel.canPush()) return `the channel is ${channel.state}, the socket ${channel.socket.connectionState()}`;
     const push = channel.push("say", { n }, CONFIRMED_WITHIN);
     let callback;
-    const isConfirmed = await new Promise((resolve) => {
-      callback = channel.onError(() => resolve(false));
+    const failure = await new Promise((resolve) => {
+      callback = channel.onError(() => resolve("the connection was lost"));
       answered(push).then(
-        () => resolve(true),
-        () => resolve(false),
+        () => resolve(undefined),
+        (error) => resolve(error.message),
       );
     });
     channel.off("phx_error", callback);
     push.cancelTimeout();
-    return isConfirmed;
+    return failure;
   }
 }

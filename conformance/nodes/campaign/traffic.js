@@ -15,7 +15,7 @@ const CLIENTS = 24;
 const TOPICS = ["log:0", "log:1", "log:2", "log:3"];
 
 /** The time between two messages of a topic, in milliseconds. */
-const INTERVAL = 200;
+const INTERVAL = 250;
 
 export class Traffic {
   ledger = new Ledger();
@@ -25,6 +25,8 @@ export class Traffic {
   #nodes = new Set();
   /** @type {Set<string>} the topics that have a running `#speak` */
   #speaking = new Set();
+  /** @type {Map<Node, string>} why the last message through a node has failed */
+  #failures = new Map();
   #isOn = false;
   #events = new EventEmitter();
 
@@ -88,7 +90,14 @@ export class Traffic {
 
   /** Describes the clients that lack a message that was sent through each node after `since`. @param {number} since */
   silences(since) {
-    return this.ledger.silences([...this.#nodes].map(nameOf), since);
+    const silences = this.ledger.silences([...this.#nodes].map(nameOf), since);
+    if (silences.length === 0) return [];
+    const reasons = [...this.#nodes].flatMap((node) => {
+      const end = node.child.exitCode ?? node.child.signalCode;
+      const reason = end === null ? this.#failures.get(node) : `it has ended with ${end}`;
+      return reason ? [`${nameOf(node)} confirms nothing: ${reason}`] : [];
+    });
+    return [...reasons, ...silences];
   }
 
   /**
@@ -138,7 +147,10 @@ export class Traffic {
   /** @param {string} topic @param {Node} node @param {Speaker} speaker */
   async #say(topic, node, speaker) {
     const message = this.ledger.send({ topic, node: nameOf(node), sentAt: performance.now() });
-    message.isConfirmed = await speaker.trySay(topic, message.n);
+    const failure = await speaker.trySay(topic, message.n);
+    message.isConfirmed = failure === undefined;
+    if (failure === undefined) this.#failures.delete(node);
+    else this.#failures.set(node, failure);
     this.#events.emit("change");
   }
 }
