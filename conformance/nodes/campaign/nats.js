@@ -28,6 +28,9 @@ export async function startNats(t) {
   /** Calls JetStream's API until it succeeds. @param {string} subject @param {object} [body] */
   const call = (subject, body) => eventually(`NATS accepts ${subject}`, () => request(servers[0], subject, body));
   const info = () => call(`STREAM.INFO.${STREAM}`);
+  /** Like `call`, but the answer may be lost. @param {string} subject @param {(info: any) => boolean} isDone */
+  const change = (subject, isDone) =>
+    eventually(`NATS carries out ${subject}`, () => request(servers[0], subject).catch(async () => isDone(await info())));
   await call("STREAM.NAMES");
   return {
     engine: "nats",
@@ -42,14 +45,13 @@ export async function startNats(t) {
         return leader && replicas.filter((/** @type {{ current: boolean }} */ { current }) => current).length === 2;
       }),
     failOver: () => call(`STREAM.LEADER.STEPDOWN.${STREAM}`),
-    flush: () => call(`STREAM.PURGE.${STREAM}`),
+    async flush() {
+      const { state } = await info();
+      await change(`STREAM.PURGE.${STREAM}`, (now) => now.state.first_seq > state.last_seq);
+    },
     async deleteStream() {
       const { created } = await info();
-      // The answer can be lost, and the nodes create a new stream at once.
-      await eventually("the stream is deleted", async () => {
-        const isDeleted = await request(servers[0], `STREAM.DELETE.${STREAM}`).catch(() => false);
-        return isDeleted || (await info()).created !== created;
-      });
+      await change(`STREAM.DELETE.${STREAM}`, (now) => now.created !== created);
     },
     // A running server cannot lower its limits, so the stream gets one.
     async fill() {
