@@ -42,6 +42,10 @@ const FLUSH: Duration = Duration::from_secs(3);
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments = Arguments::parse();
+    #[cfg(feature = "nodes")]
+    if let Ok(filter) = tracing_subscriber::EnvFilter::try_from_default_env() {
+        tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
+    }
     let (listen, threads) = (arguments.listen, arguments.threads);
     #[cfg(feature = "inspector")]
     if arguments.through_proxy {
@@ -78,6 +82,9 @@ struct Nodes {
     /// A NATS server that connects the nodes.
     #[arg(long, value_name = "URL", conflicts_with = "redis")]
     nats: Option<String>,
+    /// How many NATS servers keep the log of histories.
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    nats_replicas: usize,
     /// A Redis server that connects the nodes.
     #[arg(long, value_name = "URL")]
     redis: Option<String>,
@@ -93,7 +100,10 @@ impl Nodes {
         use wingbeat_redis::Redis;
 
         match (self.nats, self.redis) {
-            (Some(url), _) => endpoint.with_adapter(Nats::connect(url).with_cluster(self.cluster)),
+            (Some(url), _) => {
+                let nats = Nats::connect(url).with_cluster(self.cluster);
+                endpoint.with_adapter(nats.with_log_replicas(self.nats_replicas))
+            }
             (None, Some(url)) => endpoint.with_adapter(Redis::connect(url).with_cluster(self.cluster)),
             (None, None) => endpoint,
         }
