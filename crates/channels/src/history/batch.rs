@@ -51,6 +51,16 @@ pub(crate) struct Entry {
 }
 
 impl Message {
+    /// Says that the log has lost messages before this one. It has no envelope, so nodes of all releases tell their
+    /// clients of a gap.
+    pub(super) fn notice() -> Self {
+        Self { author: None, sent_at: SystemTime::UNIX_EPOCH, envelope: Bytes::new() }
+    }
+
+    pub(super) fn is_notice(&self) -> bool {
+        self.envelope.is_empty()
+    }
+
     /// The size of the message in an entry, in bytes.
     pub(crate) fn len(&self) -> usize {
         4 + 8 + 8 + self.envelope.len()

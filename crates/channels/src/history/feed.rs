@@ -141,12 +141,13 @@ impl Feed {
         self.queues().iter().any(|queue| lock(queue).is_full())
     }
 
-    /// Forgets all messages. The next entry is the one after the offset `after`.
-    pub(super) fn restart(&self, after: u64) {
+    /// Forgets all messages. The next entry is the one after the offset `after`. Returns the marks that it had.
+    pub(super) fn restart(&self, after: u64) -> Marks {
         let mut state = self.state();
-        *state = LogState::new(&self.patterns, Marks::shared(after));
+        let former = std::mem::replace(&mut *state, LogState::new(&self.patterns, Marks::shared(after)));
         self.note_bytes(&state);
         self.post(&Item::Pause);
+        former.into_marks()
     }
 
     /// The node has read all old entries.
@@ -201,7 +202,9 @@ impl Feed {
                 Err(error) => {
                     state.skip(position.place);
                     post(Item::Gap(position));
-                    unreadable = Some(Unreadable::Message(error));
+                    if !message.is_notice() {
+                        unreadable = Some(Unreadable::Message(error));
+                    }
                 }
             }
         }

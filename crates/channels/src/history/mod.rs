@@ -22,6 +22,7 @@ mod authors;
 mod batch;
 mod cursor;
 mod feed;
+mod former;
 mod marks;
 mod memory;
 mod options;

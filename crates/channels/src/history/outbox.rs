@@ -45,6 +45,8 @@ pub(crate) struct Outbox<C> {
     waiting: VecDeque<Waiting<C>>,
     bytes: usize,
     entry: Option<Sending<C>>,
+    /// The id of a [notice](super::former) that the engine has not confirmed. It is never given up.
+    notice: Option<u64>,
     retry_at: Instant,
     /// When to append an entry even if no message waits.
     entry_due_at: Instant,
@@ -88,6 +90,7 @@ impl<C> Outbox<C> {
             waiting: VecDeque::new(),
             bytes: 0,
             entry: None,
+            notice: None,
             retry_at: now,
             entry_due_at: now + max_quiet,
             max_quiet,
@@ -110,6 +113,11 @@ impl<C> Outbox<C> {
         self.entry_due_at = now;
     }
 
+    /// Appends a [notice](super::former) with this id, before the messages that wait.
+    pub(crate) fn request_notice(&mut self, id: u64) {
+        self.notice = Some(id);
+    }
+
     /// The next step. `random` returns the id of a new entry.
     pub(crate) fn poll_step(&mut self, now: Instant, random: impl FnOnce() -> u64) -> SendStep<C> {
         let expired = self.take_expired(now);
@@ -119,7 +127,11 @@ impl<C> Outbox<C> {
         if now < self.retry_at {
             return SendStep::Wait(self.retry_at);
         }
-        if self.entry.is_none() && (!self.waiting.is_empty() || now >= self.entry_due_at) {
+        if let (None, Some(id)) = (&self.entry, self.notice) {
+            // A notice that is lost can come again with the same id, and then needs another mark.
+            let entry = Entry { mark: to_mark(random()), messages: vec![Message::notice()] };
+            self.entry = Some(Sending { id, bytes: entry.encode(), since: now, confirms: Vec::new() });
+        } else if self.entry.is_none() && (!self.waiting.is_empty() || now >= self.entry_due_at) {
             self.entry = Some(self.take_entry(random(), now));
         }
         match &self.entry {
@@ -131,6 +143,7 @@ impl<C> Outbox<C> {
     /// The engine has the entry. Returns what reports this to the senders.
     pub(crate) fn handle_confirmed(&mut self, now: Instant) -> Vec<C> {
         self.entry_due_at = now + self.max_quiet;
+        self.notice.take_if(|id| self.entry.as_ref().is_some_and(|entry| entry.id == *id));
         self.entry.take().map(|entry| entry.confirms).unwrap_or_default()
     }
 
@@ -143,7 +156,8 @@ impl<C> Outbox<C> {
 
     /// The number of messages that are neither confirmed nor given up.
     pub(crate) fn unconfirmed(&self) -> usize {
-        self.waiting.len() + self.entry.as_ref().map_or(0, |entry| entry.confirms.len())
+        let sending = self.entry.as_ref().map_or(0, |entry| entry.confirms.len());
+        self.waiting.len() + sending + usize::from(self.notice.is_some())
     }
 
     fn take_expired(&mut self, now: Instant) -> Vec<C> {
@@ -173,9 +187,13 @@ impl<C> Outbox<C> {
         }
         self.bytes -= bytes;
         // The id is random, so a part of it can serve as the mark.
-        let entry = Entry { mark: (id as u32).max(NO_MARK + 1), messages };
+        let entry = Entry { mark: to_mark(id), messages };
         Sending { id, bytes: entry.encode(), since: last, confirms }
     }
+}
+
+fn to_mark(random: u64) -> u32 {
+    (random as u32).max(NO_MARK + 1)
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use super::cursor::{Cursor, Taken};
 use super::feed::{Feed, Moment, Unreadable};
+use super::former::FormerLog;
 use super::outbox::RETRY_DELAY;
 use crate::pubsub::{Broadcast, LogBounds, LogEntry};
 
@@ -37,6 +38,8 @@ pub(crate) struct Reader {
     was_empty: bool,
     is_live: bool,
     losses: Vec<Loss>,
+    /// What the node had delivered, while it reads another log from the start.
+    former: Option<FormerLog>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +61,8 @@ pub(crate) enum ReadStep {
     Entries { after: u64 },
     /// Call [`Outbox::request_entry`](super::Outbox::request_entry).
     Fill,
+    /// Call [`Outbox::request_notice`](super::Outbox::request_notice).
+    Notice { id: u64 },
     /// Wait until this time.
     Wait(Instant),
 }
@@ -77,7 +82,16 @@ pub(crate) enum Loss {
 impl Reader {
     pub(crate) fn new(now: Instant) -> Self {
         let (phase, empty_delay) = (Phase::Interrupted, MIN_EMPTY_DELAY);
-        Self { cursor: None, phase, not_before: now, empty_delay, was_empty: false, is_live: false, losses: Vec::new() }
+        Self {
+            cursor: None,
+            phase,
+            not_before: now,
+            empty_delay,
+            was_empty: false,
+            is_live: false,
+            losses: Vec::new(),
+            former: None,
+        }
     }
 
     /// Whether the node has read the old entries, and delivers new ones.
@@ -87,6 +101,9 @@ impl Reader {
 
     /// The next step.
     pub(crate) fn poll_step(&mut self, feed: &Feed, now: Instant) -> ReadStep {
+        if let Some(id) = self.former.take_if(|_| self.is_live).and_then(|former| former.into_notice(&feed.state())) {
+            return ReadStep::Notice { id };
+        }
         match (self.phase, &self.cursor) {
             (Phase::Empty, _) => {
                 self.phase = Phase::Interrupted;
@@ -134,8 +151,10 @@ impl Reader {
         }
         for entry in entries {
             let Some(cursor) = &mut self.cursor else { return };
+            let offset = entry.offset;
             match cursor.take(entry) {
                 Taken::Next(entry, mark) => {
+                    self.former.iter_mut().for_each(|former| former.handle_entry(offset, mark));
                     let is_first = std::mem::take(&mut self.was_empty);
                     self.is_live |= is_first;
                     let unreadable = feed.add_entry((entry, mark), is_first, now, self.is_live.then_some(&publish));
@@ -159,7 +178,7 @@ impl Reader {
     fn forget_log(&mut self, feed: &Feed) {
         if self.cursor.take().is_some() && std::mem::take(&mut self.is_live) {
             self.losses.push(Loss::OtherLog);
-            feed.restart(0);
+            self.former = Some(FormerLog::new(feed.restart(0)));
         }
     }
 }

@@ -54,6 +54,11 @@ impl LogState {
         Self { marks, memories, last }
     }
 
+    /// Drops all but the marks.
+    pub(super) fn into_marks(self) -> Marks {
+        self.marks
+    }
+
     /// The newest message.
     pub(crate) fn last(&self) -> Position {
         self.marks.position(self.last)

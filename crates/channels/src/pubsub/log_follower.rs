@@ -222,6 +222,11 @@ impl LogFollower {
                     self.filled.notify_one();
                     continue;
                 }
+                ReadStep::Notice { id } => {
+                    self.with_outbox(|outbox, _| outbox.request_notice(id));
+                    self.filled.notify_one();
+                    continue;
+                }
                 ReadStep::Bounds => {
                     self.log.bounds().await.map(|bounds| reader.handle_bounds(bounds, feed, Instant::now()))
                 }

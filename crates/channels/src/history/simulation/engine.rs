@@ -42,7 +42,8 @@ impl Engine {
                 let envelope = Envelope::decode(&message.envelope, usize::MAX).expect("a node wrote it");
                 envelope.event().parse::<u64>().expect("a number")
             };
-            world.truth.add(mark, self.entries.len() as u64, (1..).zip(messages.iter().map(number)).collect());
+            let numbers = messages.iter().filter(|message| !message.is_notice()).map(number);
+            world.truth.add(mark, self.entries.len() as u64, (1..).zip(numbers).collect());
         }
         !world.has_faults || world.random.chance(80)
     }

@@ -93,6 +93,7 @@ impl Node {
         match self.reader.poll_step(&self.feed, now) {
             ReadStep::Wait(_) => return false,
             ReadStep::Fill => self.outbox.request_entry(now),
+            ReadStep::Notice { id } => self.outbox.request_notice(id),
             ReadStep::Bounds => match engine.bounds() {
                 Some(bounds) => self.reader.handle_bounds(bounds, &self.feed, now),
                 None => self.reader.handle_failure(now),

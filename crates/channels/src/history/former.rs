@@ -1,0 +1,128 @@
+//! The log that a node had read before the engine presented another.
+//!
+//! A log that has lost only its newest entries, as Redis does in a failover, still fits the positions from before them.
+//! Clients that were away and nodes that were behind cannot see such a loss. So a node that had read the lost entries
+//! appends a [notice](super::batch::Message::notice), and all that read it tell their clients of a gap.
+
+use super::marks::Marks;
+use super::position::Place;
+use super::state::LogState;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct FormerLog {
+    marks: Marks,
+    /// Whether the new log has an entry of this one.
+    is_continued: bool,
+}
+
+impl FormerLog {
+    pub(super) fn new(marks: Marks) -> Self {
+        Self { marks, is_continued: false }
+    }
+
+    /// The node has read this entry of the new log.
+    pub(super) fn handle_entry(&mut self, offset: u64, mark: u32) {
+        self.is_continued |= self.marks.get(offset) == Some(mark);
+    }
+
+    /// The id of the notice, if the new log needs one. Nodes that have lost the same entries get the same id, so the
+    /// engine appends only one of their notices.
+    pub(super) fn into_notice(self, new: &LogState) -> Option<u64> {
+        let last = self.marks.position(Place::end_of(self.marks.last()));
+        let id = (u64::from(last.mark) << 32) ^ last.place.offset;
+        (self.is_continued && !new.knows(last)).then_some(id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::{Duration, Instant, SystemTime};
+
+    use wingbeat_phoenix::TopicPattern;
+
+    use super::super::batch::Entry;
+    use super::super::queue::Item;
+    use super::super::{Feed, History, Moment, Outbox, Patterns, ReadStep, Reader, SendStep};
+    use super::*;
+    use crate::pubsub::{LogBounds, LogEntry};
+
+    fn node() -> (Reader, Feed) {
+        let patterns = Patterns::new(vec![(TopicPattern::parse("log:*").expect("a pattern"), History::new())]);
+        (Reader::new(Instant::now()), Feed::new(patterns, None, Arc::default()))
+    }
+
+    fn log(first: u64, marks: &[u32]) -> Vec<LogEntry> {
+        let entry = |(offset, &mark)| LogEntry { offset, entry: Entry { mark, messages: Vec::new() }.encode() };
+        (first..).zip(marks).map(entry).collect()
+    }
+
+    /// Connects the node to `log`, and reads all of it. Returns the id of the notice that the node asks for.
+    fn read((reader, feed): &mut (Reader, Feed), log: &[LogEntry]) -> Option<u64> {
+        let bounds = LogBounds { first: log[0].offset, last: log[log.len() - 1].offset };
+        reader.handle_failure(Instant::now());
+        let now = Moment { instant: Instant::now() + Duration::from_secs(1), wall: SystemTime::UNIX_EPOCH };
+        let mut notice = None;
+        loop {
+            match reader.poll_step(feed, now.instant) {
+                ReadStep::Bounds => reader.handle_bounds(bounds, feed, now.instant),
+                ReadStep::Entries { after } if after < bounds.last => {
+                    reader.handle_entries(&log[(after + 1 - bounds.first) as usize..], feed, now, |_| {});
+                }
+                ReadStep::Notice { id } => assert_eq!(notice.replace(id), None),
+                _ => return notice,
+            }
+        }
+    }
+
+    fn notice(former: &[LogEntry], new: &[LogEntry]) -> Option<u64> {
+        let node = &mut node();
+        assert_eq!(read(node, former), None);
+        read(node, new)
+    }
+
+    #[test]
+    fn only_a_log_that_has_lost_its_end_needs_a_notice() {
+        for (new, expected) in [
+            (log(1, &[1, 2]), true),
+            (log(2, &[2, 7, 8]), true),
+            (log(1, &[1, 2, 3, 4]), false),
+            (log(1, &[7, 8]), false),
+            (log(5, &[5, 6]), false),
+        ] {
+            assert_eq!(notice(&log(1, &[1, 2, 3]), &new).is_some(), expected, "{new:?}");
+        }
+    }
+
+    #[test]
+    fn nodes_share_a_notice_only_if_they_have_lost_the_same() {
+        let id = |former, new| notice(&log(1, former), &log(1, new));
+        assert_eq!(id(&[1, 2], &[1]), id(&[1, 2], &[1, 7]));
+        assert_ne!(id(&[1, 2], &[1]), id(&[1, 2, 3], &[1]));
+    }
+
+    #[test]
+    fn a_notice_is_never_given_up_and_is_a_gap_for_a_node_that_was_behind() {
+        let (start, hour) = (Instant::now(), Duration::from_secs(3_600));
+        let mut outbox = Outbox::<()>::new(hour, start);
+        outbox.request_notice(9);
+        assert!(matches!(outbox.poll_step(start, || 7), SendStep::Append { id: 9, .. }));
+        outbox.handle_failure(start);
+        let SendStep::Append { id: 9, entry, .. } = outbox.poll_step(start + hour, || 7) else {
+            panic!("expected the notice again");
+        };
+        assert_eq!(outbox.unconfirmed(), 1);
+        outbox.handle_confirmed(start + hour);
+        assert!(matches!(outbox.poll_step(start + hour, || 7), SendStep::Wait(_)));
+
+        let (behind, mut entries) = (&mut node(), log(1, &[1]));
+        behind.1.start(1);
+        read(behind, &entries);
+        behind.1.take_items(0);
+        entries.push(LogEntry { offset: 2, entry });
+        read(behind, &entries);
+        assert!(matches!(behind.1.take_items(0).pop_front(), Some(Item::Gap(_))));
+        assert!(behind.0.take_losses().is_empty(), "a notice is no message of another release");
+    }
+}
