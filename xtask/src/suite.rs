@@ -109,7 +109,7 @@ const TESTS: Lane = lane(&[
     },
     Step {
         name: "nodes",
-        about: "several nodes on NATS and Redis: a rolling deploy and killed nodes; --all runs a large deploy and a campaign",
+        about: "several nodes on NATS and Redis: deploys and kills; --all runs a large deploy and a campaign",
         run: conformance::nodes,
     },
     Step {

@@ -45,7 +45,6 @@ mod tests {
     use super::super::batch::Entry;
     use super::super::queue::Item;
     use super::super::{Feed, History, Moment, Outbox, Patterns, ReadStep, Reader, SendStep};
-    use super::*;
     use crate::pubsub::{LogBounds, LogEntry};
 
     fn node() -> (Reader, Feed) {
