@@ -2,7 +2,7 @@
 
 mod access;
 mod cluster;
-mod log;
+mod lost_log;
 mod node;
 mod replicas;
 mod sentinel;

@@ -1,24 +1,14 @@
-//! Tests a log that Redis loses while the connections stay.
+//! Tests what a node logs when it loses Redis, reconnects, or is refused. The test captures the log of the whole
+//! process, so it must stay the only one in this program.
 
-use wingbeat_engine::testing::Server;
+use wingbeat_engine::testing::{Server, an_outage_is_two_lines_without_credentials};
 use wingbeat_redis::Redis;
 
-use crate::node::{Node, run};
-
 #[tokio::test]
-async fn a_read_fails_once_rather_than_continue_with_another_log() {
-    for loss in ["FLUSHALL", "DEL wingbeat:{default}:log:state"] {
-        let Some(server) = Server::redis("") else { return };
-        let node = Node::start(Redis::connect(server.url()));
-        let log = node.log();
-        node.append(1).await;
-        node.append(2).await;
-        assert_eq!(log.read(0).await.expect("entries").len(), 2);
-        run::<()>(&server, loss).expect("it is allowed");
-        for id in 3..6 {
-            log.append(id, "of another size".into()).await.expect("room");
-        }
-        assert!(log.read(2).await.is_err(), "{loss}");
-        assert_eq!(log.read(0).await.expect("entries").len(), 3);
-    }
+async fn an_outage_is_two_lines() {
+    let Some(mut server) = Server::redis("requirepass s3cr3t") else { return };
+    let (url, address) = (server.url(), server.address());
+    let refused = Redis::connect(format!("redis://:s3cr3t-no-more@{address}"));
+    let connect = || Redis::connect(&url).with_user("default", "s3cr3t");
+    an_outage_is_two_lines_without_credentials(&mut server, connect, refused, "s3cr3t").await;
 }
