@@ -132,7 +132,10 @@ fn kick_during_rejoin(transport: Transport) -> String {
     site.handle.kick("ada", "room:1").expect("the worker takes it");
     assert_eq!(ada.recv(), "kicked");
     site.open_gate();
-    format!("{}; {}", site.noted(), ada.rest().join(", "))
+    // Both are true. It is the kick if the callback has returned before its task saw that it was replaced.
+    let reason = site.noted();
+    assert!(["duplicate join", "kicked"].contains(&reason.as_str()), "{reason}");
+    ada.rest().join(", ")
 }
 
 fn expire_during_join(transport: Transport) -> String {
@@ -166,7 +169,7 @@ pub(crate) fn cases() -> Vec<Case> {
         Case::new("a push behind an expiry", "expired; phx_error; bob hears []", push_behind_expiry),
         Case::new("a reply after a kick", "kicked; phx_close", |over| reply_late(over, Logout::Kick)),
         Case::new("a reply after an expiry", "expired; phx_error", |over| reply_late(over, Logout::Expiry)),
-        Case::new("a kick during a rejoin", "duplicate join; phx_close", kick_during_rejoin),
+        Case::new("a kick during a rejoin", "phx_close", kick_during_rejoin),
         Case::new("an expiry during a join", "expired; ok, phx_error", expire_during_join),
         Case::new("disconnect during connect", "end; the next time ok", disconnect_during_connect),
     ];
