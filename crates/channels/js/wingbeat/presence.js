@@ -160,7 +160,7 @@ export class Presence {
   /** @param {Diff} diff */
   #handleDiff(diff) {
     // A diff before the reply to the join was for an earlier channel, which has missed the diffs behind it.
-    if (this.channel.isJoining()) return;
+    if (this.channel.isJoining?.()) return;
     if (this.inPendingSyncState()) {
       if (this.#early.push({ joinRef: this.channel.joinRef(), diff }) > MAX_EARLY) this.#early.shift();
       return;
