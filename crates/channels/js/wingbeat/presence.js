@@ -42,7 +42,7 @@ export class Presence {
   state = table();
   /** @type {string | null} the ref of the join to which the latest state belongs */
   joinRef = null;
-  /** @type {{joinRef: string | null, diff: Diff}[]} diffs that came before the state of their join */
+  /** @type {[joinRef: string | null, diff: Diff][]} diffs that came before the state of their join */
   #early = [];
   /** @type {OnJoin} */
   #onJoin = ignore;
@@ -151,8 +151,8 @@ export class Presence {
     this.joinRef = this.channel.joinRef();
     this.state = Presence.syncState(this.state, state, this.#onJoin, this.#onLeave);
     // Diffs of an earlier join that never got its state are already part of this state.
-    for (const early of this.#early.splice(0)) {
-      if (early.joinRef === this.joinRef) this.#apply(early.diff);
+    for (const [joinRef, diff] of this.#early.splice(0)) {
+      if (joinRef === this.joinRef) this.#apply(diff);
     }
     callSafely(this.#onSync);
   }
@@ -162,7 +162,7 @@ export class Presence {
     // A diff before the reply to the join was for an earlier channel, which has missed the diffs behind it.
     if (this.channel.isJoining?.()) return;
     if (this.inPendingSyncState()) {
-      if (this.#early.push({ joinRef: this.channel.joinRef(), diff }) > MAX_EARLY) this.#early.shift();
+      if (this.#early.push([this.channel.joinRef(), diff]) > MAX_EARLY) this.#early.shift();
       return;
     }
     this.#apply(diff);
