@@ -32,7 +32,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 const MAX_MESSAGE_BYTES: usize = 128 << 10;
 
-/// What all schedules share.
+/// The servers and settings that all schedules share.
 struct Site {
     /// The first has the default read buffer. That of the second is smaller than what TLS decrypts at once.
     servers: [EchoServer; 2],

@@ -10,8 +10,8 @@ use super::options::History;
 use super::position::Place;
 use crate::pubsub::Broadcast;
 
-/// What a kept message takes besides itself: its places in the lists, the buffer of its frame, and the overhead of each
-/// allocation. An upper estimate.
+/// An upper estimate of the extra memory of a kept message: its places in the lists, the buffer of its frame, and the
+/// overhead of each allocation.
 const MESSAGE_BYTES: usize = 512;
 
 /// The same for a topic with messages. Its table may be half empty.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 /// How long calls must fail before they count as refused. Shorter failures are normal, for example during an election.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What a node asks the log for. An engine can refuse one of them alone.
+/// A kind of call to the log. An engine can refuse one kind and accept the others.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Call {
     Append,

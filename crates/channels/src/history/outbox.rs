@@ -53,7 +53,7 @@ pub(crate) struct Outbox<C> {
     max_quiet: Duration,
 }
 
-/// What the caller has to do next.
+/// The next step of the task that appends to the log.
 #[derive(Debug)]
 pub(crate) enum SendStep<C> {
     /// Append this entry. Then call [`Outbox::handle_confirmed`], or [`Outbox::handle_failure`] after an error or

@@ -1,4 +1,4 @@
-//! What one worker has not delivered yet, in the order of the log.
+//! The items that one worker has not delivered yet, in the order of the log.
 
 use std::collections::VecDeque;
 

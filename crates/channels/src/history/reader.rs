@@ -38,7 +38,7 @@ pub(crate) struct Reader {
     was_empty: bool,
     is_live: bool,
     losses: Vec<Loss>,
-    /// What the node had delivered, while it reads another log from the start.
+    /// The previous log, kept while the node reads another one from the start.
     former: Option<FormerLog>,
 }
 
@@ -52,7 +52,7 @@ enum Phase {
     Reading,
 }
 
-/// What the caller has to do next.
+/// The next step of the task that reads the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadStep {
     /// Ask for the bounds, and call [`Reader::handle_bounds`] or [`Reader::handle_failure`].
@@ -116,7 +116,7 @@ impl Reader {
         }
     }
 
-    /// What has to be logged.
+    /// Returns the losses since the last call, for the caller to log.
     pub(crate) fn take_losses(&mut self) -> Vec<Loss> {
         std::mem::take(&mut self.losses)
     }
@@ -174,7 +174,7 @@ impl Reader {
         (self.phase, self.not_before) = (Phase::Interrupted, now + RETRY_DELAY);
     }
 
-    /// What the node has read is not the start of the log that the engine has now.
+    /// Forgets the entries that the node has read, because the engine now has another log.
     fn forget_log(&mut self, feed: &Feed) {
         if self.cursor.take().is_some() && std::mem::take(&mut self.is_live) {
             self.losses.push(Loss::OtherLog);

@@ -33,7 +33,7 @@ pub(crate) struct Opened {
     pub(crate) hooks: Option<SocketHooks>,
 }
 
-/// What a session needs from the handler of a socket with channels.
+/// The functions with which a session calls the handler of a socket with channels.
 #[derive(Clone, Copy)]
 pub(crate) struct SocketHooks {
     /// Tells the client its positions in histories.

@@ -18,7 +18,7 @@ use crate::presence::{PresenceCount, PresenceMode};
 /// Listed presences: each ref with its topic and key.
 pub(super) type View = BTreeMap<PhxRef, (Topic, Key)>;
 
-/// What is the same for all nodes.
+/// The settings that all nodes share.
 pub(super) struct Settings {
     pub(super) begun: Instant,
     pub(super) rules: Rules,
