@@ -8,6 +8,7 @@ import { WebSocket } from "ws";
 import { client } from "./clients.js";
 import { CuttingProxy } from "./cutting-proxy.js";
 import { keepPlace } from "./guide.js";
+import { HoldingProxy } from "./holding-proxy.js";
 import { start } from "./server.js";
 import { answer, limit, socketMaker } from "./suite.js";
 
@@ -37,6 +38,33 @@ const CLIENTS = [
   { name: "wingbeat", channelOf: withOption, options: { vsn: "1.0.0" } },
 ];
 
+/**
+ * The timeouts after which npm `phoenix` gives up a join. Each does what the client's timer does, so no test waits.
+ * @type {Record<string, (channel: any) => void>}
+ */
+const TIMEOUTS = {
+  heartbeat({ socket }) {
+    socket.sendHeartbeat();
+    clearTimeout(socket.heartbeatTimeoutTimer);
+    socket.heartbeatTimeout();
+  },
+  join: (channel) => channel.joinPush.trigger("timeout", {}),
+};
+
+/**
+ * Payloads with a number. A binary broadcast has no room for its position.
+ * @type {Record<string, (n: number) => object>}
+ */
+const PAYLOADS = { text: (n) => ({ n }), binary: (n) => new TextEncoder().encode(JSON.stringify({ n })).buffer };
+
+/** A WebSocket that does not offer compression. */
+class PlainWebSocket extends WebSocket {
+  /** @param {string} url */
+  constructor(url) {
+    super(url, { perMessageDeflate: false });
+  }
+}
+
 /** The messages that a channel has received. */
 class Listener {
   /** @type {number[]} */
@@ -47,7 +75,8 @@ class Listener {
 
   /** @param {any} channel joins here */
   constructor(channel) {
-    channel.on("said", (/** @type {{n: number}} */ { n }) => {
+    channel.on("said", (/** @type {{n: number} | ArrayBuffer} */ payload) => {
+      const { n } = payload instanceof ArrayBuffer ? JSON.parse(new TextDecoder().decode(payload)) : payload;
       this.heard.push(n);
       this.#look();
     });
@@ -162,5 +191,41 @@ for (const { name, channelOf, options } of CLIENTS) {
       await listener.until(() => listener.states.length === 2);
       assert.deepEqual(listener.states, ["new", "gap"]);
     });
+
+    if (channelOf !== withHelper) return;
+
+    // npm `phoenix` drops the reply and `phx_history` of a join that it gave up, but not the broadcasts that follow them:
+    // those have no `join_ref`.
+    for (const [timeout, expire] of Object.entries(TIMEOUTS)) {
+      for (const [kind, payloadOf] of Object.entries(PAYLOADS)) {
+        test(`hears each ${kind} message once if a join is answered after the ${timeout} timeout`, limit, async (t) => {
+          const topic = `log:late ${title} ${timeout} ${kind}`;
+          const other = await speaker(topic);
+          const send = (/** @type {number} */ n) => answer(other.push("say", payloadOf(n)));
+          const proxy = await HoldingProxy.before(t, server.address);
+          // Without compression, the proxy can find a message in the bytes.
+          const socket = connect(proxy.address, { transport: PlainWebSocket });
+          const channel = channelOf(socket, topic, {});
+          const listener = new Listener(channel);
+          await listener.until(() => listener.states.length === 1);
+          await new Promise((resolve) => socket.disconnect(resolve));
+          await send(1);
+          await send(2);
+
+          const opened = socket.onOpen(() => proxy.hold());
+          socket.connect();
+          await proxy.untilHolds('{"n":2}');
+          socket.off([opened]);
+          expire(channel);
+          proxy.release();
+
+          await listener.until(() => listener.states.length === 2);
+          await send(3);
+          await listener.until(() => listener.heard.at(-1) === 3);
+          assert.deepEqual(listener.heard, [1, 2, 3]);
+          assert.deepEqual(listener.states, ["new", "recovered"]);
+        });
+      }
+    }
   });
 }
