@@ -81,6 +81,11 @@ impl MessageReader {
         frame.opcode & 8 == 0 && (!frame.fin || frame.opcode == 0 || frame.reserved != 0)
     }
 
+    /// Frees the window of the decompressor, and the fragments of a message that will not end.
+    pub(super) fn end(&mut self) {
+        (self.reader, self.has_failed) = (None, true);
+    }
+
     /// Whether `frame` need not be read.
     pub(super) fn can_skip(&self, frame: &RawFrame<'_>) -> bool {
         self.has_failed || !(self.reads_all || Self::is_piece(frame))

@@ -35,6 +35,9 @@ pub use self::tape::Tape;
 use self::tape::{TapeContent, TapeInner};
 use crate::record::{Connection, Entry, Frame, Tally, Timestamp};
 
+/// Connections may take this much memory besides their frames, even if `max_bytes` is very small.
+const MIN_CONNECTION_BYTES: usize = 1 << 20;
+
 /// Stores recorded connections within limits. Clones share the recording.
 ///
 /// ```
@@ -67,6 +70,8 @@ struct Resources {
     recorder: Weak<RecorderInner>,
     /// The memory of all frames.
     bytes: AtomicUsize,
+    /// The memory of all connections without their frames.
+    connection_bytes: AtomicUsize,
     /// The shared decompressor.
     pool: Mutex<DeflatePool>,
     /// Whether a follower waits for `news`. This is checked for each frame, because waking nobody would also cost time.
@@ -84,6 +89,7 @@ impl Recorder {
                 options,
                 recorder: recorder.clone(),
                 bytes: AtomicUsize::new(0),
+                connection_bytes: AtomicUsize::new(0),
                 pool: Mutex::new(message_reader::pool()),
                 is_awaited: AtomicBool::new(false),
                 news: Notify::new(),
@@ -124,9 +130,13 @@ impl Recorder {
             handshake::mask(&mut connection.handshake, redaction, names);
         }
         let id = recorder.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let connection_bytes = TapeInner::bytes_without_frames(&connection.handshake);
+        recorder.resources.connection_bytes.fetch_add(connection_bytes, Ordering::Relaxed);
+        while recorder.resources.is_full() && recorder.free_largest(id, 0) {}
         let content = TapeContent::new(Connection { id, ..connection }, options.max_message_bytes, checks_protocol);
         let (resources, bytes) = (recorder.resources.clone(), AtomicUsize::new(0));
-        let tape = Tape(Arc::new(TapeInner { id, resources, bytes, content: Mutex::new(content), remote }));
+        let content = Mutex::new(content);
+        let tape = Tape(Arc::new(TapeInner { id, resources, bytes, connection_bytes, content, remote }));
         recorder.tapes.write().insert(id, tape.clone());
         recorder.resources.wake();
         Some(tape)
@@ -250,7 +260,7 @@ impl Recorder {
             let is_closed = content.is_over();
             drop(content);
             if is_closed {
-                self.0.tapes.write().remove(&tape.0.id);
+                self.0.resources.release(self.0.tapes.write().remove(&tape.0.id));
             }
         }
     }
@@ -270,16 +280,14 @@ impl Recorder {
 }
 
 impl RecorderInner {
-    /// Makes room for a connection by removing the oldest closed one if needed. Returns false if all are open.
+    /// Makes room for a connection by removing the oldest closed ones if needed. Returns false if all are open.
     fn has_room(&self) -> bool {
-        let mut tapes = self.tapes.write();
-        if tapes.len() < self.resources.options.max_connections {
-            return true;
-        }
-        let is_closed = |tape: &&Tape| tape.0.content.try_lock().is_some_and(|content| content.is_over());
-        let Some(oldest) = tapes.values().find(is_closed).map(Tape::id) else { return false };
-        if let Some(tape) = tapes.remove(&oldest) {
-            self.resources.account(tape.0.bytes.swap(0, Ordering::Relaxed), 0);
+        let (mut tapes, Resources { options, connection_bytes, .. }) = (self.tapes.write(), &*self.resources);
+        let max_bytes = MIN_CONNECTION_BYTES.max(options.max_bytes / 2);
+        while tapes.len() >= options.max_connections || connection_bytes.load(Ordering::Relaxed) > max_bytes {
+            let is_closed = |tape: &&Tape| tape.0.content.try_lock().is_some_and(|content| content.is_over());
+            let Some(oldest) = tapes.values().find(is_closed).map(Tape::id) else { return false };
+            self.resources.release(tapes.remove(&oldest));
         }
         true
     }
@@ -315,6 +323,24 @@ impl Resources {
         }
     }
 
+    /// Stops counting a connection that was removed.
+    fn release(&self, tape: Option<Tape>) {
+        if let Some(Tape(tape)) = tape {
+            self.account(tape.bytes.swap(0, Ordering::Relaxed), 0);
+            self.connection_bytes.fetch_sub(tape.connection_bytes, Ordering::Relaxed);
+        }
+    }
+
+    /// The memory that the connections leave for frames.
+    fn max_frame_bytes(&self) -> usize {
+        let max = self.options.max_bytes;
+        max - self.connection_bytes.load(Ordering::Relaxed).min(max / 2)
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes() > self.max_frame_bytes()
+    }
+
     /// The same as `free_largest` of the recorder.
     fn free_largest(&self, own: u64, bytes: usize) -> bool {
         self.recorder.upgrade().is_some_and(|recorder| recorder.free_largest(own, bytes))
@@ -323,7 +349,7 @@ impl Resources {
     /// The memory to free at the limit: a little more than necessary, because searching for the largest connection for
     /// each frame would take longer.
     fn bytes_to_free(&self) -> usize {
-        let max = self.options.max_bytes;
+        let max = self.max_frame_bytes();
         self.bytes().saturating_sub(max) + max / 64
     }
 

@@ -7,7 +7,10 @@ use wingbeat_transport::Redaction;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct RecorderOptions {
-    /// The memory for all frames together, in bytes. Default: 64 MiB.
+    /// The memory for all frames and handshakes together, in bytes. Handshakes may take half of it, or 1 MiB if that is
+    /// more; beyond it, the same happens as at [`max_connections`](Self::max_connections). Default: 64 MiB.
+    ///
+    /// An open connection also needs memory for a message that has not ended, and for context takeover.
     pub max_bytes: usize,
     /// The memory for the frames of one connection, in bytes. Default: 8 MiB.
     pub max_connection_bytes: usize,
@@ -29,7 +32,7 @@ pub struct RecorderOptions {
 }
 
 impl RecorderOptions {
-    /// Sets the memory for all frames together, in bytes.
+    /// Sets the memory for all frames and handshakes together, in bytes.
     #[must_use]
     pub fn with_max_bytes(self, max_bytes: usize) -> Self {
         Self { max_bytes, ..self }

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
+use super::ring::ALLOCATION_BYTES;
 use super::uncached;
 
 /// Payloads of at least this size have a chunk of their own.
@@ -15,7 +16,7 @@ const MIN_CHUNK_BYTES: usize = 256;
 const MAX_CHUNK_BYTES: usize = 8 << 10;
 
 /// The overhead of each chunk.
-const CHUNK_OVERHEAD_BYTES: usize = size_of::<Chunk>() + 16;
+const CHUNK_OVERHEAD_BYTES: usize = size_of::<Chunk>() + ALLOCATION_BYTES;
 
 /// Where a payload is stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -141,6 +142,9 @@ impl Chunks {
             self.memory_bytes -= oldest.bytes.capacity() + CHUNK_OVERHEAD_BYTES;
             self.queue.pop_front();
             self.first = self.first.wrapping_add(1);
+            if self.queue.capacity() > 4 * self.queue.len() + 4 {
+                self.queue.shrink_to(2 * self.queue.len());
+            }
         }
     }
 

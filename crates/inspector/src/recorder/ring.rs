@@ -7,6 +7,9 @@ use wingbeat_websocket::{MessageKind, RawFrame};
 use super::payloads::{Payloads, Place};
 use crate::record::{Frame, Message, Origin, Side, Timestamp};
 
+/// What the allocator adds to each allocation.
+pub(super) const ALLOCATION_BYTES: usize = 16;
+
 /// A stored frame.
 pub(super) struct StoredFrame {
     at: Timestamp,
@@ -39,7 +42,7 @@ pub(super) struct Extra {
 impl Extra {
     fn bytes(&self) -> usize {
         let message = self.message.as_ref().map_or(0, |message| message.payload.len());
-        size_of::<Self>() + message + self.violation.as_ref().map_or(0, String::len)
+        2 * ALLOCATION_BYTES + size_of::<Self>() + message + self.violation.as_ref().map_or(0, String::len)
     }
 }
 
@@ -132,6 +135,8 @@ impl Ring {
         // Frees the memory of an earlier burst.
         if self.frames.is_empty() {
             (self.frames, self.payloads) = (VecDeque::new(), Payloads::default());
+        } else if self.frames.capacity() > self.frames.len() * 3 / 2 + 4 {
+            self.frames.shrink_to(self.frames.len() * 9 / 8);
         }
         true
     }
@@ -140,7 +145,6 @@ impl Ring {
     pub(super) fn forget(&mut self, room: usize) {
         let enough = self.bytes() - room.min(self.bytes() / 2 + 1);
         while self.bytes() > enough && self.forget_first() {}
-        self.frames.shrink_to(self.frames.len() * 5 / 4);
     }
 
     /// Changes the frame with this number, if it is still stored.

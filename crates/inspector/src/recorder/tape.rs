@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use wingbeat_websocket::{Opcode, ProtocolError, RawFrame};
 
@@ -10,8 +11,8 @@ use super::Resources;
 use super::membership::Membership;
 use super::message_reader::{JoinedMessage, MessageReader, ReadResult, explains};
 use super::remote::Remote;
-use super::ring::{Extra, Ring, StoredFrame, unfragmented_kind};
-use crate::record::{Connection, End, Frame, Message, Origin, Side, Tally, Timestamp};
+use super::ring::{ALLOCATION_BYTES, Extra, Ring, StoredFrame, unfragmented_kind};
+use crate::record::{Connection, End, Frame, Handshake, Message, Origin, Side, Tally, Timestamp};
 
 /// Records one connection. Clones record the same connection.
 #[derive(Clone)]
@@ -22,9 +23,23 @@ pub(super) struct TapeInner {
     pub(super) resources: Arc<Resources>,
     /// The memory of its frames, for the search for the largest connection.
     pub(super) bytes: AtomicUsize,
+    /// The memory of the connection without its frames.
+    pub(super) connection_bytes: usize,
     pub(super) content: Mutex<TapeContent>,
     /// Sends messages on the connection, if that is possible.
     pub(super) remote: Option<Box<dyn Remote>>,
+}
+
+impl TapeInner {
+    pub(super) fn bytes_without_frames(handshake: &Handshake) -> usize {
+        /// The socket's id, the end of the connection, and its place in the recorder.
+        const OTHER_BYTES: usize = 256;
+        let Handshake { url, method, version, request, response, body, faults, .. } = handshake;
+        let fields = request.iter().chain(response).flat_map(|(name, value)| [name, value]);
+        let texts = [url, method, version, body].into_iter().chain(faults).chain(fields);
+        let lists = (request.capacity() + response.capacity()) * size_of::<(String, String)>();
+        size_of::<Self>() + OTHER_BYTES + lists + texts.map(|text| text.capacity() + ALLOCATION_BYTES).sum::<usize>()
+    }
 }
 
 /// The recorded data of a connection.
@@ -163,8 +178,8 @@ impl Tape {
         if !(is_secret && is_compressed) {
             content.ring.release(from, first, is_secret.then_some(&payload));
         }
-        payload.truncate(options.max_payload_bytes);
-        let message = Message { kind, first, fragments, wire_bytes, message_bytes, payload: payload.into() };
+        let payload = cut(payload, options.max_payload_bytes);
+        let message = Message { kind, first, fragments, wire_bytes, message_bytes, payload };
         content.ring.update(number, |stored| stored.extra.get_or_insert_default().message = Some(message));
     }
 
@@ -176,9 +191,7 @@ impl Tape {
             content.ring.forget_first();
         }
         self.account(content);
-        if self.0.resources.bytes() > options.max_bytes
-            && !self.0.resources.free_largest(self.0.id, content.ring.bytes())
-        {
+        if self.0.resources.is_full() && !self.0.resources.free_largest(self.0.id, content.ring.bytes()) {
             content.ring.forget(self.0.resources.bytes_to_free());
             self.account(content);
         }
@@ -250,8 +263,7 @@ impl Tape {
             if !resources.mask(&mut payload) && payload.len() as u64 == message.message_bytes {
                 released = Some(message.first);
             }
-            payload.truncate(max);
-            Message { payload: payload.into(), ..message }
+            Message { payload: cut(payload, max), ..message }
         });
         if message.is_some() || frame.violation.is_some() {
             stored.extra = Some(Box::new(Extra { message, violation: frame.violation }));
@@ -301,9 +313,16 @@ impl Tape {
         content.connection.end = Some(End { at, by, code, reason, is_clean: content.is_clean, cause });
         content.connection.topics = Vec::new();
         content.membership = None;
+        content.readers.iter_mut().for_each(MessageReader::end);
         drop(content);
         self.0.resources.wake();
     }
+}
+
+/// The first `max_bytes` of `payload`, in no more memory than they need.
+fn cut(mut payload: Vec<u8>, max_bytes: usize) -> Bytes {
+    payload.truncate(max_bytes);
+    payload.into_boxed_slice().into()
 }
 
 impl std::fmt::Debug for Tape {
