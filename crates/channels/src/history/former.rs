@@ -49,7 +49,10 @@ mod tests {
 
     fn node() -> (Reader, Feed) {
         let patterns = Patterns::new(vec![(TopicPattern::parse("log:*").expect("a pattern"), History::new())]);
-        (Reader::new(Instant::now()), Feed::new(patterns, None, Arc::default()))
+        (
+            Reader::new(&Outbox::<()>::new(Duration::ZERO, Instant::now()), Instant::now()),
+            Feed::new(patterns, None, Arc::default()),
+        )
     }
 
     fn log(first: u64, marks: &[u32]) -> Vec<LogEntry> {

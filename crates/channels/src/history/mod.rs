@@ -37,6 +37,7 @@ mod request;
 #[cfg(test)]
 mod simulation;
 mod state;
+mod unread;
 
 pub(crate) use batch::Message;
 pub(crate) use feed::{Feed, Moment, lock};

@@ -8,12 +8,15 @@
 //! log, so the log must not become empty when old entries expire.
 
 use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
 use super::batch::{Entry, Message};
+use super::feed::lock;
 use super::marks::NO_MARK;
+use super::unread::Unread;
 
 /// How many messages may wait, and their size in bytes. Beyond it a broadcast is refused, and no client gets it.
 const MAX_MESSAGES: usize = 10_000;
@@ -27,6 +30,9 @@ const MAX_ENTRY_SPAN: Duration = Duration::from_secs(1);
 
 /// How long the engine may take to confirm an entry. After that the node sends it again with the same id.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// An entry gets a second more for each of these. On a slow link, its copy would only delay the answer.
+const BYTES_PER_SECOND: usize = 64 << 10;
 
 /// The delay after an error of the engine.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -45,8 +51,10 @@ pub(crate) struct Outbox<C> {
     waiting: VecDeque<Waiting<C>>,
     bytes: usize,
     entry: Option<Sending<C>>,
-    /// The id of a [notice](super::former) that the engine has not confirmed. It is never given up.
+    /// The id of a [notice](Message::notice) that the engine has not confirmed. It is never given up.
     notice: Option<u64>,
+    /// Shared with the [`Reader`](super::Reader).
+    pub(super) unread: Arc<Mutex<Unread>>,
     retry_at: Instant,
     /// When to append an entry even if no message waits.
     entry_due_at: Instant,
@@ -91,6 +99,7 @@ impl<C> Outbox<C> {
             bytes: 0,
             entry: None,
             notice: None,
+            unread: Arc::default(),
             retry_at: now,
             entry_due_at: now + max_quiet,
             max_quiet,
@@ -113,7 +122,7 @@ impl<C> Outbox<C> {
         self.entry_due_at = now;
     }
 
-    /// Appends a [notice](super::former) with this id, before the messages that wait.
+    /// Appends a [notice](Message::notice) with this id, before the messages that wait.
     pub(crate) fn request_notice(&mut self, id: u64) {
         self.notice = Some(id);
     }
@@ -135,7 +144,10 @@ impl<C> Outbox<C> {
             self.entry = Some(self.take_entry(random(), now));
         }
         match &self.entry {
-            Some(entry) => SendStep::Append { id: entry.id, entry: entry.bytes.clone(), timeout: ANSWER_TIMEOUT },
+            Some(Sending { id, bytes, .. }) => {
+                let timeout = ANSWER_TIMEOUT + Duration::from_secs((bytes.len() / BYTES_PER_SECOND) as u64);
+                SendStep::Append { id: *id, entry: bytes.clone(), timeout }
+            }
             None => SendStep::Wait(self.entry_due_at),
         }
     }
@@ -143,6 +155,7 @@ impl<C> Outbox<C> {
     /// The engine has the entry. Returns what reports this to the senders.
     pub(crate) fn handle_confirmed(&mut self, now: Instant) -> Vec<C> {
         self.entry_due_at = now + self.max_quiet;
+        lock(&self.unread).handle_confirmed(now);
         self.notice.take_if(|id| self.entry.as_ref().is_some_and(|entry| entry.id == *id));
         self.entry.take().map(|entry| entry.confirms).unwrap_or_default()
     }
@@ -163,6 +176,9 @@ impl<C> Outbox<C> {
     fn take_expired(&mut self, now: Instant) -> Vec<C> {
         let is_expired = |since| now.saturating_duration_since(since) > GIVE_UP_AFTER;
         let entry = self.entry.take_if(|entry| is_expired(entry.since));
+        if entry.is_some() {
+            lock(&self.unread).handle_given_up();
+        }
         let mut expired = entry.map(|entry| entry.confirms).unwrap_or_default();
         while self.waiting.front().is_some_and(|next| is_expired(next.since))
             && let Some(Waiting { message, confirm, .. }) = self.waiting.pop_front()
@@ -188,6 +204,9 @@ impl<C> Outbox<C> {
         self.bytes -= bytes;
         // The id is random, so a part of it can serve as the mark.
         let entry = Entry { mark: to_mark(id), messages };
+        if !entry.messages.is_empty() {
+            lock(&self.unread).add(entry.mark);
+        }
         Sending { id, bytes: entry.encode(), since: last, confirms }
     }
 }

@@ -10,13 +10,18 @@
 //!
 //! The reader never starts on an empty log, but has the outbox append an entry first. So each position that a client
 //! gets has the mark of an entry, and fits no other log.
+//!
+//! The bounds also show whether the log has lost an entry of this node: one that the engine confirmed before the reader
+//! asked for them must be within them.
 
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::cursor::{Cursor, Taken};
-use super::feed::{Feed, Moment, Unreadable};
+use super::feed::{Feed, Moment, Unreadable, lock};
 use super::former::FormerLog;
-use super::outbox::RETRY_DELAY;
+use super::outbox::{Outbox, RETRY_DELAY};
+use super::unread::Unread;
 use crate::pubsub::{Broadcast, LogBounds, LogEntry};
 
 /// How often the reader checks whether a worker with a full queue has caught up.
@@ -25,6 +30,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// The first and the longest delay before the reader looks at an empty log again.
 const MIN_EMPTY_DELAY: Duration = Duration::from_millis(5);
 const MAX_EMPTY_DELAY: Duration = Duration::from_millis(500);
+
+/// How long an entry of this node may stay unread before the reader asks for the bounds.
+const MAX_UNREAD: Duration = Duration::from_secs(5);
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -40,13 +48,19 @@ pub(crate) struct Reader {
     losses: Vec<Loss>,
     /// The previous log, kept while the node reads another one from the start.
     former: Option<FormerLog>,
+    unread: Arc<Mutex<Unread>>,
+    /// When the reader last asked for the bounds.
+    asked_at: Instant,
+    /// The newest entry of these bounds, until the node has read it.
+    due: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     /// Needs the bounds, and then compares its newest entry with that of the log.
     Interrupted,
-    /// Needs the bounds, because a log that was replaced by a shorter one looks like a quiet one.
+    /// Needs the bounds, because a log that was replaced by a shorter one looks like a quiet one, or because an entry of
+    /// this node is late.
     Quiet,
     Empty,
     Reading,
@@ -75,12 +89,18 @@ pub(crate) enum Loss {
          that it keeps its data on disk and evicts nothing"
     )]
     OtherLog,
+    #[error(
+        "the broker has confirmed broadcasts that are not in its log: clients are told of a gap. This happens in a \
+         failover of Redis, or if the broker does not keep its data on disk"
+    )]
+    Confirmed,
     #[error("{0}: clients are told of a gap. Check that all nodes run the same release")]
     Unreadable(Unreadable),
 }
 
 impl Reader {
-    pub(crate) fn new(now: Instant) -> Self {
+    /// The reader of the node that has `outbox`.
+    pub(crate) fn new<C>(outbox: &Outbox<C>, now: Instant) -> Self {
         let (phase, empty_delay) = (Phase::Interrupted, MIN_EMPTY_DELAY);
         Self {
             cursor: None,
@@ -91,6 +111,9 @@ impl Reader {
             is_live: false,
             losses: Vec::new(),
             former: None,
+            unread: outbox.unread.clone(),
+            asked_at: now,
+            due: None,
         }
     }
 
@@ -104,6 +127,9 @@ impl Reader {
         if let Some(id) = self.former.take_if(|_| self.is_live).and_then(|former| former.into_notice(&feed.state())) {
             return ReadStep::Notice { id };
         }
+        if let Some(id) = self.check_unread(now) {
+            return ReadStep::Notice { id };
+        }
         match (self.phase, &self.cursor) {
             (Phase::Empty, _) => {
                 self.phase = Phase::Interrupted;
@@ -112,7 +138,10 @@ impl Reader {
             _ if now < self.not_before => ReadStep::Wait(self.not_before),
             (Phase::Reading, Some(_)) if feed.is_full() => ReadStep::Wait(now + CHECK_INTERVAL),
             (Phase::Reading, Some(cursor)) => ReadStep::Entries { after: cursor.after() },
-            _ => ReadStep::Bounds,
+            _ => {
+                (self.asked_at, self.due) = (now, None);
+                ReadStep::Bounds
+            }
         }
     }
 
@@ -124,9 +153,12 @@ impl Reader {
     pub(crate) fn handle_bounds(&mut self, bounds: LogBounds, feed: &Feed, now: Instant) {
         let is_quiet = std::mem::replace(&mut self.phase, Phase::Reading) == Phase::Quiet;
         if self.cursor.as_mut().is_some_and(|cursor| (is_quiet && cursor.is_at_end(bounds)) || cursor.resume(bounds)) {
+            self.due = Some(bounds.last);
             return;
         }
         self.forget_log(feed);
+        // The log may have dropped them. If it has lost them, it has lost entries that nodes had read, too.
+        lock(&self.unread).forget_confirmed_before(self.asked_at);
         if bounds.first > bounds.last || bounds.last == 0 {
             (self.phase, self.not_before) = (Phase::Empty, now + self.empty_delay);
             self.was_empty = true;
@@ -155,6 +187,7 @@ impl Reader {
             match cursor.take(entry) {
                 Taken::Next(entry, mark) => {
                     self.former.iter_mut().for_each(|former| former.handle_entry(offset, mark));
+                    lock(&self.unread).handle_read(mark);
                     let is_first = std::mem::take(&mut self.was_empty);
                     self.is_live |= is_first;
                     let unreadable = feed.add_entry((entry, mark), is_first, now, self.is_live.then_some(&publish));
@@ -172,6 +205,24 @@ impl Reader {
 
     pub(crate) fn handle_failure(&mut self, now: Instant) {
         (self.phase, self.not_before) = (Phase::Interrupted, now + RETRY_DELAY);
+    }
+
+    /// Returns the id of a notice if the log has lost an entry that this node had not read back.
+    fn check_unread(&mut self, now: Instant) -> Option<u64> {
+        let cursor = self.cursor.as_ref().filter(|_| self.phase != Phase::Interrupted)?;
+        let mut unread = lock(&self.unread);
+        if let Some(last) = self.due.take_if(|last| cursor.is_ready() && cursor.after() >= *last)
+            && let Some(mark) = unread.confirmed_before(self.asked_at)
+        {
+            // The notice follows all of them.
+            unread.clear();
+            self.losses.push(Loss::Confirmed);
+            return Some((u64::from(mark) << 32) ^ last);
+        }
+        if self.due.is_none() && now.checked_sub(MAX_UNREAD).and_then(|time| unread.confirmed_before(time)).is_some() {
+            self.phase = Phase::Quiet;
+        }
+        None
     }
 
     /// Forgets the entries that the node has read, because the engine now has another log.

@@ -210,9 +210,12 @@ impl LogFollower {
 
     /// Reads the log into the feed, until the adapter is closed.
     async fn read(&self, log: &Arc<Log>, workers: &Workers, subscribers: &Subscribers) {
-        let (mut reader, feed) = (Reader::new(Instant::now()), log.feed());
+        let Some(mut reader) = self.with_outbox(|outbox, now| Reader::new(outbox, now)) else { return };
+        let feed = log.feed();
         loop {
-            let result = match reader.poll_step(feed, Instant::now()) {
+            let step = reader.poll_step(feed, Instant::now());
+            reader.take_losses().iter().for_each(|loss| tracing::warn!("{loss}"));
+            let result = match step {
                 ReadStep::Wait(until) => {
                     sleep_until(until.into()).await;
                     continue;
@@ -244,7 +247,6 @@ impl LogFollower {
                     reader.handle_failure(Instant::now());
                 }
             }
-            reader.take_losses().iter().for_each(|loss| tracing::warn!("{loss}"));
             self.has_been_live.fetch_or(reader.is_live(), Ordering::Relaxed);
             self.is_live.send_if_modified(|is_live| std::mem::replace(is_live, reader.is_live()) != reader.is_live());
         }

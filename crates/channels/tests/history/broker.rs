@@ -1,4 +1,4 @@
-//! An adapter whose log a test can empty, or make refuse entries. Its reads do not notice another log.
+//! An adapter whose log a test can empty, or make refuse or lose entries. Its reads do not notice another log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +18,8 @@ pub(super) struct State {
     pub(super) entries: Vec<Bytes>,
     pub(super) is_away: bool,
     pub(super) is_full: bool,
+    /// It confirms the next entry, and does not keep it.
+    pub(super) loses_next: bool,
     is_closed: bool,
 }
 
@@ -77,7 +79,7 @@ impl SharedLog for Broker {
             if self.0.borrow().is_full {
                 return Err(AdapterError::Engine("out of memory".into()));
             }
-            self.change(|state| state.entries.push(entry));
+            self.change(|state| state.entries.extend((!std::mem::take(&mut state.loses_next)).then_some(entry)));
             Ok(())
         })
     }

@@ -49,6 +49,19 @@ fn members_are_told_of_a_gap_if_the_log_is_emptied_while_the_connection_stays() 
 }
 
 #[test]
+fn members_on_all_nodes_are_told_of_a_gap_if_a_confirmed_message_is_lost_before_any_node_has_read_it() {
+    let broker = Broker::default();
+    let (sender, other) = (ready_node(&broker), ready_node(&broker));
+    let mut clients = [&sender, &other].map(|server| server.connect("2.0.0"));
+    clients.iter_mut().for_each(|client| drop(join(client, &json!({}))));
+    broker.change(|state| state.loses_next = true);
+    block_on(sender.handle.broadcast_confirmed("chat:1", "said", json!({ "n": 1 }))).expect("a confirmation");
+    clients.iter_mut().for_each(expect_gap);
+    sender.say(2);
+    assert_eq!(clients.each_mut().map(|client| said(client).1), [2, 2]);
+}
+
+#[test]
 fn a_client_from_a_longer_log_is_told_of_a_gap_although_nobody_sends() {
     let server = ready_node(&Broker::default());
     let mut client = server.connect("2.0.0");

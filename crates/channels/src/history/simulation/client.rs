@@ -43,6 +43,8 @@ pub(super) struct Client {
     author: Option<Author>,
     /// The messages that it got since it last loaded its state.
     numbers: HashSet<u64>,
+    /// How many messages had been sent when it last loaded its state.
+    loaded_after: u64,
     link: Option<Link>,
     has_announcement: bool,
 }
@@ -71,7 +73,7 @@ impl Connection for Link {
 impl Client {
     pub(super) fn new(index: usize) -> Self {
         let (topic, numbers) = (index % TOPICS.len(), HashSet::new());
-        Self { index, topic, at: None, author: None, numbers, link: None, has_announcement: false }
+        Self { index, topic, at: None, author: None, numbers, loaded_after: 0, link: None, has_announcement: false }
     }
 
     pub(super) fn is_at(&self, node: usize) -> bool {
@@ -184,6 +186,7 @@ impl Client {
                 // The client loads its state again.
                 self.at = Some(at);
                 self.numbers.clear();
+                self.loaded_after = world.messages.len() as u64;
                 world.reach.gaps += 1;
             }
             Frame::Joined(Answer { at, .. }) => {
@@ -210,10 +213,23 @@ impl Client {
         let (index, Some(from)) = (self.index, self.at.replace(to)) else { return Err("no answer".into()) };
         let mut due =
             world.truth.between(from, to).ok_or_else(|| format!("{index} went from {from} to {to} without a gap"))?;
-        due.retain(|number| matches!(world.messages[*number as usize], (topic, author) if topic == self.topic && author != Some(index)));
+        due.retain(|number| self.is_due(*number, world));
         match due == heard.as_slice() {
             true => Ok(()),
             false => Err(format!("{index} heard {heard:?} between {from} and {to}, expected {due:?}")),
+        }
+    }
+
+    fn is_due(&self, number: u64, world: &World) -> bool {
+        let (topic, author) = world.messages[number as usize];
+        topic == self.topic && author != Some(self.index)
+    }
+
+    /// A confirmed message needs a gap if the log has lost it, even if no node had read it.
+    pub(super) fn check_confirmed(&self, number: u64, world: &World) -> Result<(), String> {
+        match self.is_due(number, world) && number >= self.loaded_after && !self.numbers.contains(&number) {
+            true => Err(format!("{} lacks the confirmed message {number}, without a gap", self.index)),
+            false => Ok(()),
         }
     }
 

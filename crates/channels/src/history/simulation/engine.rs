@@ -90,6 +90,10 @@ impl Engine {
         self.cuts += 1;
     }
 
+    pub(super) fn has_dropped(&self) -> bool {
+        self.dropped > 0
+    }
+
     pub(super) fn recover(&mut self) {
         self.is_away = false;
     }

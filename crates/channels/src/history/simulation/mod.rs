@@ -53,9 +53,11 @@ enum Fault {
     NoTimer,
     /// A replay is not resumed when its client has read.
     NeverDrains,
+    /// A node does not tell the others of entries that the log has lost.
+    NoNotice,
 }
 
-const FAULTS: [Fault; 8] = [
+const FAULTS: [Fault; 9] = [
     Fault::ForgetsAuthor,
     Fault::EagerHeartbeat,
     Fault::HidesGap,
@@ -64,6 +66,7 @@ const FAULTS: [Fault; 8] = [
     Fault::ReadsForEver,
     Fault::NoTimer,
     Fault::NeverDrains,
+    Fault::NoNotice,
 ];
 
 /// State that all parts of the simulation share.
@@ -177,6 +180,12 @@ fn run(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Result<Reac
     engine.iter_mut().for_each(Engine::recover);
     pass_quiet_time(engine.as_mut(), &mut nodes, &mut clients, world)?;
     clients.iter_mut().try_for_each(|client| client.check_all_heard(world))?;
+    // A second loss can take the notice of the first. A node that is behind a drop cannot tell it from a loss.
+    if engine.is_some_and(|engine| !engine.has_dropped()) && world.reach.lost_ends + world.reach.flushes <= 1 {
+        for number in nodes.iter().flat_map(|node| &node.confirmed) {
+            clients.iter().try_for_each(|client| client.check_confirmed(*number, world))?;
+        }
+    }
     Ok(world.reach)
 }
 

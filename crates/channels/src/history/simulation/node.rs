@@ -17,7 +17,10 @@ pub(super) struct Worker {
 pub(super) struct Node {
     pub(super) feed: Feed,
     pub(super) workers: Vec<Worker>,
-    outbox: Outbox<()>,
+    /// It reports the number of each message.
+    outbox: Outbox<u64>,
+    /// The messages that the engine has confirmed while this node was ready.
+    pub(super) confirmed: Vec<u64>,
     reader: Reader,
     session: Session,
     reads_since: Option<Instant>,
@@ -41,11 +44,13 @@ impl Node {
         let feed = Feed::new(patterns, own_mark, world.context.clone());
         let workers: Vec<_> = (0..world.random.within(1..4)).map(|_| Worker::default()).collect();
         feed.start(workers.len());
+        let outbox = Outbox::new(history.max_age, world.now);
         Self {
             feed,
             workers,
-            outbox: Outbox::new(history.max_age, world.now),
-            reader: Reader::new(world.now),
+            reader: Reader::new(&outbox, world.now),
+            outbox,
+            confirmed: Vec::new(),
             session: Session::default(),
             reads_since: None,
             has_engine,
@@ -61,7 +66,7 @@ impl Node {
         if self.has_engine {
             let envelope = Envelope::encode("", &topic, &event, Payload::empty().borrow(), usize::MAX);
             let message = self.feed.prepare(envelope.expect("it is small"), except, world.moment());
-            return self.outbox.push(message, (), world.now).expect("there is room");
+            return self.outbox.push(message, number, world.now).expect("there is room");
         }
         let message = (self.feed.patterns().find(&topic).expect("it has one"), &topic, &*event, Payload::empty());
         let appended = self.feed.append(message, except, world.moment(), |broadcast| {
@@ -79,7 +84,10 @@ impl Node {
     fn send(&mut self, engine: &mut Engine, world: &mut World) -> bool {
         match self.outbox.poll_step(world.now, || world.random.next()) {
             SendStep::Append { id, entry, .. } => match engine.append(id, &entry, world) {
-                true => drop(self.outbox.handle_confirmed(world.now)),
+                true => {
+                    let confirmed = self.outbox.handle_confirmed(world.now);
+                    self.confirmed.extend(confirmed.into_iter().filter(|_| self.reader.is_live()));
+                }
                 false => self.outbox.handle_failure(world.now),
             },
             SendStep::GiveUp(_) => {}
@@ -93,6 +101,7 @@ impl Node {
         match self.reader.poll_step(&self.feed, now) {
             ReadStep::Wait(_) => return false,
             ReadStep::Fill => self.outbox.request_entry(now),
+            ReadStep::Notice { .. } if world.has(Fault::NoNotice) => {}
             ReadStep::Notice { id } => self.outbox.request_notice(id),
             ReadStep::Bounds => match engine.bounds() {
                 Some(bounds) => self.reader.handle_bounds(bounds, &self.feed, now),
