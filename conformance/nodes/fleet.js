@@ -204,9 +204,9 @@ export class Speaker {
     for (const socket of this.#sockets) socket.disconnect();
   }
 
-  /** @param {string} topic @param {number} n */
-  say(topic, n) {
-    return answered(this.#channels.get(topic).push("say", { n }, CONFIRMED_WITHIN));
+  /** @param {string} topic @param {number} n @param {string} [text] */
+  say(topic, n, text) {
+    return answered(this.#channels.get(topic).push("say", { n, text }, CONFIRMED_WITHIN));
   }
 
   /**

@@ -1,11 +1,16 @@
-// A TCP relay on this machine, whose connections a test can cut.
+// A TCP relay on this machine, whose connections a test can cut or slow down.
 
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
+import { Transform } from "node:stream";
 
 /** @typedef {import("node:net").Socket} TcpSocket */
 
 export class Relay {
+  /** The speed of new connections, in each direction. */
+  bytesPerSecond = Infinity;
+  /** The number of bytes that clients have sent on slow connections. */
+  sentBytes = 0;
   /** @type {Set<TcpSocket>} */
   #sockets = new Set();
   /** @type {"open" | "closed" | "silent"} */
@@ -65,9 +70,22 @@ export class Relay {
     if (this.#state !== "open") return;
     const server = connect({ port: this.target, host: "127.0.0.1", noDelay: true });
     this.#keep(server);
-    client.pipe(server).pipe(client);
+    if (this.bytesPerSecond === Infinity) {
+      client.pipe(server).pipe(client);
+    } else {
+      client.pipe(this.#slowLink()).pipe(server).pipe(this.#slowLink()).pipe(client);
+      client.on("data", (data) => {
+        this.sentBytes += data.length;
+      });
+    }
     client.on("close", () => this.#state === "silent" || server.destroy());
     server.on("close", () => this.#state === "silent" || client.destroy());
+  }
+
+  #slowLink() {
+    return new Transform({
+      transform: (data, _, pass) => setTimeout(pass, (1000 * data.length) / this.bytesPerSecond, null, data),
+    });
   }
 
   /** @param {TcpSocket} socket */

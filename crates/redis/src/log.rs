@@ -2,14 +2,16 @@
 //! waits in Redis until there is an entry, and delays all later commands on its connection: so it has a connection of
 //! its own.
 
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use redis::Value;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
 use wingbeat_engine::{Calls, Fault};
 
+use crate::dial::TIMEOUT;
 use crate::server::Servers;
 
 const APPEND: &str = include_str!("append.lua");
@@ -17,11 +19,18 @@ const APPEND: &str = include_str!("append.lua");
 /// How long the script recognises an entry that is appended again.
 const DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
 
-/// The maximum number of entries in one read.
-const BATCH: u32 = 64;
+/// How long an append may be under way. The script refuses it later, for example after Redis was frozen, because it may
+/// no longer recognise an earlier attempt. A node repeats an append for 45 s; together that is within the window.
+const MAX_DELAY: Duration = Duration::from_secs(60);
 
-/// How long Redis waits for an entry before it reports that there is none. This must be shorter than the timeout of a
-/// command.
+/// The maximum number of entries in one read.
+const MAX_BATCH: u32 = 64;
+
+/// A read asks for twice as many entries after one that was faster. It asks for one after an error, because on a slow
+/// link many large entries never arrive in time.
+const FAST_READ: Duration = Duration::from_millis(500);
+
+/// How long Redis waits for an entry before it reports that there is none.
 const BLOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An entry as Redis returns it: its id, and the field with its value.
@@ -41,29 +50,49 @@ pub(crate) struct RedisLog {
     limits: LogLimits,
     /// The newest item of the index at the last read.
     newest: Arc<Mutex<Option<Indexed>>>,
+    /// The number of entries that the next read asks for.
+    batch: Arc<AtomicU32>,
+    /// When the last append was answered, and the time of Redis in this answer, in milliseconds.
+    clock: Mutex<Option<(Instant, u64)>>,
 }
 
 impl RedisLog {
     pub(crate) fn new(calls: Calls<Servers>, limits: LogLimits) -> Self {
-        Self { calls, limits, newest: Arc::default() }
+        Self { calls, limits, newest: Arc::default(), batch: Arc::new(MAX_BATCH.into()), clock: Mutex::default() }
     }
 
     fn key(&self, part: &str) -> String {
         self.calls.engine().names.log(part)
     }
-}
 
-impl SharedLog for RedisLog {
-    fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>> {
+    /// Runs the script. Returns `false` if it has refused the entry as late, as it does until the clock is known.
+    async fn try_append(&self, id: u64, entry: &[u8]) -> Result<bool, AdapterError> {
+        let deadline = lock(&self.clock).map_or(0, |(since, time)| time + millis(since.elapsed() + MAX_DELAY));
         let mut command = redis::cmd("EVAL");
         command.arg(APPEND).arg(4);
         command.arg(self.key(&format!("id:{id:x}"))).arg(self.key("state"));
         command.arg(self.key("entries")).arg(self.key("index"));
-        command.arg(&entry[..]).arg(millis(self.limits.max_age)).arg(self.limits.max_bytes);
-        command.arg(millis(DUPLICATE_WINDOW));
-        Box::pin(self.calls.call(move |mut connection| async move {
-            command.exec_async(&mut connection.commands).await.map_err(|error| connection.handle_error(error))
-        }))
+        command.arg(entry).arg(millis(self.limits.max_age)).arg(self.limits.max_bytes);
+        command.arg(millis(DUPLICATE_WINDOW)).arg(deadline);
+        let call = self.calls.call(move |mut connection| async move {
+            command.query_async(&mut connection.commands).await.map_err(|error| connection.handle_error(error))
+        });
+        let time: u64 = call.await?;
+        *lock(&self.clock) = Some((Instant::now(), time));
+        Ok(time <= deadline)
+    }
+}
+
+impl SharedLog for RedisLog {
+    fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>> {
+        Box::pin(async move {
+            if lock(&self.clock).is_none() {
+                // This only asks for the time.
+                self.try_append(id, &[]).await?;
+            }
+            let is_in_time = self.try_append(id, &entry).await?;
+            is_in_time.then_some(()).ok_or_else(|| AdapterError::Engine("the clock of Redis has jumped ahead".into()))
+        })
     }
 
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
@@ -82,23 +111,27 @@ impl SharedLog for RedisLog {
     }
 
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
-        let newest = self.newest.clone();
+        let (newest, next_batch) = (self.newest.clone(), self.batch.clone());
+        let batch = next_batch.swap(1, Ordering::Relaxed);
         // A read from the start continues nothing.
-        let known = newest.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| after > 0);
+        let known = lock(&newest).clone().filter(|_| after > 0);
         let mut commands = redis::pipe();
-        commands.cmd("XREAD").arg("BLOCK").arg(millis(BLOCK_TIMEOUT)).arg("COUNT").arg(BATCH);
+        commands.cmd("XREAD").arg("BLOCK").arg(millis(BLOCK_TIMEOUT)).arg("COUNT").arg(batch);
         commands.arg("STREAMS").arg(self.key("entries")).arg(format!("{after}-0"));
         // Redis runs these right after the read. A log that was emptied starts at 1 again, and the connection stays.
         commands.cmd("XREVRANGE").arg(self.key("index")).arg("+").arg("-").arg("COUNT").arg(1);
         let start = known.as_ref().map_or("-", |(id, _)| id);
         commands.cmd("XRANGE").arg(self.key("index")).arg(start).arg("+").arg("COUNT").arg(1);
         Box::pin(self.calls.call(move |connection| async move {
-            let mut reader = connection.take_reader().await?;
+            let (mut reader, begun) = (connection.take_reader().await?, Instant::now());
+            reader.set_response_timeout(BLOCK_TIMEOUT + TIMEOUT);
             let (streams, mut last, found): (Streams, Vec<Indexed>, Vec<Indexed>) =
                 commands.query_async(&mut reader).await.map_err(|error| connection.handle_error(error))?;
             // A cancelled read never gets here. That drops its connection, on which the response may still arrive.
             connection.keep_reader(reader);
-            *newest.lock().unwrap_or_else(PoisonError::into_inner) = last.pop();
+            let factor = if begun.elapsed() < FAST_READ { 2 } else { 1 };
+            next_batch.store(MAX_BATCH.min(factor * batch), Ordering::Relaxed);
+            *lock(&newest) = last.pop();
             // An item with a later id only means that the known one has expired.
             if let Some(known) =
                 known.filter(|known| found.first().is_none_or(|found| found.0 == known.0 && found != known))
@@ -109,6 +142,10 @@ impl SharedLog for RedisLog {
             entries.map(|(id, (_, entry))| Ok(LogEntry { offset: offset(&id)?, entry: entry.into() })).collect()
         }))
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn millis(duration: Duration) -> u64 {

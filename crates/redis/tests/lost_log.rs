@@ -1,9 +1,13 @@
-//! Tests a log that Redis loses while the connections stay.
+//! Tests a log that Redis loses while the connections stay, and an append that Redis runs late.
 
+use redis::Value;
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::Redis;
 
 use crate::node::{Node, run};
+
+/// An item of Redis' slow log, with the words of the command.
+type Logged = (Value, Value, Value, Vec<Vec<u8>>, Value, Value);
 
 #[tokio::test]
 async fn a_read_fails_once_rather_than_continue_with_another_log() {
@@ -20,5 +24,31 @@ async fn a_read_fails_once_rather_than_continue_with_another_log() {
         }
         assert!(log.read(2).await.is_err(), "{loss}");
         assert_eq!(log.read(0).await.expect("entries").len(), 3);
+    }
+}
+
+#[tokio::test]
+async fn an_append_expires_before_redis_forgets_its_earlier_attempts() {
+    let Some(server) = Server::redis("slowlog-log-slower-than 0") else { return };
+    let node = Node::start(Redis::connect(server.url()));
+    node.append(1).await;
+    let logged: Vec<Logged> = run(&server, "SLOWLOG GET 100").expect("a log");
+    let words = logged.into_iter().map(|item| item.3).find(|words| words[0] == b"EVAL").expect("an append");
+    let mut words: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word)).collect();
+    let deadline: u64 = words.pop().expect("arguments").parse().expect("a time");
+    let (seconds, _): (u64, u64) = run(&server, "TIME").expect("the time");
+    // Redis knows an id for 120 s, and a node repeats an append for 45 s.
+    assert!(deadline / 1_000 < seconds + 120 - 45, "{deadline} at {seconds}");
+
+    run::<()>(&server, &format!("DEL {}", words[3])).expect("Redis forgets the id");
+    let mut connection = redis::Client::open(server.url()).and_then(|client| client.get_connection()).expect("open");
+    for (deadline, expected) in [(1_000 * seconds - 1, 1), (deadline, 2)] {
+        let mut append = redis::cmd("EVAL");
+        append
+            .arg(include_str!("../src/append.lua"))
+            .arg(words[2..].iter().map(|word| word.as_bytes()).collect::<Vec<_>>())
+            .arg(deadline);
+        append.exec(&mut connection).expect("the script runs");
+        assert_eq!(node.last_offset().await, expected);
     }
 }

@@ -1,5 +1,5 @@
-//! Tests what a node logs about the settings of Redis, about several servers, and when it flushes. The test captures
-//! the log of the whole process, so it must stay the only one in this program.
+//! Tests what a node logs about the settings of Redis, about several servers, when it flushes, and when Redis is full.
+//! The test captures the log of the whole process, so it must stay the only one in this program.
 
 #[expect(dead_code, reason = "the other tests use the rest")]
 mod node;
@@ -7,8 +7,10 @@ mod node;
 use std::sync::Mutex;
 use std::{io, mem};
 
+use serde_json::json;
 use tracing::Level;
-use wingbeat_channels::pubsub::Adapter as _;
+use wingbeat_channels::pubsub::{Adapter as _, BroadcastError};
+use wingbeat_channels::{Config, Endpoint, History, not_found};
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::Redis;
 
@@ -75,4 +77,29 @@ async fn a_node_warns_of_what_is_wrong_and_of_nothing_else() {
     })
     .await;
     assert!(!log.contains("maxmemory-policy"), "a warning is not repeated: {log}");
+
+    a_full_redis_is_one_warning_and_so_is_a_broadcast_that_is_given_up(&server).await;
+}
+
+/// This takes the 45 s for which a node tries to append a broadcast.
+async fn a_full_redis_is_one_warning_and_so_is_a_broadcast_that_is_given_up(server: &Server) {
+    let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
+    let config = config.with_secret_key_base("a secret of the tests, long enough");
+    let endpoint = Endpoint::new(config).with_history("chat:*", History::new());
+    let endpoint = endpoint.with_adapter(Redis::connect(server.url()));
+    let handle = endpoint.handle();
+    let _running = endpoint.start(not_found()).expect("it starts");
+    handle.ready().await;
+    run::<()>(server, "CONFIG SET maxmemory 1").expect("it is allowed");
+    let given_up = handle.broadcast_confirmed("chat:1", "said", json!({})).await;
+    assert!(matches!(given_up, Err(BroadcastError::Unconfirmed)), "{given_up:?}");
+    assert_eq!((handle.stats().broadcasts_given_up, handle.is_broker_available(), handle.is_ready()), (1, false, true));
+
+    run::<()>(server, "CONFIG SET maxmemory 0").expect("it is allowed");
+    handle.broadcast_confirmed("chat:1", "said", json!({})).await.expect("there is room again");
+    let log = take_log();
+    let [refused, given_up, accepted] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 3 lines: {log}") };
+    assert!(refused.contains("the broker refuses the log") && refused.contains("maxmemory"), "{log}");
+    assert!(given_up.contains("giving up broadcasts") && given_up.contains("total=1"), "{log}");
+    assert!(accepted.contains("accepts the log of the cluster again"), "{log}");
 }

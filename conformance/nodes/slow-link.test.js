@@ -1,0 +1,57 @@
+// Tests large messages of topics with history on a node whose link to the broker is slow.
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+
+import { Cluster } from "./cluster.js";
+import { ENGINES, Engine } from "./engines.js";
+import { Listener, Speaker } from "./fleet.js";
+import { Relay } from "./relay.js";
+
+/** 2 Mbit/s. */
+const BYTES_PER_SECOND = 250_000;
+const TOPIC = "log:slow";
+
+const limit = { timeout: 120_000 };
+
+/** Starts a node with a fast link and one with a slow link. Each has a speaker and a listener. */
+async function start(t, name) {
+  const engine = await Engine.start(t, name);
+  const relay = await Relay.start(t, Number(new URL(engine.url).port));
+  relay.bytesPerSecond = BYTES_PER_SECOND;
+  const side = async (url) => {
+    const { address } = (await Cluster.start(t, 1, name, url)).nodes[0];
+    const [listener, speaker] = [new Listener(0, address, TOPIC), await Speaker.start(address, [TOPIC])];
+    t.after(() => {
+      listener.leave();
+      speaker.disconnect();
+    });
+    await listener.joined;
+    return { listener, speaker };
+  };
+  return { relay, fast: await side(engine.url), slow: await side(`${name}://${relay.address}`) };
+}
+
+describe("on a slow link", { concurrency: true }, () => {
+  for (const { name, skip } of ENGINES) {
+    test(`a node sends each large message to ${name} once`, { skip, ...limit }, async (t) => {
+      const { relay, fast, slow } = await start(t, name);
+      const [count, text] = [3, "x".repeat(700_000)];
+      for (let n = 1; n <= count; n += 1) await slow.speaker.say(TOPIC, n, text);
+      for (const { listener } of [fast, slow]) {
+        await listener.hears(count);
+        assert.equal(listener.fault(count), undefined);
+      }
+      assert.ok(relay.sentBytes < (count + 1) * text.length, `the node has sent ${relay.sentBytes} bytes`);
+    });
+
+    test(`a node reads a burst of large messages from ${name}`, { skip, ...limit }, async (t) => {
+      const { fast, slow } = await start(t, name);
+      const [count, text] = [25, "x".repeat(200_000)];
+      for (let n = 1; n <= count; n += 1) await fast.speaker.say(TOPIC, n, text);
+      await slow.speaker.say(TOPIC, count + 1);
+      await slow.listener.hears(count + 1);
+      assert.equal(slow.listener.fault(count + 1), undefined);
+    });
+  }
+});
