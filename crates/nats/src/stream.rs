@@ -74,9 +74,12 @@ impl Stream {
         };
         let Info { mut config, state, cluster, .. } = Info::deserialize(&described)?;
         let (mut updated, mut problems) = (self.updated(&config), Vec::new());
-        // A single server of NATS 2.9 accepts more replicas, and then loses the stream when it restarts.
-        if cluster.and_then(|cluster| cluster.name).is_none() {
-            updated.num_replicas = config.num_replicas;
+        match cluster.filter(|cluster| cluster.name.is_some()) {
+            // A single server of NATS 2.9 accepts more replicas, and then loses the stream when it restarts.
+            None => updated.num_replicas = config.num_replicas,
+            // The server that answers then may be behind, which would look like a loss.
+            Some(cluster) if cluster.leader.is_none() => return Err("the stream has no leader".into()),
+            Some(_) => {}
         }
         if updated != config {
             match update(jetstream, described["config"].take(), &updated).await {
