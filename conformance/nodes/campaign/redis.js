@@ -124,8 +124,16 @@ function commonParts(leader) {
  */
 async function replace(leader, begin) {
   const old = await leader();
-  await eventually("a failover begins", () => begin(old));
-  await eventually("another server is the primary", async () => (await leader()) !== old);
+  let begunAt = -Infinity;
+  await eventually("another server is the primary", async () => {
+    if ((await leader()) !== old) return true;
+    // Redis can accept a failover and then abort it, for example if no replica is fit.
+    if (performance.now() > begunAt + 5 * DOWN_AFTER) {
+      await begin(old);
+      begunAt = performance.now();
+    }
+    return false;
+  });
 }
 
 /** Starts a server with the settings that docs/guide/nodes.md asks for. @param {Server} server @param {string[]} config */
