@@ -14,7 +14,7 @@ use super::request::{HistoryRequest, Recovery, RecoveryState};
 use super::state::HistoryId;
 use crate::pubsub::{Broadcast, Member, MemberIndex, Registry, SubscriberId};
 
-/// The number of missed messages that are sent before the server checks whether the client reads them.
+/// The number of missed messages that are fetched at once.
 const MESSAGES_PER_STEP: usize = 64;
 
 /// The connection of the member that a [`Replay`] is for.
@@ -91,16 +91,22 @@ impl Replay<'_> {
         let Self { feed, progress, topic, member, .. } = *self;
         let Some(Standing::Behind { mut heard, author }) = progress.standing(topic, member.id) else { return };
         let Some(history) = feed.patterns().find(topic) else { return };
-        let standing = loop {
+        let standing = 'replay: loop {
             let Some(delivered) = progress.delivered(feed) else { break Some(Standing::Paused) };
             let missed = feed.state().between(history, topic, (heard.place, delivered), MESSAGES_PER_STEP);
             match missed {
                 Some(missed) if missed.is_empty() => break None,
                 _ if client.is_congested() => break Some(Standing::Behind { heard, author }),
                 Some(missed) => {
-                    heard = missed.last().and_then(Broadcast::as_logged).map_or(delivered, |logged| logged.position);
-                    if !missed.iter().filter(|missed| self.may_get(missed, author)).all(|missed| client.send(missed)) {
-                        break Some(Standing::Paused);
+                    for broadcast in &missed {
+                        // A few large messages are enough to fill the output.
+                        if client.is_congested() {
+                            break 'replay Some(Standing::Behind { heard, author });
+                        }
+                        heard = broadcast.as_logged().map_or(delivered, |logged| logged.position);
+                        if self.may_get(broadcast, author) && !client.send(broadcast) {
+                            break 'replay Some(Standing::Paused);
+                        }
                     }
                 }
                 None => {

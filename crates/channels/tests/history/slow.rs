@@ -42,6 +42,17 @@ fn broadcasts_that_are_not_logged_do_not_wait_for_a_replay() {
 }
 
 #[test]
+fn a_replay_of_large_messages_does_not_overflow_the_output() {
+    let (server, pad) = (serve(History::new()), "x".repeat(400_000));
+    for number in 0..60 {
+        server.handle.broadcast("chat:1", "said", json!({ "n": number, "pad": pad })).expect("room");
+    }
+    let mut client = server.connect("2.0.0");
+    assert_eq!(join(&mut client, &json!({ "last": 60 }))["missed"], 60);
+    (0..60).for_each(|number| assert_eq!(said(&mut client).1, number));
+}
+
+#[test]
 fn a_client_is_told_of_a_gap_if_the_log_is_lost_during_its_replay() {
     let broker = Broker::default();
     let endpoint =
