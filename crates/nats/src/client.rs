@@ -155,10 +155,11 @@ fn connect_error(error: async_nats::ConnectError) -> ConnectError {
         Authentication | AuthorizationViolation | Configuration | ServerParse | Tls => {
             ConnectError::Refused(error.into())
         }
-        // Such a server waits for the client, and the client for the server.
-        ConnectErrorKind::TimedOut => ConnectError::Unreachable(
-            format!("{error}; if the server has handshake_first, the URL needs ?handshake_first").into(),
-        ),
+        // Such a server waits for the client, and the client for the server, until one of them gives up.
+        kind if kind == ConnectErrorKind::TimedOut || error.to_string().contains("expected INFO") => {
+            let hint = "if the server has handshake_first, the URL needs ?handshake_first";
+            ConnectError::Unreachable(format!("{error}; {hint}").into())
+        }
         _ if is_invalid => ConnectError::Refused(error.into()),
         _ => ConnectError::Unreachable(error.into()),
     }
