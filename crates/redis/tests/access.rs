@@ -8,7 +8,7 @@ use wingbeat_redis::Redis;
 use crate::node::{Folder, Node};
 
 /// The permissions that docs/guide/nodes.md recommends, without those that it calls optional.
-const RIGHTS: &str = "user default off
+const RIGHTS: &str = "user default off ~* +@all
 user shop on >secret ~wingbeat:{shop}:* resetchannels &wingbeat:{shop}:* +@all -@admin -@dangerous";
 
 #[tokio::test]
@@ -17,7 +17,9 @@ async fn the_rights_of_the_guide_are_enough() {
     let url = server.url();
     let connect = || Redis::connect(&url).with_cluster("shop").with_user("shop", "secret");
     a_log_keeps_its_order(connect).await;
+    let last = Node::start(connect()).last_offset().await;
     a_node_serves_alone_and_comes_back(&mut server, connect).await;
+    assert_eq!(Node::start(connect()).last_offset().await, last, "Redis may load its own file when it restarts");
     assert_eq!(start(connect().with_cluster("other")), Ok(false), "a cluster is its own");
 }
 
