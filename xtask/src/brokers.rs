@@ -1,9 +1,12 @@
-//! Runs the tests of the adapters with a current NATS and Valkey. The other steps use the system's brokers, which are
-//! years older. The current ones are unpacked in `target/brokers`; remove this folder to get newer ones.
+//! Runs the tests of the adapters, and the campaign of faults, with a current NATS and Valkey. The other steps use the
+//! system's brokers, which are years older. The current ones are unpacked in `target/brokers`; remove this folder to
+//! get newer ones.
 
 use std::path::Path;
 use std::{env, fs};
 
+use crate::conformance::REFERENCE_APP;
+use crate::install;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
@@ -16,19 +19,29 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let programs = folder.join("bin");
     fs::create_dir_all(&programs)?;
     // The tests look for these names in PATH.
-    for (name, install) in [("nats-server", nats as Install), ("redis-server", valkey)] {
+    for (name, download) in [("nats-server", nats as Install), ("redis-server", valkey)] {
         let program = programs.join(name);
         if !program.exists() {
-            install(workspace, &folder, &program).map_err(|error| {
+            download(workspace, &folder, &program).map_err(|error| {
                 Failure(format!("{error}\nplease put a current server at {}: the tests need it", program.display()))
             })?;
         }
     }
     let inherited = env::var_os("PATH").unwrap_or_default();
     let path = env::join_paths([programs].into_iter().chain(env::split_paths(&inherited)));
+    let path = path.map_err(|error| Failure(error.to_string()))?;
     let mut test = workspace.cargo(["test", "--tests", "--all-features", "--locked", "--no-fail-fast"]);
     test.args(["-p", "wingbeat-nats", "-p", "wingbeat-redis"]);
-    let output = workspace.run(test.env("PATH", path.map_err(|error| Failure(error.to_string()))?))?;
+    let mut output = workspace.run(test.env("PATH", &path))?;
+
+    install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
+    let app = workspace.build(REFERENCE_APP)?;
+    for setup in ["nats", "sentinel", "cluster"] {
+        let mut campaign = workspace.command("node");
+        campaign.args(["--test", "--test-force-exit", "conformance/nodes/campaign/campaign.test.js"]);
+        campaign.env("PATH", &path).env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_CAMPAIGN_SETUP", setup);
+        output += &workspace.run(&mut campaign)?;
+    }
     Ok(Tally::of(&output))
 }
 

@@ -43,7 +43,7 @@ enum Command {
         /// Run only these steps; --list prints their names.
         #[arg(value_name = "STEP")]
         only: Vec<String>,
-        /// Run all cases of Autobahn, each fuzz target for a minute, and the adapters with current brokers.
+        /// Run all cases of Autobahn, each fuzz target for a minute, and the tests with current brokers.
         #[arg(long)]
         all: bool,
         /// Print the names of the steps, and exit.

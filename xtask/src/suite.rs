@@ -109,12 +109,12 @@ const TESTS: Lane = lane(&[
     },
     Step {
         name: "nodes",
-        about: "several nodes on NATS and Redis: deploys and kills; --all runs a large deploy and a campaign",
+        about: "several nodes on NATS and Redis: deploys and kills; --all runs a large deploy",
         run: conformance::nodes,
     },
     Step {
         name: "brokers",
-        about: "only with --all: the tests of the adapters with a current NATS and Valkey",
+        about: "only with --all: the adapters and a campaign of faults, with a current NATS and Valkey",
         run: brokers::check,
     },
     Step {

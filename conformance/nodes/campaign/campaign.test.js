@@ -18,7 +18,7 @@ const SETUPS = {
   cluster: { engine: "redis", start: startCluster },
 };
 
-const { WINGBEAT_ALL, WINGBEAT_CAMPAIGN_SETUP: chosen, WINGBEAT_CAMPAIGN_SEED, WINGBEAT_CAMPAIGN_SECONDS } = process.env;
+const { WINGBEAT_CAMPAIGN_SETUP: chosen, WINGBEAT_CAMPAIGN_SEED, WINGBEAT_CAMPAIGN_SECONDS } = process.env;
 const seed = Number(WINGBEAT_CAMPAIGN_SEED ?? randomInt(2 ** 31));
 const seconds = Number(WINGBEAT_CAMPAIGN_SECONDS ?? 60);
 assert.ok(Number.isInteger(seed), "expected a whole number in WINGBEAT_CAMPAIGN_SEED");
@@ -29,8 +29,7 @@ assert.ok(!chosen || chosen in SETUPS, `expected one of ${Object.keys(SETUPS)} i
 const RESERVE = 300;
 
 for (const [name, { engine, start }] of Object.entries(SETUPS)) {
-  const isWanted = chosen ? chosen === name : WINGBEAT_ALL;
-  const skip = isWanted ? ENGINES.find((one) => one.name === engine).skip : "needs --all or WINGBEAT_CAMPAIGN_SETUP";
+  const skip = chosen === name ? ENGINES.find((one) => one.name === engine).skip : "needs WINGBEAT_CAMPAIGN_SETUP";
   test(`histories keep their promise under faults: ${name}`, { skip, timeout: (seconds + RESERVE) * 1_000 }, async (t) => {
     const log = (line) => console.log(`${new Date().toISOString()} ${name}: ${line}`);
     log(`seed ${seed}, ${seconds} s`);
