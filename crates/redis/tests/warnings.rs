@@ -35,6 +35,16 @@ fn take_log() -> String {
     String::from_utf8(mem::take(&mut *LOG.lock().expect("no panic"))).expect("text")
 }
 
+async fn take_log_until(text: &str) -> String {
+    let mut log = String::new();
+    eventually(&format!("the log says {text}"), async || {
+        log += &take_log();
+        log.contains(text).then_some(())
+    })
+    .await;
+    log
+}
+
 /// The warnings and errors of a node that starts with these URLs.
 fn start(urls: &str) -> String {
     let _node = Node::start(Redis::connect(urls));
@@ -70,12 +80,7 @@ async fn a_node_warns_of_what_is_wrong_and_of_nothing_else() {
     let log = take_log();
     assert!(log.contains("expected maxmemory-policy noeviction, Redis has allkeys-lru"), "{log}");
     run::<()>(&cache, "CLIENT KILL TYPE pubsub").expect("the node is disconnected");
-    let mut log = String::new();
-    eventually("the node reconnects", async || {
-        log += &take_log();
-        log.contains("connected again").then_some(())
-    })
-    .await;
+    let log = take_log_until("connected again").await;
     assert!(!log.contains("maxmemory-policy"), "a warning is not repeated: {log}");
 
     a_full_redis_is_one_warning_and_so_is_a_broadcast_that_is_given_up(&server).await;
@@ -97,9 +102,9 @@ async fn a_full_redis_is_one_warning_and_so_is_a_broadcast_that_is_given_up(serv
 
     run::<()>(server, "CONFIG SET maxmemory 0").expect("it is allowed");
     handle.broadcast_confirmed("chat:1", "said", json!({})).await.expect("there is room again");
-    let log = take_log();
-    let [refused, given_up, accepted] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 3 lines: {log}") };
+    // A full Redis refuses some reads, too, and the outage ends with the next one.
+    let log = take_log_until("accepts the log of the cluster again").await;
+    let [refused, given_up, _] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 3 lines: {log}") };
     assert!(refused.contains("the broker refuses the log") && refused.contains("maxmemory"), "{log}");
     assert!(given_up.contains("giving up broadcasts") && given_up.contains("total=1"), "{log}");
-    assert!(accepted.contains("accepts the log of the cluster again"), "{log}");
 }
