@@ -30,7 +30,7 @@ const WHOLE: (u8, bool) = (2, true);
 const FIRST: (u8, bool) = (2, false);
 const LAST: (u8, bool) = (0, true);
 
-/// What it is, the number of connections, and what each of them sends.
+/// The name of a load, its number of connections, and a function that sends the frames of one connection.
 type Load = (&'static str, usize, fn(&Tape));
 
 const LOADS: [Load; 4] = [

@@ -26,11 +26,11 @@ const MAX_DELAY: Duration = Duration::from_secs(60);
 /// The maximum number of entries in one read.
 const MAX_BATCH: u32 = 64;
 
-/// A read asks for twice as many entries after one that was faster. It asks for one after an error, because on a slow
-/// link many large entries never arrive in time.
+/// If a read takes less than this, the next read asks for twice as many entries. After an error it asks for one entry,
+/// because on a slow link many large entries never arrive in time.
 const FAST_READ: Duration = Duration::from_millis(500);
 
-/// How long Redis waits for an entry before it reports that there is none.
+/// The timeout of a blocking read. Redis then returns no entries.
 const BLOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An entry as Redis returns it: its id, and the field with its value.

@@ -31,7 +31,7 @@ const MAX_ENTRY_SPAN: Duration = Duration::from_secs(1);
 /// How long the engine may take to confirm an entry. After that the node sends it again with the same id.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// An entry gets a second more for each of these. On a slow link, its copy would only delay the answer.
+/// The slowest link that the timeout of a large entry allows for. An earlier retry would only delay the answer.
 const BYTES_PER_SECOND: usize = 64 << 10;
 
 /// The delay after an error of the engine.

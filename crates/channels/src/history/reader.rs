@@ -157,7 +157,7 @@ impl Reader {
             return;
         }
         self.forget_log(feed);
-        // The log may have dropped them. If it has lost them, it has lost entries that nodes had read, too.
+        // The log may have dropped unread entries as too old. That is no loss, so they need no notice.
         lock(&self.unread).forget_confirmed_before(self.asked_at);
         if bounds.first > bounds.last || bounds.last == 0 {
             (self.phase, self.not_before) = (Phase::Empty, now + self.empty_delay);
@@ -214,7 +214,7 @@ impl Reader {
         if let Some(last) = self.due.take_if(|last| cursor.is_ready() && cursor.after() >= *last)
             && let Some(mark) = unread.confirmed_before(self.asked_at)
         {
-            // The notice follows all of them.
+            // The notice comes after all unread entries, so it covers their loss, too.
             unread.clear();
             self.losses.push(Loss::Confirmed);
             return Some((u64::from(mark) << 32) ^ last);

@@ -7,7 +7,7 @@ use wingbeat_websocket::{MessageKind, RawFrame};
 use super::payloads::{Payloads, Place};
 use crate::record::{Frame, Message, Origin, Side, Timestamp};
 
-/// What the allocator adds to each allocation.
+/// The allocator's overhead for each allocation.
 pub(super) const ALLOCATION_BYTES: usize = 16;
 
 /// A stored frame.
