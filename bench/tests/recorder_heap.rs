@@ -22,7 +22,8 @@ fn open(recorder: &Recorder) -> Tape {
 
 fn send(tape: &Tape, (opcode, fin): (u8, bool), bytes: usize) {
     let (payload, payload_bytes) = (&vec![0; bytes], bytes as u64);
-    let frame = RawFrame { fin, reserved: 0, opcode, mask: None, payload_bytes, header_bytes: 2, payload };
+    let header_bytes = if bytes < 126 { 2 } else { 4 };
+    let frame = RawFrame { fin, reserved: 0, opcode, mask: None, payload_bytes, header_bytes, payload };
     tape.frame(Side::Server, Timestamp::now(), &frame);
 }
 
@@ -40,7 +41,7 @@ const LOADS: [Load; 4] = [
         send(tape, LAST, 1);
     }),
     ("messages that never end", 500, |tape| send(tape, FIRST, 40_000)),
-    ("small frames, then large ones", 100, |tape| {
+    ("small frames, then large ones", 30, |tape| {
         (0..2_000).for_each(|_| send(tape, WHOLE, 0));
         (0..20).for_each(|_| send(tape, WHOLE, 8_000));
     }),
