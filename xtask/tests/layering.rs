@@ -135,7 +135,7 @@ const PURE_FILES: &[&str] = &[
 /// The files and folders of the transport crate in layers, the lowest first. No file may import from a layer above its
 /// own.
 const TRANSPORT_LAYERS: &[&[&str]] = &[
-    &["clock.rs", "closed.rs", "id.rs", "message.rs", "observer", "send_error.rs"],
+    &["clock.rs", "closed.rs", "id.rs", "message.rs", "observer", "send_error.rs", "system"],
     &["stream"],
     &["output"],
     &["connection", "options"],

@@ -25,7 +25,7 @@
 //! # Layers
 //!
 //! From the top: `server`, `http` and `mount`; `worker`, `handler`, `context` and `handle`; `connection`; `output`;
-//! `stream`. A file imports nothing from a layer above its own. `xtask/tests/layering.rs` checks this.
+//! `stream`; `system`. A file imports nothing from a layer above its own. `xtask/tests/layering.rs` checks this.
 
 /// Generates methods that set the fields with the names of their arguments. An optional field also accepts a value
 /// without `Some`.
@@ -59,6 +59,7 @@ mod output;
 mod send_error;
 mod server;
 mod stream;
+mod system;
 mod websocket;
 mod worker;
 
@@ -100,6 +101,7 @@ pub use crate::server::running::{ListenAddress, Running};
 pub use crate::server::tls::{TlsConfig, TlsError};
 pub use crate::stream::memory::{MemoryClient, MemoryStream, memory};
 pub use crate::stream::memory_limits::MemoryLimits;
+pub use crate::system::{Signal, Signals};
 pub use crate::websocket::{Incoming, WebSocket};
 pub use crate::worker::inbox::Workers;
 pub use crate::worker::turn::Turn;

@@ -5,7 +5,10 @@
 mod frames;
 mod support;
 
+mod accepting;
 mod answers;
+#[cfg(all(target_os = "linux", feature = "testing"))]
+mod as_bsd;
 mod commands;
 mod cowboy_callbacks;
 mod cowboy_endings;

@@ -218,6 +218,7 @@ fn who_waited_to_be_accepted_is_served_and_closed() {
 }
 
 #[test]
+#[cfg(unix)]
 fn a_new_server_takes_the_port_while_the_old_one_leaves() {
     let shared = config().with_shared_port(true);
     let (old, addr, _old) = server(shared.clone());

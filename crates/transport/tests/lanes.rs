@@ -22,7 +22,10 @@ struct Lanes {
     folder: Folder,
 }
 
-const LANES: [&str; 6] = ["tcp", "unix", "tls", "tls over unix", "proxy", "proxy before tls"];
+fn all_lanes() -> impl Iterator<Item = &'static str> {
+    let lanes = ["tcp", "unix", "tls", "tls over unix", "proxy", "proxy before tls"];
+    lanes.into_iter().filter(|lane| cfg!(unix) || !lane.contains("unix"))
+}
 
 impl Lanes {
     fn new(name: &str) -> Self {
@@ -31,7 +34,7 @@ impl Lanes {
 
     fn config(&self) -> Config {
         let (plain, tls) = (self.folder.path("plain.sock"), self.folder.path("tls.sock"));
-        config()
+        let mut config = config()
             .with_listener(Listener::tcp(ANY_PORT))
             .with_listener(Listener::unix(plain).with_mode(0o600))
             .with_listener(Listener::tcp(ANY_PORT).with_tls(self.identity.tls()))
@@ -39,7 +42,9 @@ impl Lanes {
             .with_listener(Listener::tcp(ANY_PORT).with_proxy_protocol(Network::loopback()))
             .with_listener(
                 Listener::tcp(ANY_PORT).with_tls(self.identity.tls()).with_proxy_protocol(Network::loopback()),
-            )
+            );
+        config.listeners.retain(|listener| cfg!(unix) || listener.unix_path().is_none());
+        config
     }
 
     fn open(&self, server: &TestServer, lane: &str, path: &str) -> AnyPeer {
@@ -66,6 +71,15 @@ fn pattern(length: usize) -> Vec<u8> {
 }
 
 #[test]
+#[cfg(windows)]
+fn windows_says_that_it_has_no_unix_sockets() {
+    let started = Server::new(config().with_listener(Listener::unix("a.sock"))).start(not_found());
+    let expected = "cannot listen on a.sock: Unix sockets are not supported on Windows; use a TCP address";
+    assert_eq!(started.expect_err("no listener").to_string(), expected);
+}
+
+#[test]
+#[cfg(unix)]
 fn a_server_tells_every_place_where_it_listens() {
     let lanes = Lanes::new("addresses");
     let server = TestServer::start(Server::new(lanes.config()));
@@ -89,7 +103,7 @@ fn messages_fragments_and_pings_travel() {
     let lanes = Lanes::new("travel");
     let (handler, _events) = probe(echo);
     let server = TestServer::start(Server::new(lanes.config().with_threads(2)).handler("/", options(), handler));
-    for lane in LANES {
+    for lane in all_lanes() {
         let mut peer = lanes.open(&server, lane, "/");
         for text in ["", "a", "größer"] {
             peer.send_text(text);
@@ -127,7 +141,7 @@ fn large_messages_reach_a_slow_reader_whole() {
     });
     let many = options().with_max_output(64 << 20, 10_000);
     let server = TestServer::start(Server::new(lanes.config()).handler("/", many, handler));
-    for lane in LANES {
+    for lane in all_lanes() {
         let mut peer = lanes.open(&server, lane, "/");
         for size in [20_000, 70_000, 300_000, 5_000_000] {
             let payload = pattern(size);
@@ -160,7 +174,7 @@ fn who_does_not_read_is_bounded_and_delays_nobody() {
     let closing = options().with_close_timeout(Duration::from_millis(200));
     let server = Server::new(lanes.config()).handler("/", closing, handler).handler("/echo", options(), other);
     let server = TestServer::start(server);
-    for lane in LANES {
+    for lane in all_lanes() {
         let mut peer = lanes.open(&server, lane, "/").rude();
         events.opened();
         peer.send_text("flood me");
@@ -177,7 +191,7 @@ fn both_sides_may_close_and_the_end_is_clean() {
     let lanes = Lanes::new("close");
     let (handler, events) = probe(|_, cx: &mut wingbeat_transport::Context<'_>| cx.close(CloseCode::NORMAL, "enough"));
     let server = TestServer::start(Server::new(lanes.config()).handler("/", options(), handler));
-    for lane in LANES {
+    for lane in all_lanes() {
         let mut peer = lanes.open(&server, lane, "/");
         peer.close(3001, "mine");
         peer.expect_close(3001);
@@ -210,7 +224,7 @@ fn a_shutdown_reaches_everyone() {
     let lanes = Lanes::new("shutdown");
     let (handler, _events) = probe(echo);
     let server = TestServer::start(Server::new(lanes.config().with_threads(2)).handler("/", options(), handler));
-    let mut peers = LANES.map(|lane| lanes.open(&server, lane, "/"));
+    let mut peers: Vec<_> = all_lanes().map(|lane| lanes.open(&server, lane, "/")).collect();
     let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
     for peer in &mut peers {
         peer.expect_close(1012);

@@ -133,6 +133,7 @@ fn an_axum_server_with_layers_and_routes_of_its_own() {
 }
 
 #[test]
+#[cfg(unix)]
 fn an_axum_server_on_a_unix_socket() {
     let (mounted, running, events) = echoing(options());
     let directory = std::env::temp_dir().join(format!("wingbeat-mounted-{}", std::process::id()));

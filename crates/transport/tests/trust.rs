@@ -142,20 +142,22 @@ fn ws_sec_forwarded_header_fields_count_from_trusted_proxies_only() {
                 .with_trusted_proxies(Network::loopback())
                 .with_forwarded_fields(ForwardedFields::Rfc7239),
         )
-        .with_listener(Listener::unix(&path).with_trusted_proxies([]))
         .with_listener(
             Listener::tcp(ANY_PORT)
                 .with_proxy_protocol(Network::loopback())
                 .with_trusted_proxies([network("192.0.2.0/24")]),
         );
+    let config = if cfg!(unix) { config.with_listener(Listener::unix(&path).with_trusted_proxies([])) } else { config };
     let (server, seen) = server(config);
     let addrs = server.running().local_addrs().to_vec();
     let fields = "X-Forwarded-For: 10.66.66.66, 198.51.100.7\r\nX-Forwarded-Proto: https\r\n\
                   X-Forwarded-Host: chat.example.com\r\nOrigin: https://chat.example.com\r\n";
     open(tcp(addrs[0]), "/", fields);
     expect(&seen, Some("198.51.100.7:0"), "https", "chat.example.com");
-    open(unix(&path), "/", fields);
-    expect(&seen, Some("198.51.100.7:0"), "https", "chat.example.com");
+    if cfg!(unix) {
+        open(unix(&path), "/", fields);
+        expect(&seen, Some("198.51.100.7:0"), "https", "chat.example.com");
+    }
     open(tcp(addrs[2]), "/", "Forwarded: for=198.51.100.8;proto=https;host=a.b\r\nOrigin: https://a.b\r\n");
     expect(&seen, Some("198.51.100.8:0"), "https", "a.b");
     // The address from the PROXY header must be a trusted proxy, otherwise the header fields are ignored.

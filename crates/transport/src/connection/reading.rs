@@ -4,7 +4,7 @@ use std::io;
 
 use crate::connection::timers::End;
 use crate::connection::{ConnectionMut, Phase};
-use crate::stream::Input;
+use crate::system::Input;
 
 /// The size of the first read after a large message, because another one may follow. It is enough for the protocol to
 /// provide memory for the rest of the message, which then does not go through the shared buffer. The protocol does this

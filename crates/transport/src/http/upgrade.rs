@@ -11,7 +11,7 @@ use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use hyper_util::server::conn::auto::upgrade::downcast as downcast_auto;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
 use wingbeat_websocket::handshake::{ConnectError, ConnectRequest};
 
 use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
@@ -27,6 +27,7 @@ use crate::mount::{PathParams, Request, Route, Upgrade};
 use crate::server::opening::Adoption;
 use crate::server::state::ServerState;
 use crate::stream::{AsyncStream, Polled, Stream};
+use crate::system::{LocalStream, Socket};
 
 /// The response to a request.
 pub(crate) type Response = http::Response<ResponseBody>;
@@ -179,8 +180,8 @@ fn take_out(
         Ok((stream, early)) => return Ok((AsyncStream::Tcp(stream).into_stream()?, early)),
         Err(upgraded) => upgraded,
     };
-    let upgraded = match raw::<UnixStream>(upgraded) {
-        Ok((stream, early)) => return Ok((AsyncStream::Unix(stream).into_stream()?, early)),
+    let upgraded = match raw::<LocalStream>(upgraded) {
+        Ok((stream, early)) => return Ok((Stream::Plain(Socket::local(stream)?), early)),
         Err(upgraded) => upgraded,
     };
     Ok((Stream::Polled(Box::new(Polled::new(TokioIo::new(upgraded), peer_addr, guard))), Vec::new()))

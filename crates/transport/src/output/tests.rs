@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::output::backlog::{OWNED_BYTES, Segment};
 use crate::output::policy::WhenFull;
+use crate::system::Socket;
 
 const UNLIMITED: OutputLimits = OutputLimits { max_bytes: usize::MAX, max_messages: usize::MAX };
 
@@ -18,7 +19,7 @@ fn pair() -> (Stream, std::net::TcpStream) {
     let peer = std::net::TcpStream::connect(listener.local_addr().expect("bound")).expect("connected");
     let (ours, _) = listener.accept().expect("accepted");
     ours.set_nonblocking(true).expect("a plain socket");
-    (Stream::Tcp(mio::net::TcpStream::from_std(ours)), peer)
+    (Stream::Plain(Socket::tcp(ours)), peer)
 }
 
 fn received(peer: &mut std::net::TcpStream, length: usize) -> Vec<u8> {

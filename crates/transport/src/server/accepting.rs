@@ -1,20 +1,22 @@
-//! Accepts connections from the listeners of one worker, and adds them to its slab, unless there are too many.
+//! Accepts connections from listeners, and adds them to a worker, unless there are too many.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mio::{Interest, Registry, Token};
 
 use crate::clock;
 use crate::connection::Phase;
-use crate::connection::quota::QuotaExceeded;
+use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
 use crate::error::MAX_LISTENERS;
 use crate::mount::network::any_contains;
-use crate::server::binding::Acceptor;
+use crate::options::SocketOptions;
 use crate::server::handshake::TOO_MANY_HEAD;
 use crate::server::state::ServerState;
-use crate::stream::{Socket, Stream, TlsStream, send};
+use crate::stream::{Stream, TlsStream};
+use crate::system::{Acceptor, Socket};
 use crate::worker::turn::Turn;
 
 /// The response to a client if the server has too many connections.
@@ -28,11 +30,11 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// This token and those after it belong to the listeners, in their order. Smaller tokens belong to connections.
 const FIRST_LISTENER: usize = usize::MAX - 1 - MAX_LISTENERS;
 
-pub(crate) fn is_listener(event: &mio::event::Event) -> bool {
-    event.token().0 >= FIRST_LISTENER
+pub(crate) fn is_listener(token: usize) -> bool {
+    token >= FIRST_LISTENER
 }
 
-/// The listening sockets of one worker.
+/// The listening sockets of one worker, or of the distributor.
 pub(crate) struct Acceptors {
     acceptors: Vec<Acceptor>,
     /// When to accept again, if more connections may be waiting.
@@ -40,26 +42,27 @@ pub(crate) struct Acceptors {
 }
 
 impl Acceptors {
-    pub(crate) fn new(mut acceptors: Vec<Acceptor>, registry: &Registry) -> io::Result<Self> {
+    pub(crate) fn new(mut acceptors: Vec<Acceptor>, registry: Option<&Registry>) -> io::Result<Self> {
         for (index, acceptor) in acceptors.iter_mut().enumerate() {
+            let registry = registry.ok_or(ErrorKind::Unsupported)?;
             registry.register(acceptor.source(), Token(FIRST_LISTENER + index), Interest::READABLE)?;
         }
         Ok(Self { acceptors, retry_at: None })
     }
 
     /// Accepts waiting connections, at most [`ACCEPTS_PER_BATCH`] from each listener.
-    pub(crate) fn accept(&mut self, turn: &mut Turn, server: &ServerState) {
+    pub(crate) fn accept(&mut self, server: &ServerState, mut take: impl FnMut(Arrival)) {
         self.retry_at = None;
         for (index, acceptor) in self.acceptors.iter().enumerate() {
-            let retry_at = accept_some(acceptor, |socket, peer| admit(turn, server, index as u8, socket, peer));
+            let retry_at = accept_some(acceptor, |socket, peer| take(Arrival::new(server, index as u8, socket, peer)));
             self.retry_at = self.retry_at.max(retry_at);
         }
     }
 
     /// Accepts all waiting connections, before the listeners are closed.
-    pub(crate) fn accept_the_last(&mut self, turn: &mut Turn, server: &ServerState) {
+    pub(crate) fn accept_the_last(&mut self, server: &ServerState, mut take: impl FnMut(Arrival)) {
         for _ in 0..ACCEPTS_PER_BATCH {
-            self.accept(turn, server);
+            self.accept(server, &mut take);
             // No connection is left, or accepting has failed.
             if self.retry_at.is_none_or(|at| at > clock::now()) {
                 break;
@@ -68,10 +71,10 @@ impl Acceptors {
     }
 
     /// Closes the listeners.
-    pub(crate) fn end(&mut self, registry: &Registry) {
+    pub(crate) fn end(&mut self, registry: Option<&Registry>) {
         self.retry_at = None;
         for mut acceptor in self.acceptors.drain(..) {
-            let _ = registry.deregister(acceptor.source());
+            let _ = registry.map(|registry| registry.deregister(acceptor.source()));
         }
     }
 }
@@ -82,7 +85,9 @@ fn accept_some(acceptor: &Acceptor, mut admit: impl FnMut(Socket, Option<SocketA
         match acceptor.accept() {
             Ok((socket, peer)) => admit(socket, peer),
             Err(error) if error.kind() == ErrorKind::WouldBlock => return None,
-            Err(error) if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::ConnectionAborted) => {}
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            // The client has given up while it waited.
+            Err(error) if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset) => {}
             Err(error) => {
                 tracing::warn!(%error, "cannot accept connections; trying again soon");
                 return Some(clock::now() + ACCEPT_PAUSE);
@@ -92,59 +97,76 @@ fn accept_some(acceptor: &Acceptor, mut admit: impl FnMut(Socket, Option<SocketA
     Some(clock::now())
 }
 
-/// Adds a connection to the worker, unless there are too many or the peer is not an allowed proxy.
-fn admit(turn: &mut Turn, server: &ServerState, index: u8, socket: Socket, peer: Option<SocketAddr>) {
-    let listener = server.listener(index);
-    turn.state.stats.accepted += 1;
-    // The client's address is not known yet if it comes with a PROXY header or with the request.
-    let counted_for = peer.filter(|peer| listener.proxies.is_none() && !listener.is_forwarding_proxy(*peer));
-    let permit = match server.quota.take_for(counted_for.map(|peer| peer.ip())) {
-        Ok(permit) => permit,
-        Err(exceeded) => {
-            turn.state.stats.turned_away += 1;
-            if listener.tls.is_none() {
-                turn_away(
-                    turn,
-                    server,
-                    socket,
-                    if exceeded == QuotaExceeded::Server { FULL_HEAD } else { TOO_MANY_HEAD },
-                );
+/// An accepted connection on the way to its worker.
+pub(crate) struct Arrival {
+    /// `None` if the connection is closed already.
+    stream: Option<(Stream, ConnectionPermit)>,
+    listener: u8,
+    /// What the worker reads first; `None` if the connection is refused because of a limit.
+    phase: Option<Phase>,
+    options: Arc<SocketOptions>,
+    handshake_timeout: Duration,
+}
+
+impl Arrival {
+    /// Admits a connection, unless there are too many or the peer is not an allowed proxy.
+    fn new(server: &ServerState, index: u8, socket: Socket, peer: Option<SocketAddr>) -> Self {
+        let listener = server.listener(index);
+        // The client's address is not known yet if it comes with a PROXY header or with the request.
+        let counted_for = peer.filter(|peer| listener.proxies.is_none() && !listener.is_forwarding_proxy(*peer));
+        let (stream, phase) = match server.quota.take_for(counted_for.map(|peer| peer.ip())) {
+            Ok(permit) => {
+                let phase = if listener.proxies.is_some() { Phase::Preamble } else { Phase::Head };
+                (admit(server, index, socket, peer).map(|stream| (stream, permit)), Some(phase))
             }
-            return;
-        }
-    };
-    if let (Some(proxies), Some(peer)) = (&listener.proxies, peer)
-        && !any_contains(proxies, peer.ip())
-    {
-        tracing::debug!(%peer, "refused a connection: its address is not one of the trusted proxies");
-        return;
+            Err(_) if listener.tls.is_some() => (None, None),
+            Err(QuotaExceeded::Server) => (turn_away(server, socket, FULL_HEAD), None),
+            Err(QuotaExceeded::Address) => (turn_away(server, socket, TOO_MANY_HEAD), None),
+        };
+        let (options, handshake_timeout) = (server.default_options.clone(), server.config.handshake_timeout);
+        Self { stream, listener: index, phase, options, handshake_timeout }
     }
-    let phase = if listener.proxies.is_some() { Phase::Preamble } else { Phase::Head };
-    let stream = match &listener.tls {
-        None => socket.into(),
-        Some(tls) => {
-            let config = tls.server_config(server.speaks_http2(index));
-            match TlsStream::accept(socket, config, phase == Phase::Preamble) {
-                Ok(stream) => Stream::Tls(Box::new(stream)),
-                Err(error) => return tracing::warn!(%error, "cannot start a TLS session"),
-            }
-        }
-    };
-    if let Some(mut connection) = turn.insert(stream, server.default_options.clone(), permit) {
-        (connection.listener, connection.phase) = (index, phase);
-        let deadline = connection.turn.deadlines.after(server.config.handshake_timeout);
+
+    /// Whether the connection is still open. It then holds a permit.
+    pub(crate) fn is_open(&self) -> bool {
+        self.stream.is_some()
+    }
+
+    /// Counts the connection, and adds it to the worker.
+    pub(crate) fn enter(self, turn: &mut Turn) {
+        turn.state.stats.accepted += 1;
+        turn.state.stats.turned_away += u64::from(self.phase.is_none());
+        let Some((stream, permit)) = self.stream else { return };
+        let Some(mut connection) = turn.insert(stream, self.options, permit) else { return };
+        let Some(phase) = self.phase else {
+            connection.linger();
+            return;
+        };
+        (connection.listener, connection.phase) = (self.listener, phase);
+        let deadline = connection.turn.deadlines.after(self.handshake_timeout);
         connection.set_deadline(deadline);
     }
 }
 
-/// Sends a refusal, and ignores input until the client closes the connection: a reset would keep a client that still
-/// sends from reading it. If too many refused clients wait already, this only sends.
-fn turn_away(turn: &mut Turn, server: &ServerState, socket: Socket, head: &[u8]) {
-    // One small write to an empty socket buffer: it succeeds, or the client is gone.
-    let _ = send(&socket, head);
-    if let Some(permit) = server.turned_away.try_take()
-        && let Some(mut connection) = turn.insert(socket.into(), server.default_options.clone(), permit)
+/// The stream of a new connection, unless its peer is not an allowed proxy.
+fn admit(server: &ServerState, index: u8, socket: Socket, peer: Option<SocketAddr>) -> Option<Stream> {
+    let listener = server.listener(index);
+    if let (Some(proxies), Some(peer)) = (&listener.proxies, peer)
+        && !any_contains(proxies, peer.ip())
     {
-        connection.linger();
+        tracing::debug!(%peer, "refused a connection: its address is not one of the trusted proxies");
+        return None;
     }
+    let Some(tls) = &listener.tls else { return Some(Stream::Plain(socket)) };
+    let session = TlsStream::accept(socket, tls.server_config(server.speaks_http2(index)), listener.proxies.is_some());
+    let session = session.inspect_err(|error| tracing::warn!(%error, "cannot start a TLS session"));
+    session.ok().map(|session| Stream::Tls(Box::new(session)))
+}
+
+/// Sends a refusal, and returns the stream, whose input the worker ignores until the client closes it: a reset would
+/// keep a client that still sends from reading the refusal. If too many refused clients wait already, this only sends.
+fn turn_away(server: &ServerState, mut socket: Socket, head: &[u8]) -> Option<(Stream, ConnectionPermit)> {
+    // One small write to an empty socket buffer: it succeeds, or the client is gone.
+    let _ = socket.send(head);
+    server.turned_away.try_take().map(|permit| (Stream::Plain(socket), permit))
 }

@@ -7,14 +7,11 @@
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
-use std::os::fd::{AsRawFd, RawFd};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-use mio::Events;
-use tokio::io::unix::AsyncFd;
 use tokio::time::Sleep;
 
 use crate::clock;
@@ -25,12 +22,11 @@ use crate::connection::timers::End;
 use crate::connection::turn_state::TurnState;
 use crate::id::WorkerId;
 use crate::server::accepting::{Acceptors, is_listener};
-use crate::server::binding::Acceptor;
 use crate::server::handshake::{self, Handshakes};
 use crate::server::publisher::Publisher;
 use crate::server::shutdown::{Order, Shutdown};
 use crate::server::spin::Spin;
-use crate::stream::Input;
+use crate::system::{Acceptor, Event, Events, Input};
 use crate::worker::inbox::{Command, InTurn, Inbox, InboxReceiver};
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::{Activity, Watchdog};
@@ -77,7 +73,7 @@ impl EventLoop {
             buffer: vec![0; config.read_buffer_bytes.max(config.max_head_bytes + MIN_READ_BYTES)],
             inbox: turn.workers.inbox(turn.worker()).clone(),
             shutdown: turn.local(),
-            acceptors: Acceptors::new(acceptors, turn.poll.registry())?,
+            acceptors: Acceptors::new(acceptors, turn.poller.registry())?,
             turn,
             handshakes,
             receiver,
@@ -87,7 +83,7 @@ impl EventLoop {
 
     /// Runs until the server shuts down, and the last connection has ended or the shutdown's time is over.
     pub(crate) async fn run(mut self) -> io::Result<()> {
-        let set = watch(&self.turn.poll)?;
+        self.turn.poller.start()?;
         let mut events = Events::with_capacity(EVENTS_PER_BATCH);
         let mut commands = Vec::with_capacity(COMMANDS_PER_BATCH);
         let mut alarm = Box::pin(tokio::time::sleep(Duration::ZERO));
@@ -99,7 +95,7 @@ impl EventLoop {
             if !self.turn.has_work() {
                 let since = spin.is_on().then(Instant::now);
                 if !self.spin(&spin, &mut events, &mut commands).await? {
-                    self.wait(&set, alarm.as_mut(), &mut commands).await;
+                    self.wait(alarm.as_mut(), &mut commands).await;
                 }
                 if let Some(since) = since {
                     spin.note(since.elapsed());
@@ -108,7 +104,7 @@ impl EventLoop {
                 tokio::task::yield_now().await;
                 self.take_commands(&mut commands);
             }
-            self.take_batch(&set, &mut events, &mut commands)?;
+            self.take_batch(&mut events, &mut commands)?;
         }
         let _in_turn = InTurn::enter(&self.inbox);
         self.turn.for_each(|cx| cx.end(End::Lose));
@@ -122,7 +118,7 @@ impl EventLoop {
     }
 
     /// Waits for a ready socket, a command or a deadline.
-    async fn wait(&mut self, set: &AsyncFd<RawFd>, mut alarm: Pin<&mut Sleep>, commands: &mut Vec<Command>) {
+    async fn wait(&mut self, mut alarm: Pin<&mut Sleep>, commands: &mut Vec<Command>) {
         let deadlines = [
             self.turn.state.deadlines.next(),
             self.acceptors.retry_at,
@@ -136,7 +132,7 @@ impl EventLoop {
         }
         poll_fn(|cx| {
             let has_commands = self.receiver.receiver.poll_recv_many(cx, commands, COMMANDS_PER_BATCH).is_ready();
-            let is_ready = set.poll_read_ready(cx).is_ready();
+            let is_ready = self.turn.poller.is_ready(cx);
             let is_time = next.is_some() && alarm.as_mut().poll(cx).is_ready();
             if is_time || has_commands || is_ready { Poll::Ready(()) } else { Poll::Pending }
         })
@@ -149,7 +145,7 @@ impl EventLoop {
         let begun = Instant::now();
         while begun.elapsed() < limit {
             for _ in 0..POLLS_PER_YIELD {
-                self.poll_sockets(events)?;
+                self.turn.poller.take_now(events)?;
                 if self.take_commands(commands) || !events.is_empty() {
                     return Ok(true);
                 }
@@ -164,19 +160,11 @@ impl EventLoop {
         let cx = &mut Context::from_waker(Waker::noop());
         self.receiver.receiver.poll_recv_many(cx, commands, COMMANDS_PER_BATCH).is_ready()
     }
-
-    /// Checks which sockets are ready, without waiting.
-    fn poll_sockets(&mut self, events: &mut Events) -> io::Result<()> {
-        match self.turn.poll.poll(events, Some(Duration::ZERO)) {
-            Err(error) if error.kind() != ErrorKind::Interrupted => Err(error),
-            _ => Ok(()),
-        }
-    }
 }
 
 /// One batch.
 impl EventLoop {
-    fn take_batch(&mut self, set: &AsyncFd<RawFd>, events: &mut Events, commands: &mut Vec<Command>) -> io::Result<()> {
+    fn take_batch(&mut self, events: &mut Events, commands: &mut Vec<Command>) -> io::Result<()> {
         let _in_turn = InTurn::enter(&self.inbox);
         self.turn.watchdog.begin();
         let begun = clock::now();
@@ -186,13 +174,13 @@ impl EventLoop {
             self.turn.apply(command);
             self.turn.carry_out();
         }
-        self.handle_readiness(set, events)?;
+        self.handle_readiness(events)?;
         for index in std::mem::take(&mut self.turn.state.unread) {
             self.take_turn(index);
         }
         self.handle_deadlines();
         if self.acceptors.retry_at.is_some_and(|at| at <= begun) {
-            self.acceptors.accept(&mut self.turn, &self.handshakes.server);
+            self.accept();
         }
         self.shut_down(begun);
         self.turn.watchdog.note(Activity::Other, 0);
@@ -207,40 +195,34 @@ impl EventLoop {
         Ok(())
     }
 
-    fn handle_readiness(&mut self, set: &AsyncFd<RawFd>, events: &mut Events) -> io::Result<()> {
+    fn handle_readiness(&mut self, events: &mut Events) -> io::Result<()> {
         // If the worker was spinning, it already has the events.
         if events.is_empty() {
-            // Take the guard before polling. Then `clear_ready` keeps the readiness of sockets that become ready after
-            // the poll.
-            let Poll::Ready(guard) = set.poll_read_ready(&mut Context::from_waker(Waker::noop())) else {
-                return Ok(());
-            };
-            let mut guard = guard?;
-            self.poll_sockets(events)?;
-            if events.iter().count() < EVENTS_PER_BATCH {
-                guard.clear_ready();
-            }
+            self.turn.poller.take_ready(events)?;
         }
-        for event in events.iter().filter(|event| !is_listener(event)) {
+        for event in events.iter().filter(|event| !is_listener(event.token)) {
             self.handle_event(event);
         }
         // Accept last. A new connection may reuse the index of a closed one, and would then get its events.
-        if events.iter().any(is_listener) {
-            self.acceptors.accept(&mut self.turn, &self.handshakes.server);
+        if events.iter().any(|event| is_listener(event.token)) {
+            self.accept();
         }
         Ok(())
     }
 
-    fn handle_event(&mut self, event: &mio::event::Event) {
-        let index = event.token().0 as u32;
+    fn accept(&mut self) {
+        self.acceptors.accept(&self.handshakes.server, |arrival| arrival.enter(&mut self.turn));
+    }
+
+    fn handle_event(&mut self, event: Event) {
+        let index = event.token as u32;
         let Some(mut connection) = self.turn.connection(index) else { return };
-        let has_ended = event.is_read_closed() || event.is_error();
-        connection.hung_up |= has_ended;
-        connection.readable |= event.is_readable() || connection.hung_up;
-        if event.is_writable() {
+        connection.hung_up |= event.has_ended;
+        connection.readable |= event.is_readable || connection.hung_up;
+        if event.is_writable {
             connection.handle_writable();
         }
-        if event.is_readable() || has_ended {
+        if event.is_readable || event.has_ended {
             self.take_turn(index);
         }
     }
@@ -367,9 +349,9 @@ impl EventLoop {
     fn shut_down(&mut self, now: Instant) {
         if let Some(order) = self.shutdown.take_order() {
             if let Order::Drain { .. } = order {
-                self.acceptors.accept_the_last(&mut self.turn, &self.handshakes.server);
+                self.acceptors.accept_the_last(&self.handshakes.server, |arrival| arrival.enter(&mut self.turn));
             }
-            self.acceptors.end(self.turn.poll.registry());
+            self.acceptors.end(self.turn.poller.registry());
             self.shutdown.begin(order, &mut self.turn);
         }
         self.shutdown.proceed(&mut self.turn, now);
@@ -392,10 +374,4 @@ impl EventLoop {
         tracing::warn!(worker = turn.worker().index(), ?spent, callback, "a callback blocks its worker");
         *turn.state.stats.slow_turns.entry(callback).or_default() += 1;
     }
-}
-
-/// Makes tokio watch the descriptor of `poll`. The result is dropped before the worker, so the descriptor stays valid.
-#[expect(deprecated, reason = "its replacement is unsafe; the descriptor outlives the watch, as is said above")]
-fn watch(poll: &mio::Poll) -> io::Result<AsyncFd<RawFd>> {
-    AsyncFd::with_interest(poll.as_raw_fd(), tokio::io::Interest::READABLE)
 }

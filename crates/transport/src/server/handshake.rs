@@ -125,7 +125,7 @@ impl Handshakes {
     /// Passes the connection to hyper, with the bytes read so far.
     fn hand_over(&self, cx: Context<'_>, input: &[u8]) {
         let mut connection = cx.turn.slots.remove(cx.index as usize).connection;
-        if let Err(error) = connection.stream.deregister(cx.turn.poll.registry()) {
+        if let Err(error) = connection.stream.deregister(&cx.turn.poller) {
             tracing::warn!(%error, "cannot hand a connection over to the HTTP server; it is dropped");
             return;
         }

@@ -51,7 +51,7 @@ impl Server {
             let _done = done;
             run.await
         };
-        Ok((LocalWorker(Box::pin(run)), Running { local_addrs: Vec::new(), server, stop, all_done }))
+        Ok((LocalWorker(Box::pin(run)), Running { local_addrs: Vec::new(), server, distributor: None, stop, all_done }))
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod accepting;
 pub(crate) mod binding;
+pub(crate) mod distributor;
 pub(crate) mod event_loop;
 pub(crate) mod handshake;
 pub(crate) mod listener;
@@ -34,12 +35,14 @@ use crate::mount::raw::RawMount;
 use crate::mount::{Mount, Request, Route, Routes};
 use crate::observer::Observer;
 use crate::options::SocketOptions;
-use crate::server::binding::{Acceptor, bind};
+use crate::server::binding::bind;
+use crate::server::distributor::Distributor;
 use crate::server::event_loop::EventLoop;
 use crate::server::handshake::{Handshakes, ServeHttp};
 use crate::server::listener::Listener;
 use crate::server::running::Running;
 use crate::server::state::ServerState;
+use crate::system::{self, Acceptor};
 use crate::websocket::WebSocket;
 use crate::worker::inbox::{Inbox, InboxReceiver, Workers};
 use crate::worker::watchdog::{self, Watchdog};
@@ -185,7 +188,11 @@ impl Server {
         listeners: Vec<Listener>,
         serve_http: impl Fn(&Arc<ServerState>, WorkerId, &watch::Receiver<bool>) -> ServeHttp,
     ) -> Result<(Running, watch::Receiver<bool>), Error> {
-        let (acceptors, local_addrs) = bind_all(&self.config, &listeners)?;
+        let is_balanced = system::balances_listeners();
+        let sets = if is_balanced { self.config.threads.max(1) } else { 1 };
+        let (mut acceptors, local_addrs) = bind_all(&self.config, &listeners, sets)?;
+        let distributed = acceptors.pop_if(|set| !is_balanced && !set.is_empty());
+        let acceptors = acceptors.into_iter().chain(std::iter::repeat_with(Vec::new));
         let (server, receivers) = self.into_state(listeners)?;
         let watchdogs = watchdog::start(receivers.len());
         let (stop, stopped) = watch::channel(false);
@@ -194,7 +201,9 @@ impl Server {
             let handshakes = Handshakes { server: server.clone(), serve_http: serve_http(&server, id, &stopped) };
             spawn_worker(id, handshakes, acceptors, ends, done.clone())?;
         }
-        Ok((Running { local_addrs, server, stop, all_done }, stopped))
+        let distributor = distributed.map(|set| Distributor::start(set, server.clone()));
+        let distributor = distributor.transpose().map_err(Error::Worker)?;
+        Ok((Running { local_addrs, server, distributor, stop, all_done }, stopped))
     }
 
     /// The paths of all mounts.
@@ -229,20 +238,23 @@ impl Server {
     }
 }
 
-/// Binds all listeners. Returns the acceptors of each worker, in the order of the listeners, and all TCP addresses.
-fn bind_all(config: &Config, listeners: &[Listener]) -> Result<(Vec<Vec<Acceptor>>, Vec<SocketAddr>), Error> {
-    let workers = config.threads.max(1);
+/// Binds all listeners. Returns `count` sets of acceptors, each in the order of the listeners, and all TCP addresses.
+fn bind_all(
+    config: &Config,
+    listeners: &[Listener],
+    count: usize,
+) -> Result<(Vec<Vec<Acceptor>>, Vec<SocketAddr>), Error> {
     if listeners.len() > MAX_LISTENERS {
         return Err(Error::Listeners(listeners.len()));
     }
-    let mut by_worker: Vec<Vec<Acceptor>> = (0..workers).map(|_| Vec::new()).collect();
+    let mut sets: Vec<Vec<Acceptor>> = (0..count).map(|_| Vec::new()).collect();
     let mut local_addrs = Vec::new();
     for listener in listeners {
-        let (acceptors, local) = bind(&listener.place, workers, config)?;
+        let (acceptors, local) = bind(&listener.place, count, config)?;
         local_addrs.extend(local);
-        by_worker.iter_mut().zip(acceptors).for_each(|(worker, acceptor)| worker.push(acceptor));
+        sets.iter_mut().zip(acceptors).for_each(|(set, acceptor)| set.push(acceptor));
     }
-    Ok((by_worker, local_addrs))
+    Ok((sets, local_addrs))
 }
 
 /// Starts a thread with its own runtime, which runs the worker and all its tasks.

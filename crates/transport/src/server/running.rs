@@ -13,6 +13,7 @@ use wingbeat_websocket::CloseCode;
 use crate::clock;
 use crate::observer::stats::Stats;
 use crate::options::drain::Drain;
+use crate::server::distributor::Distributor;
 use crate::server::listener::{Listener, Place};
 use crate::server::shutdown::Order;
 use crate::server::state::ServerState;
@@ -43,6 +44,7 @@ impl fmt::Display for ListenAddress {
 pub struct Running {
     pub(crate) local_addrs: Vec<SocketAddr>,
     pub(crate) server: Arc<ServerState>,
+    pub(crate) distributor: Option<Distributor>,
     pub(crate) stop: watch::Sender<bool>,
     pub(crate) all_done: mpsc::Receiver<()>,
 }
@@ -106,8 +108,7 @@ impl Running {
     /// down.
     pub async fn shutdown(mut self, code: CloseCode, reason: &str, within: Duration) {
         let by = clock::now() + within;
-        Order::Stop { code, reason: reason.into(), by }.post(self.workers());
-        let _ = self.stop.send(true);
+        self.order(&Order::Stop { code, reason: reason.into(), by });
         self.wait().await;
     }
 
@@ -126,8 +127,7 @@ impl Running {
     pub async fn drain(&mut self, drain: Drain) {
         let by = clock::now() + drain.within;
         let listening = Arc::new(AtomicUsize::new(self.workers().len()));
-        Order::Drain { drain, listening, by }.post(self.workers());
-        let _ = self.stop.send(true);
+        self.order(&Order::Drain { drain, listening, by });
         self.wait().await;
     }
 
@@ -136,5 +136,12 @@ impl Running {
     pub async fn wait(&mut self) {
         // Workers never send a message. The channel closes when the last worker ends.
         let _ = self.all_done.recv().await;
+    }
+
+    fn order(&mut self, order: &Order) {
+        // A worker without connections ends at once, so it must get the last ones before the order.
+        self.distributor.take().into_iter().for_each(Distributor::stop);
+        order.post(self.workers());
+        let _ = self.stop.send(true);
     }
 }

@@ -4,59 +4,68 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
 use tokio::task::coop;
 
-use super::{Stream, TlsStream};
+use super::Stream;
+use crate::system::{Readiness, Socket};
 
 /// A stream that tokio polls, after it was deregistered from its worker. [`into_stream`](Self::into_stream) turns it
 /// back into a [`Stream`]; a TLS session continues.
 pub(crate) enum AsyncStream {
     Tcp(TcpStream),
-    Unix(UnixStream),
-    Tls(AsyncTls),
+    Watched(Watched),
 }
 
-/// A TLS session that tokio polls.
-pub(crate) struct AsyncTls {
-    stream: AsyncFd<Box<TlsStream>>,
-    /// The last read has [drained](super::Input::is_drained) the stream, so the next one waits for the socket.
+/// A TLS session or a Unix socket, whose readiness tokio reports.
+pub(crate) struct Watched {
+    /// This comes first, so that it is dropped before the socket.
+    readiness: Readiness,
+    stream: Stream,
+    /// The last read has [drained](crate::system::Input::is_drained) the stream, so the next one waits for the socket.
     is_drained: bool,
 }
 
 impl AsyncStream {
-    #[expect(deprecated, reason = "its replacement is unsafe; a stream never changes its descriptor while it lives")]
     pub(crate) fn new(stream: Stream) -> io::Result<Self> {
-        match stream {
-            Stream::Tcp(stream) => TcpStream::from_std(stream.into()).map(Self::Tcp),
-            Stream::Unix(stream) => UnixStream::from_std(stream.into()).map(Self::Unix),
-            Stream::Tls(stream) => AsyncFd::new(stream).map(|stream| Self::Tls(AsyncTls { stream, is_drained: false })),
-            // Polled streams come from hyper, and are never given to it.
-            Stream::Polled(_) => Err(ErrorKind::Unsupported.into()),
-        }
+        let mut stream = match stream {
+            Stream::Plain(socket) => match socket.into_tcp() {
+                Ok(stream) => return TcpStream::from_std(stream).map(Self::Tcp),
+                Err(socket) => Stream::Plain(socket),
+            },
+            other => other,
+        };
+        let readiness = Readiness::new(socket_of(&mut stream)?)?;
+        Ok(Self::Watched(Watched { readiness, stream, is_drained: false }))
     }
 
     /// Takes the stream from tokio, so that it can be registered with a worker.
     pub(crate) fn into_stream(self) -> io::Result<Stream> {
-        Ok(match self {
-            Self::Tcp(stream) => Stream::Tcp(mio::net::TcpStream::from_std(stream.into_std()?)),
-            Self::Unix(stream) => Stream::Unix(mio::net::UnixStream::from_std(stream.into_std()?)),
-            Self::Tls(tls) => Stream::Tls(tls.stream.into_inner()),
-        })
+        match self {
+            Self::Tcp(stream) => Ok(Stream::Plain(Socket::tcp(stream.into_std()?))),
+            Self::Watched(mut watched) => {
+                watched.readiness.release(socket_of(&mut watched.stream)?)?;
+                Ok(watched.stream)
+            }
+        }
     }
 }
 
-impl AsyncTls {
+/// Polled streams have no socket. They come from hyper, and are never given to it.
+fn socket_of(stream: &mut Stream) -> io::Result<&mut Socket> {
+    stream.socket().ok_or_else(|| ErrorKind::Unsupported.into())
+}
+
+impl Watched {
     fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         // A peer that sends without a pause must leave time for the other tasks.
         let budget = ready!(coop::poll_proceed(cx));
         loop {
             if self.is_drained {
-                ready!(self.stream.poll_read_ready(cx))?.clear_ready();
+                ready!(self.readiness.poll_readable(socket_of(&mut self.stream)?, cx))?;
             }
-            match self.stream.get_mut().read(buffer.initialize_unfilled()) {
+            match self.stream.read(buffer.initialize_unfilled()) {
                 Ok(input) => {
                     self.is_drained = input.is_drained;
                     buffer.advance(input.count);
@@ -69,16 +78,22 @@ impl AsyncTls {
         }
     }
 
-    /// Calls `attempt` when the socket is writable, until it no longer returns `WouldBlock`.
+    /// Calls `attempt` until it no longer returns `WouldBlock`, and waits for the socket in between.
     fn poll_writable<R>(
         &mut self,
         cx: &mut Context<'_>,
-        mut attempt: impl FnMut(&mut TlsStream) -> io::Result<R>,
+        mut attempt: impl FnMut(&mut Stream) -> io::Result<R>,
     ) -> Poll<io::Result<R>> {
+        let budget = ready!(coop::poll_proceed(cx));
         loop {
-            let mut guard = ready!(self.stream.poll_write_ready_mut(cx))?;
-            if let Ok(result) = guard.try_io(|stream| attempt(stream.get_mut())) {
-                return Poll::Ready(result);
+            match attempt(&mut self.stream) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    ready!(self.readiness.poll_writable(socket_of(&mut self.stream)?, cx))?;
+                }
+                result => {
+                    budget.made_progress();
+                    return Poll::Ready(result);
+                }
             }
         }
     }
@@ -88,8 +103,7 @@ impl AsyncRead for AsyncStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_read(cx, buffer),
-            Self::Unix(stream) => Pin::new(stream).poll_read(cx, buffer),
-            Self::Tls(tls) => tls.poll_read(cx, buffer),
+            Self::Watched(watched) => watched.poll_read(cx, buffer),
         }
     }
 }
@@ -98,9 +112,8 @@ impl AsyncWrite for AsyncStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_write(cx, bytes),
-            Self::Unix(stream) => Pin::new(stream).poll_write(cx, bytes),
-            Self::Tls(_) if bytes.is_empty() => Poll::Ready(Ok(0)),
-            Self::Tls(tls) => tls.poll_writable(cx, |stream| stream.write(&[IoSlice::new(bytes)])),
+            Self::Watched(_) if bytes.is_empty() => Poll::Ready(Ok(0)),
+            Self::Watched(watched) => watched.poll_writable(cx, |stream| stream.write(bytes)),
         }
     }
 
@@ -111,9 +124,8 @@ impl AsyncWrite for AsyncStream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
-            Self::Unix(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
-            Self::Tls(_) if slices.iter().all(|slice| slice.is_empty()) => Poll::Ready(Ok(0)),
-            Self::Tls(tls) => tls.poll_writable(cx, |stream| stream.write(slices)),
+            Self::Watched(_) if slices.iter().all(|slice| slice.is_empty()) => Poll::Ready(Ok(0)),
+            Self::Watched(watched) => watched.poll_writable(cx, |stream| stream.write_vectored(slices)),
         }
     }
 
@@ -124,10 +136,10 @@ impl AsyncWrite for AsyncStream {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_flush(cx),
-            Self::Unix(stream) => Pin::new(stream).poll_flush(cx),
-            Self::Tls(tls) if !tls.stream.get_ref().has_unsent() => Poll::Ready(Ok(())),
-            Self::Tls(tls) => tls.poll_writable(cx, |stream| {
-                stream.flush()?;
+            Self::Watched(watched) if !watched.stream.has_unsent() => Poll::Ready(Ok(())),
+            Self::Watched(watched) => watched.poll_writable(cx, |stream| {
+                // A write of nothing sends what the stream holds.
+                stream.write(&[])?;
                 if stream.has_unsent() { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
             }),
         }
@@ -136,14 +148,9 @@ impl AsyncWrite for AsyncStream {
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
-            Self::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
-            Self::Tls(tls) => {
-                tls.poll_writable(
-                    cx,
-                    |stream| {
-                        if stream.shutdown_write() { Ok(()) } else { Err(ErrorKind::WouldBlock.into()) }
-                    },
-                )
+            Self::Watched(watched) => {
+                let shut = |stream: &mut Stream| stream.shutdown_write().then_some(());
+                watched.poll_writable(cx, |stream| shut(stream).ok_or_else(|| ErrorKind::WouldBlock.into()))
             }
         }
     }

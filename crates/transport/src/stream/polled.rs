@@ -12,7 +12,7 @@ use std::task::{Context, Poll, Waker};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::input::Input;
+use crate::system::Input;
 
 /// The maximum size of one write. hyper buffers up to three writes for each HTTP/2 stream, whatever their size.
 const MAX_PIECE_BYTES: usize = 16 << 10;

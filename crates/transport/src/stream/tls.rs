@@ -6,17 +6,13 @@
 
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, IoSlice};
-use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::sync::Arc;
 
-use rustix::net::Shutdown;
 use rustls::ServerConfig;
 use rustls::server::{ServerConnectionData, UnbufferedServerConnection};
 use rustls::unbuffered::{ConnectionState, EncodeError, EncodeTlsData, EncryptError, UnbufferedStatus, WriteTraffic};
 
-use super::input::Input;
-use super::socket::Socket;
-use super::{recv, send};
+use crate::system::{Input, Socket};
 
 /// The size of the shared buffer for ciphertext. It holds several records of the maximum size, and more than the 64 KiB
 /// that rustls allows for a handshake message.
@@ -110,7 +106,7 @@ impl TlsStream {
     fn read_with(&mut self, buffer: &mut [u8], incoming: &mut [u8]) -> io::Result<Input> {
         if self.is_raw {
             let most = buffer.len().min(RAW_BYTES);
-            return recv(&self.socket, &mut buffer[..most]);
+            return self.socket.recv(&mut buffer[..most]);
         }
         loop {
             if !self.plain.is_empty() {
@@ -133,7 +129,7 @@ impl TlsStream {
                 } else if kept == incoming.len() {
                     return Err(self.fail(&rustls::Error::General("a message of the handshake is too long".into())));
                 }
-                ciphertext = recv(&self.socket, &mut incoming[kept..])?;
+                ciphertext = self.socket.recv(&mut incoming[kept..])?;
                 if ciphertext.count == 0 {
                     return Err(ErrorKind::UnexpectedEof.into());
                 }
@@ -251,7 +247,7 @@ impl TlsStream {
         if self.unsent.is_empty() {
             return Ok(());
         }
-        let written = write_all(&self.socket, &self.unsent)?;
+        let written = write_all(&mut self.socket, &self.unsent)?;
         self.unsent.drain(..written);
         if self.unsent.is_empty() {
             self.unsent = Vec::new();
@@ -308,7 +304,7 @@ impl TlsStream {
         };
         // The session may have queued something that must be sent first.
         self.flush()?;
-        let written = if self.has_unsent() { 0 } else { write_all(&self.socket, &outgoing[..length])? };
+        let written = if self.has_unsent() { 0 } else { write_all(&mut self.socket, &outgoing[..length])? };
         self.unsent.extend_from_slice(&outgoing[written..length]);
         Ok(true)
     }
@@ -350,8 +346,7 @@ impl TlsStream {
         if self.flush().is_ok() && self.has_unsent() {
             return false;
         }
-        // This fails if the peer has already disconnected.
-        let _ = rustix::net::shutdown(&self.socket, Shutdown::Write);
+        self.socket.shutdown_write();
         true
     }
 }
@@ -375,10 +370,10 @@ fn encode(mut data: EncodeTlsData<'_, ServerConnectionData>, unsent: &mut Vec<u8
 }
 
 /// Writes until the socket accepts no more data. Returns the number of written bytes.
-fn write_all(socket: &Socket, bytes: &[u8]) -> io::Result<usize> {
+fn write_all(socket: &mut Socket, bytes: &[u8]) -> io::Result<usize> {
     let mut written = 0;
     while written < bytes.len() {
-        match send(socket, &bytes[written..]) {
+        match socket.send(&bytes[written..]) {
             Ok(count) => written += count,
             Err(error) if error.kind() == ErrorKind::WouldBlock => break,
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -386,12 +381,6 @@ fn write_all(socket: &Socket, bytes: &[u8]) -> io::Result<usize> {
         }
     }
     Ok(written)
-}
-
-impl AsRawFd for TlsStream {
-    fn as_raw_fd(&self) -> RawFd {
-        self.socket.as_fd().as_raw_fd()
-    }
 }
 
 #[cfg(test)]

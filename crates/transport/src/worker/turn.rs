@@ -27,6 +27,7 @@ use crate::output::SHARED_FROM_BYTES;
 use crate::output::policy::{Policy, Shedding};
 use crate::send_error::SendError;
 use crate::stream::Stream;
+use crate::system::Poller;
 use crate::worker::inbox::{Command, StreamWaker, Workers};
 use crate::worker::watchdog::Watchdog;
 
@@ -42,7 +43,7 @@ pub struct Turn {
     pub(crate) slots: Slab<Slot>,
     /// The state that the connections share.
     pub(crate) state: TurnState,
-    pub(crate) poll: mio::Poll,
+    pub(crate) poller: Poller,
     pub(crate) workers: Workers,
     /// Publish metrics of the application when the worker publishes its statistics.
     pub(crate) publish_listeners: Vec<Box<dyn FnMut()>>,
@@ -231,7 +232,7 @@ impl Turn {
         Ok(Self {
             slots: Slab::new(),
             state,
-            poll: mio::Poll::new()?,
+            poller: Poller::new()?,
             workers,
             publish_listeners: Vec::new(),
             watchdog,
@@ -253,7 +254,7 @@ impl Turn {
         self.generation = self.generation.wrapping_add(1);
         let entry = self.slots.vacant_entry();
         let (index, generation) = (entry.key() as u32, self.generation);
-        if let Err(error) = stream.register(self.poll.registry(), entry.key()) {
+        if let Err(error) = stream.register(&self.poller, entry.key()) {
             tracing::warn!(%error, "cannot poll a new connection; it is dropped");
             return None;
         }

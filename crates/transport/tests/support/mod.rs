@@ -564,9 +564,10 @@ pub(crate) fn close_payload(code: u16, reason: &str) -> Vec<u8> {
     [&code.to_be_bytes(), reason.as_bytes()].concat()
 }
 
-/// Whether the system still has the connection between the server at `addr` and `peer`. After a reset it has not.
+/// Whether the system still has the connection between the server at `addr` and `peer`. After a reset it has not. Only
+/// Linux has this table; elsewhere the connection counts as gone.
 pub(crate) fn is_connected(addr: SocketAddr, peer: SocketAddr) -> bool {
-    let table = std::fs::read_to_string("/proc/net/tcp").expect("Linux");
+    let table = std::fs::read_to_string("/proc/net/tcp").unwrap_or_default();
     let ends = [listed(addr), listed(peer)];
     table.lines().any(|line| line.split_whitespace().skip(1).take(2).eq(&ends))
 }

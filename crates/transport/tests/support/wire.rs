@@ -4,6 +4,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
+#[cfg(unix)]
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -89,6 +90,12 @@ pub(crate) fn tcp(addr: SocketAddr) -> TcpStream {
     stream
 }
 
+#[cfg(not(unix))]
+pub(crate) fn unix(_: &Path) -> TcpStream {
+    panic!("this system has no Unix sockets")
+}
+
+#[cfg(unix)]
 pub(crate) fn unix(path: &Path) -> UnixStream {
     let stream = UnixStream::connect(path).expect("someone listens");
     stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");

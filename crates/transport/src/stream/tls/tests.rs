@@ -11,7 +11,7 @@ use super::*;
 /// A client, and its end of the pair of sockets.
 struct Client {
     session: ClientConnection,
-    socket: mio::net::UnixStream,
+    socket: socket2::Socket,
     received: Vec<u8>,
 }
 
@@ -30,10 +30,10 @@ fn configs() -> (Arc<ServerConfig>, Arc<ClientConfig>) {
 
 fn begin() -> (TlsStream, Client) {
     let (server, client) = configs();
-    let (ours, theirs) = mio::net::UnixStream::pair().expect("a pair");
+    let (ours, theirs) = Socket::pair();
     let name = ServerName::try_from("localhost").expect("a name");
     let session = ClientConnection::new(client, name).expect("a session");
-    let stream = TlsStream::accept(Socket::Unix(ours), server, false).expect("a session");
+    let stream = TlsStream::accept(ours, server, false).expect("a session");
     (stream, Client { session, socket: theirs, received: Vec::new() })
 }
 

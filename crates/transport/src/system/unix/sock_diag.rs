@@ -1,30 +1,17 @@
-//! How much data the operating system still holds for a peer, and how much the peer has acknowledged.
+//! Asks Linux about a TCP connection, with `sock_diag(7)`. This needs no privilege, but a sandbox may forbid it.
 //!
-//! After the last write, megabytes may still wait in the send buffer, and the operating system does not report when
-//! they are delivered. Linux answers requests about it, with `sock_diag(7)`, which needs no privilege. On other
-//! systems, or if a sandbox forbids this, nothing is known. The request and its answer have the layout of the kernel's
-//! structs, in native byte order except for addresses and ports.
-#![cfg_attr(not(target_os = "linux"), allow(dead_code))]
+//! The request and its answer have the layout of the kernel's structs, in native byte order except for addresses and
+//! ports.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-/// The progress of the delivery to a peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Delivery {
-    /// Bytes that the peer has not acknowledged.
-    pub(crate) waiting: u32,
-    /// Bytes that the peer has acknowledged since the connection began.
-    pub(crate) acknowledged: u64,
-    /// Time since the peer's last acknowledgement, even if that acknowledged nothing new.
-    pub(crate) silence: Duration,
-}
+use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with};
 
-/// Asks the operating system about a TCP connection, which both of its addresses identify.
-#[cfg(target_os = "linux")]
-pub(crate) fn delivery(local: SocketAddr, peer: SocketAddr) -> Option<Delivery> {
-    use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with};
+use crate::system::Delivery;
 
+/// Both addresses together identify the connection.
+pub(super) fn delivery(local: SocketAddr, peer: SocketAddr) -> Option<Delivery> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, Some(netlink::SOCK_DIAG)).ok()?;
     send(&socket, &request(local, peer), SendFlags::empty()).ok()?;
@@ -32,11 +19,6 @@ pub(crate) fn delivery(local: SocketAddr, peer: SocketAddr) -> Option<Delivery> 
     let mut answer = [0; 1024];
     let (count, _) = recv(&socket, &mut answer, RecvFlags::empty()).ok()?;
     parse(answer.get(..count)?)
-}
-
-#[cfg(not(target_os = "linux"))]
-pub(crate) fn delivery(_: SocketAddr, _: SocketAddr) -> Option<Delivery> {
-    None
 }
 
 /// `struct nlmsghdr`.
@@ -110,46 +92,21 @@ fn parse(answer: &[u8]) -> Option<Delivery> {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
 mod tests {
-    use std::io::{Read, Write};
     use std::net::{TcpListener, TcpStream};
 
     use super::*;
 
     #[test]
-    fn the_system_says_what_a_peer_has_not_taken() {
+    fn the_kernel_knows_an_open_connection_and_no_other() {
         for address in ["127.0.0.1:0", "[::1]:0"] {
             let Ok(listener) = TcpListener::bind(address) else { continue };
-            let mut peer = TcpStream::connect(listener.local_addr().expect("bound")).expect("it listens");
-            let (stream, from) = listener.accept().expect("one");
-            let ask = || delivery(stream.local_addr().expect("bound"), from).expect("the system tells");
-            let before = ask();
-            assert_eq!(before.waiting, 0);
-            stream.set_nonblocking(true).expect("an option");
-            let mut written = 0;
-            while let Ok(count) = (&stream).write(&[7; 1 << 16]) {
-                written += count as u64;
-            }
-            let full = ask();
-            assert!(full.waiting > 0, "{full:?}");
-            assert_eq!(full.acknowledged + u64::from(full.waiting), before.acknowledged + written);
-            stream.shutdown(std::net::Shutdown::Write).expect("connected");
-            let mut bytes = Vec::new();
-            peer.read_to_end(&mut bytes).expect("all of it, and FIN");
-            assert_eq!(bytes.len() as u64, written);
-            assert_eq!((&stream).read(&mut [0]).map_err(|error| error.kind()), Err(std::io::ErrorKind::WouldBlock));
-            // The last bytes may be acknowledged a little later.
-            let begun = std::time::Instant::now();
-            while ask().waiting > 0 {
-                assert!(begun.elapsed() < Duration::from_secs(20), "{:?}", ask());
-                std::thread::yield_now();
-            }
+            let local = listener.local_addr().expect("bound");
+            let _peer = TcpStream::connect(local).expect("it listens");
+            let (_stream, from) = listener.accept().expect("one");
+            assert_eq!(delivery(local, from).map(|delivery| delivery.waiting), Some(0));
         }
-    }
-
-    #[test]
-    fn nothing_is_known_of_a_connection_that_is_not_there() {
         let nowhere = SocketAddr::from(([127, 0, 0, 1], 1));
         assert_eq!(delivery(nowhere, nowhere), None);
     }

@@ -12,11 +12,3 @@ pub(crate) struct Input {
     /// found does not count: input may have arrived since, and its readiness is not reported twice.
     pub(crate) is_drained: bool,
 }
-
-impl Input {
-    /// `count` bytes from a plain socket, of at most `asked`. A short read shows that the socket is empty.
-    #[inline]
-    pub(super) fn from_socket(count: usize, asked: usize) -> Self {
-        Self { count, is_drained: count < asked }
-    }
-}

@@ -1,0 +1,50 @@
+//! All that differs between operating systems, behind one set of names. No other file of this crate names a system.
+//!
+//! | | Linux | macOS and the BSDs | Windows |
+//! |---|---|---|---|
+//! | finds ready sockets | epoll | kqueue | tokio's driver |
+//! | spreads connections over workers | the kernel | a thread | a thread |
+//! | knows what a peer has received | `sock_diag`, else the send queue | the send queue | no |
+
+mod input;
+mod signals;
+#[cfg_attr(unix, path = "unix/mod.rs")]
+#[cfg_attr(windows, path = "windows/mod.rs")]
+mod this;
+
+#[cfg(not(any(unix, windows)))]
+compile_error!("the server needs Unix or Windows; in a browser, depend only on `wingbeat-channels-client`");
+
+use std::time::Duration;
+
+pub(crate) use self::input::Input;
+pub use self::signals::{Signal, Signals};
+pub(crate) use self::this::{
+    Acceptor, Events, LocalStream, Poller, Readiness, Socket, balances_listeners, prepare_listener,
+};
+
+/// The number of connections that may wait to be accepted, per listening socket.
+pub(crate) const BACKLOG: i32 = 1024;
+
+/// A socket has become ready. Readiness is edge-triggered: see [`Input`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Event {
+    /// The number with which the socket was registered.
+    pub(crate) token: usize,
+    pub(crate) is_readable: bool,
+    pub(crate) is_writable: bool,
+    /// The peer has closed its sending side, or the socket has failed. A short read does not show this.
+    pub(crate) has_ended: bool,
+}
+
+/// The progress of the delivery to a peer. After the last write, megabytes may still wait in the send buffer, and no
+/// event reports when they are delivered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Delivery {
+    /// Bytes that the peer has not acknowledged.
+    pub(crate) waiting: u32,
+    /// A count of bytes that changes when the peer acknowledges some.
+    pub(crate) acknowledged: u64,
+    /// Time since the peer's last acknowledgement, even if that acknowledged nothing new. Zero if it is not known.
+    pub(crate) silence: Duration,
+}

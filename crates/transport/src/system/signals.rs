@@ -1,0 +1,71 @@
+//! Requests of the operating system to stop or to reload, with the same names on all systems.
+
+use std::future::poll_fn;
+use std::io;
+use std::task::Poll;
+
+use super::this::{SignalSource, signal_sources};
+
+/// A request of the operating system to this process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Signal {
+    /// The user has pressed Ctrl-C: SIGINT.
+    Interrupt,
+    /// The process must end: SIGTERM. On Windows: Ctrl-Break, the console is closed, or the system shuts down. After
+    /// the last two, Windows ends the process within about 5 s.
+    Terminate,
+    /// SIGHUP, which asks a server to read its files again. Windows has no such signal.
+    Hangup,
+}
+
+/// Receives [`Signal`]s on Unix and on Windows.
+///
+/// ```no_run
+/// use wingbeat_transport::{Config, Drain, Server, Signal, Signals, not_found};
+///
+/// # async fn serve() -> Result<(), Box<dyn std::error::Error>> {
+/// let mut stop = Signals::new([Signal::Interrupt, Signal::Terminate])?;
+/// let mut running = Server::new(Config::default()).start(not_found())?;
+/// stop.recv().await;
+/// running.drain(Drain::default()).await;
+/// # Ok(())
+/// # }
+/// ```
+pub struct Signals {
+    sources: Vec<(Signal, SignalSource)>,
+}
+
+impl Signals {
+    /// Catches `signals` from now on, so that they do not end the process. Keep the value until the work is done: after
+    /// it is dropped, Unix ignores these signals, and on Windows they end the process again.
+    ///
+    /// # Errors
+    /// The operating system refuses a handler.
+    ///
+    /// # Panics
+    /// On Unix, outside of a tokio runtime with IO.
+    pub fn new(signals: impl IntoIterator<Item = Signal>) -> io::Result<Self> {
+        let mut sources = Vec::new();
+        for signal in signals {
+            sources.extend(signal_sources(signal)?.into_iter().map(|source| (signal, source)));
+        }
+        Ok(Self { sources })
+    }
+
+    /// Waits for the next signal. Cancel-safe.
+    pub async fn recv(&mut self) -> Signal {
+        poll_fn(|cx| {
+            let mut sources = self.sources.iter_mut();
+            let arrived = sources.find_map(|(signal, source)| source.poll_recv(cx).is_ready().then_some(*signal));
+            arrived.map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+}
+
+impl std::fmt::Debug for Signals {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Signals").finish_non_exhaustive()
+    }
+}

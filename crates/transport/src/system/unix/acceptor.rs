@@ -1,0 +1,163 @@
+//! Listening sockets: TCP, and Unix sockets with their files.
+
+use std::io::{self, ErrorKind};
+use std::net::{SocketAddr, TcpListener};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use mio::event::Source;
+use socket2::{Domain, SockAddr, Socket as RawSocket, Type};
+
+use super::Socket;
+use crate::system::BACKLOG;
+
+/// Sets the options of a TCP listener before it is bound.
+pub(crate) fn prepare_listener(socket: &RawSocket, address: SocketAddr, is_shared: bool) -> io::Result<()> {
+    if address.is_ipv6() && !super::is_linux() {
+        // `[::]` accepts IPv4, too, as on Linux. OpenBSD refuses this.
+        let _ = socket.set_only_v6(false);
+    }
+    socket.set_reuse_address(true)?;
+    socket.set_reuse_port(is_shared)
+}
+
+/// A listening socket.
+#[derive(Debug)]
+pub(crate) enum Acceptor {
+    Tcp(mio::net::TcpListener),
+    Unix(mio::net::UnixListener, #[expect(dead_code, reason = "the last one removes the file")] Arc<SocketFile>),
+}
+
+impl Acceptor {
+    pub(crate) fn tcp(listener: TcpListener) -> Self {
+        Self::Tcp(mio::net::TcpListener::from_std(listener))
+    }
+
+    /// Binds a Unix socket, and returns `count` acceptors that share it.
+    pub(crate) fn unix(path: &Path, mode: Option<u32>, count: usize) -> io::Result<Vec<Self>> {
+        remove_stale(path)?;
+        let socket = RawSocket::new(Domain::UNIX, Type::STREAM, None)?;
+        socket.set_nonblocking(true)?;
+        socket.bind(&SockAddr::unix(path)?)?;
+        let file = Arc::new(SocketFile { path: path.to_owned(), identity: identity(path)? });
+        if let Some(mode) = mode {
+            std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode))?;
+        }
+        // Clients can connect only from here on, after the permissions are set.
+        socket.listen(BACKLOG)?;
+        let listener = UnixListener::from(socket);
+        let acceptor = |_| {
+            let listener = mio::net::UnixListener::from_std(listener.try_clone()?);
+            Ok(Self::Unix(listener, file.clone()))
+        };
+        (0..count).map(acceptor).collect()
+    }
+
+    /// Accepts the next connection. Returns the peer's address, too; on a Unix socket there is none.
+    pub(crate) fn accept(&self) -> io::Result<(Socket, Option<SocketAddr>)> {
+        match self {
+            Self::Tcp(listener) => listener.accept().map(|(stream, peer)| {
+                let _ = stream.set_nodelay(true);
+                (Socket::tcp(stream.into()), Some(peer))
+            }),
+            Self::Unix(listener, _) => listener.accept().map(|(stream, _)| (Socket::unix(stream), None)),
+        }
+    }
+
+    /// The socket, in the form that mio registers.
+    pub(crate) fn source(&mut self) -> &mut dyn Source {
+        match self {
+            Self::Tcp(listener) => listener,
+            Self::Unix(listener, _) => listener,
+        }
+    }
+}
+
+/// The file of a Unix socket. Dropping this removes the file, unless another file has replaced it.
+#[derive(Debug)]
+pub(crate) struct SocketFile {
+    path: PathBuf,
+    identity: (u64, u64),
+}
+
+impl Drop for SocketFile {
+    fn drop(&mut self) {
+        if identity(&self.path).is_ok_and(|identity| identity == self.identity) {
+            let _ = std::fs::remove_file(&self.path);
+        }
+    }
+}
+
+fn identity(path: &Path) -> io::Result<(u64, u64)> {
+    path.symlink_metadata().map(|file| (file.dev(), file.ino()))
+}
+
+/// Removes a socket file that no process listens on. Anything else at `path` stays there and is an error.
+fn remove_stale(path: &Path) -> io::Result<()> {
+    let Ok(file) = path.symlink_metadata() else { return Ok(()) };
+    if !file.file_type().is_socket() {
+        return Err(io::Error::new(ErrorKind::AlreadyExists, "there is a file that is no socket"));
+    }
+    match UnixStream::connect(path) {
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused => std::fs::remove_file(path),
+        Err(error) => Err(error),
+        Ok(_) => Err(io::Error::new(ErrorKind::AddrInUse, "somebody listens there")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A temporary folder, which is removed after the test.
+    struct Folder(PathBuf);
+
+    impl Folder {
+        fn new(name: &str) -> Self {
+            let path = std::env::temp_dir().join(format!("wingbeat-{name}-{}", std::process::id()));
+            std::fs::create_dir_all(&path).expect("a folder");
+            Self(path)
+        }
+    }
+
+    impl Drop for Folder {
+        fn drop(&mut self) {
+            let _ = std::fs::remove_dir_all(&self.0);
+        }
+    }
+
+    #[test]
+    fn a_socket_file_lives_as_long_as_its_listeners() {
+        let folder = Folder::new("lives");
+        let path = folder.0.join("a.sock");
+        let acceptors = Acceptor::unix(&path, Some(0o600), 3).expect("a socket");
+        assert_eq!(path.metadata().expect("there").permissions().mode() & 0o777, 0o600);
+        let error = Acceptor::unix(&path, None, 1).expect_err("it is taken");
+        assert_eq!(error.to_string(), "somebody listens there");
+        UnixStream::connect(&path).expect("it is still ours");
+        drop(acceptors);
+        assert!(!path.exists());
+    }
+
+    #[test]
+    fn only_a_stale_socket_is_replaced() {
+        let folder = Folder::new("stale");
+        let path = folder.0.join("a.sock");
+        drop(UnixListener::bind(&path).expect("a socket that std leaves behind"));
+        assert!(path.exists());
+        let acceptors = Acceptor::unix(&path, None, 1).expect("the stale one is replaced");
+        // Another listener replaces the file.
+        std::fs::remove_file(&path).expect("it is there");
+        let other = UnixListener::bind(&path).expect("a socket");
+        drop(acceptors);
+        assert!(path.exists(), "what is not ours any more stays");
+        drop(other);
+        let file = folder.0.join("precious");
+        std::fs::write(&file, "text").expect("a file");
+        let error = Acceptor::unix(&file, None, 1).expect_err("a file is no socket");
+        assert_eq!(error.to_string(), "there is a file that is no socket");
+        assert_eq!(std::fs::read_to_string(&file).expect("still there"), "text");
+    }
+}

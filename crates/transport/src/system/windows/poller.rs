@@ -1,0 +1,136 @@
+//! Finds ready sockets. tokio calls a waker of the socket, and this waker queues an event for the worker.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Wake, Waker};
+
+use mio::Registry;
+use tokio::io::Interest;
+
+use super::Socket;
+use crate::system::Event;
+
+/// The sockets of one worker. Its methods are those of the poller for Unix.
+pub(crate) struct Poller(Arc<Mutex<Queue>>);
+
+/// A socket waits only after the worker has found it empty or full, so it has few events here at a time.
+#[derive(Default)]
+struct Queue {
+    events: VecDeque<Event>,
+    worker: Option<Waker>,
+}
+
+/// A batch of events.
+pub(crate) struct Events {
+    events: Vec<Event>,
+    capacity: usize,
+}
+
+impl Poller {
+    pub(crate) fn new() -> io::Result<Self> {
+        Ok(Self(Arc::default()))
+    }
+
+    pub(crate) fn start(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+
+    pub(crate) fn registry(&self) -> Option<&Registry> {
+        None
+    }
+
+    pub(crate) fn register(&self, socket: &mut Socket, token: usize) -> io::Result<()> {
+        let event = |is_readable, is_writable| Event { token, is_readable, is_writable, has_ended: false };
+        let waker = |event| Waker::from(Arc::new(EventWaker { event, queue: self.0.clone() }));
+        socket.watch(Some([waker(event(true, false)), waker(event(false, true))]))?;
+        // The socket starts to wait when the worker has tried it.
+        push(&self.0, event(true, true));
+        Ok(())
+    }
+
+    pub(crate) fn deregister(&self, socket: &mut Socket) -> io::Result<()> {
+        socket.unwatch()
+    }
+
+    pub(crate) fn is_ready(&self, cx: &mut Context<'_>) -> bool {
+        let mut queue = lock(&self.0);
+        queue.worker = queue.events.is_empty().then(|| cx.waker().clone());
+        !queue.events.is_empty()
+    }
+
+    pub(crate) fn take_ready(&mut self, events: &mut Events) -> io::Result<()> {
+        let mut queue = lock(&self.0);
+        let count = queue.events.len().min(events.capacity);
+        events.events.extend(queue.events.drain(..count));
+        Ok(())
+    }
+
+    pub(crate) fn take_now(&mut self, events: &mut Events) -> io::Result<()> {
+        self.take_ready(events)
+    }
+}
+
+impl Events {
+    pub(crate) fn with_capacity(capacity: usize) -> Self {
+        Self { events: Vec::with_capacity(capacity), capacity }
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.events.clear();
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.events.is_empty()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Event> {
+        self.events.iter().copied()
+    }
+}
+
+/// Queues its event. If another connection has the token by then, that one only tries a read or a write in vain.
+struct EventWaker {
+    event: Event,
+    queue: Arc<Mutex<Queue>>,
+}
+
+impl Wake for EventWaker {
+    fn wake(self: Arc<Self>) {
+        push(&self.queue, self.event);
+    }
+}
+
+fn push(queue: &Mutex<Queue>, event: Event) {
+    let worker = {
+        let mut queue = lock(queue);
+        queue.events.push_back(event);
+        queue.worker.take()
+    };
+    worker.into_iter().for_each(Waker::wake);
+}
+
+fn lock(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
+    queue.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Wakes a task when a socket outside of a worker is ready.
+pub(crate) struct Readiness(());
+
+impl Readiness {
+    pub(crate) fn new(socket: &mut Socket) -> io::Result<Self> {
+        socket.watch(None).map(Self)
+    }
+
+    pub(crate) fn poll_readable(&self, socket: &Socket, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        socket.poll_ready(Interest::READABLE, cx)
+    }
+
+    pub(crate) fn poll_writable(&self, socket: &Socket, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        socket.poll_ready(Interest::WRITABLE, cx)
+    }
+
+    pub(crate) fn release(self, socket: &mut Socket) -> io::Result<()> {
+        socket.unwatch()
+    }
+}

@@ -1,0 +1,71 @@
+//! Listeners behave the same on all systems: every worker gets connections, and a port belongs to one server.
+
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::sync::mpsc::channel;
+
+use wingbeat_transport::{Server, not_found};
+
+use crate::support::{PATIENCE, Peer, TestServer, config, echo, options, probe};
+
+/// Whether a thread passes connections to the workers in turn. Otherwise the kernel chooses by a hash.
+fn takes_turns() -> bool {
+    !cfg!(target_os = "linux") || std::env::var_os("WINGBEAT_TEST_AS_BSD").is_some()
+}
+
+#[test]
+fn every_worker_gets_connections() {
+    let (open, events) = probe(echo);
+    let server = TestServer::start(Server::new(config().with_threads(4)).handler("/", options(), open));
+    let mut counts = [0; 4];
+    let _peers: Vec<_> = (0..80).map(|_| server.open("/")).collect();
+    (0..80).for_each(|_| counts[events.opened().id().worker().index()] += 1);
+    assert!(if takes_turns() { counts == [20; 4] } else { !counts.contains(&0) }, "{counts:?}");
+}
+
+#[test]
+fn a_blocked_worker_does_not_keep_the_others_from_new_connections() {
+    let (open, events) = probe(echo);
+    let server = TestServer::start(Server::new(config().with_threads(2)).handler("/", options(), open));
+    let workers = server.running().workers();
+    let ((blocks, is_blocked), (release, released)) = (channel(), channel::<()>());
+    let block = move |_: &mut _| {
+        blocks.send(()).expect("the test waits");
+        let _ = released.recv();
+    };
+    workers.run(workers.ids().next().expect("one"), block).expect("a worker");
+    is_blocked.recv_timeout(PATIENCE).expect("the job runs");
+    let request = crate::support::upgrade("/", server.addr(), "");
+    let mut peers: Vec<_> = (0..40).map(|_| server.connect()).collect();
+    peers.iter_mut().for_each(|peer| peer.write(request.as_bytes()));
+    assert_eq!(events.opened().id().worker().index(), 1);
+    drop(release);
+    // The connections of the blocked worker have waited for it.
+    (1..40).for_each(|_| drop(events.opened()));
+}
+
+#[test]
+fn a_port_in_use_is_refused() {
+    let server = TestServer::start(Server::new(config().with_threads(2)));
+    let error = Server::new(config().with_listen(server.addr())).start(not_found()).expect_err("the port is taken");
+    assert!(error.to_string().starts_with(&format!("cannot listen on {}: ", server.addr())), "{error}");
+}
+
+#[test]
+fn an_ipv6_listener_accepts_ipv4() {
+    if TcpListener::bind("[::1]:0").is_err() {
+        return;
+    }
+    let (open, _events) = probe(echo);
+    let mapped = SocketAddr::from((Ipv4Addr::LOCALHOST.to_ipv6_mapped(), 0));
+    let server = TestServer::start(Server::new(config().with_listen(mapped)).handler("/", options(), open));
+    let mut peer = Peer::open((Ipv4Addr::LOCALHOST, server.addr().port()).into(), "/");
+    peer.send_text("over IPv4");
+    assert_eq!(peer.recv_text(), "over IPv4");
+}
+
+#[test]
+#[cfg(windows)]
+fn windows_says_that_it_cannot_share_a_port() {
+    let error = Server::new(config().with_shared_port(true)).start(not_found()).expect_err("no listener");
+    assert!(error.to_string().ends_with("processes cannot share a port on Windows"), "{error}");
+}
