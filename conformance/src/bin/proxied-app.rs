@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use clap::Parser;
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
 use wingbeat_transport::{
-    Config, Context, Handler, Listener, Message, Network, Request, Server, SocketOptions, TlsConfig, not_found,
+    Config, Context, Handler, Listener, Message, Network, Request, Server, Signal, Signals, SocketOptions, TlsConfig,
+    not_found,
 };
 use wingbeat_websocket::CloseCode;
 
@@ -51,7 +51,7 @@ impl Handler for Mirror {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
     let Arguments { unix } = Arguments::parse();
-    let mut terminate = signal(SignalKind::terminate())?;
+    let mut terminate = Signals::new([Signal::Terminate])?;
     let any_port = SocketAddr::from(([127, 0, 0, 1], 0));
     let proxy: Network = "127.0.0.1".parse()?;
     let own = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;

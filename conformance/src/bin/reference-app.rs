@@ -6,11 +6,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::Parser;
-use tokio::signal::unix::{SignalKind, signal};
 #[cfg(feature = "nodes")]
 use wingbeat_channels::Endpoint;
 use wingbeat_conformance::reference_app;
-use wingbeat_transport::{Drain, Listener};
+use wingbeat_transport::{Drain, Listener, Signal, Signals};
 
 /// Serves the reference app, from whose Phoenix version the transcripts were recorded.
 #[derive(Parser)]
@@ -52,7 +51,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         return start_through_proxy(listen, threads).await;
     }
     // Listens for SIGTERM before printing the address, so that each signal causes an orderly shutdown.
-    let mut terminated = signal(SignalKind::terminate())?;
+    let mut terminated = Signals::new([Signal::Terminate])?;
     let listener = Listener::tcp(listen);
     #[cfg(feature = "tls")]
     let listener = if arguments.tls { listener.with_tls(self_signed()?) } else { listener };

@@ -20,6 +20,7 @@ mod record;
 mod seconds;
 mod serve;
 mod supabase;
+mod system;
 mod token;
 
 use std::process::ExitCode;
@@ -41,7 +42,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Runs the chat server until SIGINT or SIGTERM (the default command).
+    /// Runs the chat server until Ctrl-C or SIGTERM (the default command).
     Serve(serve::Serve),
     /// Connects to a WebSocket server and sends messages from the terminal or a pipe.
     Connect(connect::Connect),
@@ -59,6 +60,7 @@ enum Command {
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
+    system::allow_many_connections();
     let outcome = match cli.command.unwrap_or(Command::Serve(cli.serve)) {
         Command::Serve(serve) => serve.run().map(|()| ExitCode::SUCCESS),
         Command::Connect(connect) => connect.run(),

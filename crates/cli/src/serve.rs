@@ -5,11 +5,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::Args;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use wingbeat::channels::{History, LongPollOptions, PresenceOptions};
 use wingbeat::inspector::{Access, Inspector, RecorderOptions};
 use wingbeat::prelude::*;
-use wingbeat::transport::Drain;
+use wingbeat::transport::{Drain, Signal, Signals};
 use wingbeat::websocket::CloseCode;
 
 use crate::chat::{self, CharacterSocket};
@@ -21,8 +20,8 @@ use crate::output;
 use crate::page;
 use crate::supabase::{Realtime, Supabase};
 
-/// How long connections have to close after SIGINT or SIGTERM. A second signal closes them at once. The process ends
-/// within 5 s.
+/// How long connections have to close after a signal to stop. A second signal closes them at once. The process ends
+/// within 5 s, which is the time that Windows gives it when its console is closed.
 const SHUTDOWN: Duration = Duration::from_secs(3);
 
 /// How long the server waits at the end until other nodes have received the last messages.
@@ -101,8 +100,8 @@ async fn serve(
     inspect: Option<Access>,
 ) -> Result<(), Box<dyn std::error::Error>> {
     // Handle signals before the address is printed. From then on, each signal stops the server in an orderly way.
-    let mut signals = [signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?];
-    let mut reload = signal(SignalKind::hangup())?;
+    let mut signals = Signals::new([Signal::Interrupt, Signal::Terminate])?;
+    let mut reload = Signals::new([Signal::Hangup])?;
     let figures = metrics.map(|address| metrics::record().map(|figures| (address, figures))).transpose()?;
     let transport = config.transport.clone();
     let options = MountOptions::new().with_longpoll(LongPollOptions::new());
@@ -142,7 +141,7 @@ async fn serve(
     }
     loop {
         tokio::select! {
-            () = either(&mut signals) => break,
+            _ = signals.recv() => break,
             _ = reload.recv() => match running.reload_tls() {
                 Ok(()) => tracing::info!("reloaded the TLS certificates"),
                 Err(error) => tracing::error!(%error, "cannot reload the TLS certificates; the old ones stay"),
@@ -152,7 +151,7 @@ async fn serve(
     tracing::info!(connections = running.connections(), "shutting down: closing all connections");
     let is_hurried = tokio::select! {
         () = running.drain(Drain::default().with_within(SHUTDOWN)) => false,
-        () = either(&mut signals) => true,
+        _ = signals.recv() => true,
     };
     if is_hurried {
         running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO).await;
@@ -160,13 +159,6 @@ async fn serve(
     // The other nodes should receive the last messages. If that fails, the server still stops.
     let _ = tokio::time::timeout(FLUSH, handle.flush()).await;
     Ok(())
-}
-
-async fn either([interrupt, terminate]: &mut [Signal; 2]) {
-    tokio::select! {
-        _ = interrupt.recv() => {}
-        _ = terminate.recv() => {}
-    }
 }
 
 pub(crate) fn random_secret() -> Result<String, getrandom::Error> {

@@ -1,4 +1,6 @@
-//! All tests of this folder in one binary, so that dependencies are linked only once.
+//! All tests of this folder in one binary, so that dependencies are linked only once. They need the signals and
+//! the terminals of Unix; `conformance/windows` tests the program for Windows.
+#![cfg(unix)]
 
 mod bench;
 mod connect;

@@ -1,8 +1,9 @@
 //! An echo server that prints every frame of every connection, and its statistics once a minute.
 //!
-//!     RUST_LOG=wingbeat_transport=debug cargo run -p wingbeat --example observing
+//!     cargo run -p wingbeat --example observing
 //!
-//! Then connect to ws://127.0.0.1:4000/echo and send a message.
+//! Then connect to ws://127.0.0.1:4000/echo and send a message. For the server's own log, set the environment variable
+//! `RUST_LOG` to `wingbeat_transport=debug`.
 
 use std::sync::Arc;
 use std::time::Duration;

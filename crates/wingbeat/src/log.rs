@@ -19,7 +19,9 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 /// If the program has installed another subscriber before, that one stays, and this function does nothing.
 pub fn init() {
     let filter = EnvFilter::builder().with_default_directive(LevelFilter::INFO.into()).from_env_lossy();
-    let has_colours = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    let wants_colours = io::stderr().is_terminal() && !anstyle_query::no_color();
+    // A console of Windows must be told to interpret colour codes.
+    let has_colours = wants_colours && anstyle_query::windows::enable_ansi_colors().unwrap_or(true);
     let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(has_colours);
     // This fails only if the program already has a subscriber, or a logger of the crate `log`.
     let _ = subscriber.finish().try_init();

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::{Duration, Instant};
 
-use rustix::time::{ClockId, clock_gettime};
+use cpu_time::ProcessTime;
 use serde::Serialize;
 
 use super::measurements::micros;
@@ -47,18 +47,18 @@ impl fmt::Display for Bottleneck {
 /// Measures the CPU time of this process since [`begin`](Self::begin).
 pub(super) struct CpuUsage {
     begin: Instant,
-    cpu: Duration,
+    cpu: ProcessTime,
 }
 
 impl CpuUsage {
     pub(super) fn begin() -> Self {
-        Self { begin: Instant::now(), cpu: cpu_time() }
+        Self { begin: Instant::now(), cpu: ProcessTime::now() }
     }
 
     /// Returns the bottleneck in this program, if there is one. `lag` is the 99th percentile of the delay before
     /// sending.
     pub(super) fn bottleneck(&self, threads: usize, lag: Duration) -> Option<Bottleneck> {
-        find_bottleneck(cpu_time() - self.cpu, self.begin.elapsed(), threads, lag)
+        find_bottleneck(self.cpu.elapsed(), self.begin.elapsed(), threads, lag)
     }
 }
 
@@ -68,11 +68,6 @@ fn find_bottleneck(cpu: Duration, elapsed: Duration, threads: usize, lag: Durati
         return Some(Bottleneck::Cpu { share, threads });
     }
     (lag > MAX_LAG).then(|| Bottleneck::Schedule { late_us: micros(lag) })
-}
-
-fn cpu_time() -> Duration {
-    let time = clock_gettime(ClockId::ProcessCPUTime);
-    Duration::new(time.tv_sec.unsigned_abs(), time.tv_nsec.unsigned_abs() as u32)
 }
 
 #[cfg(test)]

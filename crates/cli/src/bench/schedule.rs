@@ -10,9 +10,7 @@ use tokio::sync::mpsc::UnboundedSender;
 /// which tells the connections to stop sending.
 pub(super) fn start(rate: f64, begin: Instant, until: Instant, connections: Vec<UnboundedSender<Instant>>) {
     thread::spawn(move || {
-        // By default, Linux may delay a sleep by 50 us to save power.
-        #[cfg(target_os = "linux")]
-        let _ = rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1));
+        crate::system::sleep_precisely();
         for (message, connection) in connections.iter().cycle().enumerate() {
             let due = due(rate, begin, message);
             if due >= until {

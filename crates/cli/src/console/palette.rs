@@ -35,9 +35,9 @@ pub(crate) struct Palette {
 impl Palette {
     /// Reads `NO_COLOR` and `TERM`. Output that is not a terminal gets no colours.
     pub(crate) fn new(is_terminal: bool) -> Self {
-        let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-        let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
-        Self { is_colourful: is_terminal && !is_set("NO_COLOR") && !is_dumb }
+        let is_wanted = is_terminal && !anstyle_query::no_color() && anstyle_query::term_supports_color();
+        // A console of Windows must be told to interpret colour codes.
+        Self { is_colourful: is_wanted && anstyle_query::windows::enable_ansi_colors().unwrap_or(true) }
     }
 
     pub(crate) const fn is_colourful(self) -> bool {

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::io::{self, BufWriter, ErrorKind, IsTerminal as _, Stdout, Write as _};
 use std::time::Duration;
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
+use wingbeat::transport::{Signal, Signals};
 
 use super::messages::{Batch, Framing, read_stdin};
 use super::{Input, readable};
@@ -19,7 +19,7 @@ pub(crate) struct Pipes {
     batches: mpsc::Receiver<Batch>,
     /// Messages that were read and not returned yet.
     ready: VecDeque<Vec<u8>>,
-    interrupts: Signal,
+    interrupts: Signals,
     has_ended: bool,
     out: BufWriter<Stdout>,
     /// The byte that is printed after each message.
@@ -34,7 +34,7 @@ impl Pipes {
         let (sender, batches) = mpsc::channel(1);
         // A read of standard input cannot be cancelled, so it runs on a thread that ends with the process.
         std::thread::Builder::new().name("stdin".to_owned()).spawn(move || read_stdin(framing, &sender))?;
-        let interrupts = signal(SignalKind::interrupt())?;
+        let interrupts = Signals::new([Signal::Interrupt])?;
         let is_terminal = io::stdout().is_terminal();
         let end = if is_terminal { b'\n' } else { framing.end() };
         let (ready, out) = (VecDeque::new(), BufWriter::new(io::stdout()));

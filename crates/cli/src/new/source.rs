@@ -8,6 +8,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use url::Url;
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -32,7 +33,8 @@ impl Source {
         if !folder.join("Cargo.toml").is_file() {
             return Err(format!("--path {}: this folder is not a checkout of Wingbeat", checkout.display()).into());
         }
-        let folder = folder.canonicalize()?;
+        // On Windows, the function of std begins a path with `\\?\`, which cargo does not understand.
+        let folder = dunce::canonicalize(folder)?;
         let folder = folder.to_str().ok_or("--path is not UTF-8, and Cargo.toml can hold nothing else")?;
         Ok(Self::Folder(folder.to_owned()))
     }
@@ -42,9 +44,9 @@ impl Source {
         if url.contains("://") {
             return Ok(Self::Repository { url: url.to_owned(), revision: None });
         }
-        let folder = Path::new(url).canonicalize().ok().filter(|folder| folder.is_dir());
-        match folder.as_deref().and_then(Path::to_str) {
-            Some(folder) => Ok(Self::Repository { url: format!("file://{folder}"), revision: None }),
+        let folder = dunce::canonicalize(url).ok().filter(|folder| folder.is_dir());
+        match folder.and_then(|folder| Url::from_file_path(folder).ok()) {
+            Some(url) => Ok(Self::Repository { url: url.into(), revision: None }),
             None => Err(format!(
                 "--git {url}: expected a URL such as https://HOST/wingbeat or ssh://git@HOST/wingbeat, or a folder"
             )
@@ -101,7 +103,7 @@ fn installed(program: &Path) -> Option<Source> {
             let url = url.split('?').next().unwrap_or(url);
             Some(Source::Repository { url: without_password(url), revision: Some(commit.to_owned()) })
         }
-        ("path", folder) => Source::checkout(Path::new(folder.strip_prefix("file://")?).ancestors().nth(2)?).ok(),
+        ("path", folder) => Source::checkout(Url::parse(folder).ok()?.to_file_path().ok()?.ancestors().nth(2)?).ok(),
         _ => None,
     }
 }
@@ -132,6 +134,11 @@ mod tests {
         source
     }
 
+    /// The folder of this package as a URL.
+    fn own_url() -> Url {
+        Url::from_file_path(dunce::canonicalize(env!("CARGO_MANIFEST_DIR")).unwrap()).unwrap()
+    }
+
     #[test]
     fn an_installed_program_knows_its_source() {
         for (source, expected) in [
@@ -145,7 +152,7 @@ mod tests {
             assert_eq!(found.map(|found| found.to_toml("")).as_deref(), Some(expected), "{source}");
         }
         let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
-        let found = source_of(&format!("wingbeat-cli 0.1.0 (path+file://{})", env!("CARGO_MANIFEST_DIR")));
+        let found = source_of(&format!("wingbeat-cli 0.1.0 (path+{})", own_url()));
         assert_eq!(found, Some(Source::checkout(checkout).unwrap()));
         assert_eq!(source_of("wingbeat-clip 0.1.0 (git+https://a.test/w#abc)"), None);
     }
@@ -158,9 +165,8 @@ mod tests {
 
     #[test]
     fn a_repository_is_a_url_or_a_folder() {
-        let here = Path::new(env!("CARGO_MANIFEST_DIR")).canonicalize().unwrap();
         let folder = Source::repository(env!("CARGO_MANIFEST_DIR")).unwrap().to_toml("");
-        assert_eq!(folder, format!("{{ git = \"file://{}\" }}", here.display()));
+        assert_eq!(folder, format!("{{ git = \"{}\" }}", own_url()));
         assert_eq!(Source::repository("https://a.test/w").unwrap().to_toml(""), r#"{ git = "https://a.test/w" }"#);
         assert!(Source::repository("git@a.test:w").unwrap_err().to_string().contains("expected a URL such as"));
     }

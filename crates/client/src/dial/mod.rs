@@ -8,6 +8,7 @@ mod environment;
 mod lookup;
 mod proxy;
 mod stream;
+mod system;
 mod tls;
 
 use std::io;
@@ -246,8 +247,8 @@ async fn first_hop(
     }
     if let Some(path) = &options.unix_socket {
         on_step(Step::Connect);
-        let stream = within(Step::Connect, options.connect_timeout, io_step(Step::Connect, unix(path))).await?;
-        return Ok((stream, None, None));
+        let stream = within(Step::Connect, options.connect_timeout, io_step(Step::Connect, system::unix(path))).await?;
+        return Ok((Box::new(stream), None, None));
     }
     let (host, port) = proxy.map_or((uri.host(), uri.port()), |proxy| (proxy.host(), proxy.port()));
     let addresses = if options.addresses.is_empty() {
@@ -267,30 +268,9 @@ async fn first_hop(
     let stream: TcpStream = within(Step::Connect, options.connect_timeout, connect).await?;
     // Output is already collected into large writes, so the kernel must not delay it.
     let _ = stream.set_nodelay(true);
-    limit_unsent(&stream);
+    system::limit_unsent(&stream);
     let peer_addr = stream.peer_addr().ok();
     Ok((Box::new(stream), peer_addr, address_lock))
-}
-
-/// Limits how much unsent data the kernel buffers, so that writes show whether a slow server still reads. Data in
-/// flight is not limited, so the throughput stays the same.
-#[cfg(any(target_os = "android", target_os = "linux"))]
-fn limit_unsent(stream: &TcpStream) {
-    const MAX_UNSENT_BYTES: u32 = 128 << 10;
-    let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(MAX_UNSENT_BYTES);
-}
-
-#[cfg(not(any(target_os = "android", target_os = "linux")))]
-fn limit_unsent(_: &TcpStream) {}
-
-#[cfg(unix)]
-async fn unix(path: &std::path::Path) -> io::Result<Box<dyn Io>> {
-    Ok(Box::new(tokio::net::UnixStream::connect(path).await?))
-}
-
-#[cfg(not(unix))]
-async fn unix(_: &std::path::Path) -> io::Result<Box<dyn Io>> {
-    Err(io::Error::new(io::ErrorKind::Unsupported, "there are no Unix sockets on this system"))
 }
 
 async fn secure(

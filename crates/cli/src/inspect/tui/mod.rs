@@ -28,9 +28,9 @@ use std::time::Duration;
 
 use crossterm::event::{Event, EventStream, KeyEventKind};
 use futures_util::StreamExt as _;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep_until};
 use wingbeat::inspector::Recorder;
+use wingbeat::transport::{Signal, Signals};
 
 use self::screen::Screen;
 use self::session::{Session, TerminalCommand};
@@ -46,7 +46,7 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(33);
 /// Mouse events stay off, so that the user can select text as usual.
 pub(crate) async fn run(recorder: Recorder, title: &str) -> Result<(), Failure> {
     let failed = |error: io::Error| Failure::input(format!("cannot open the terminal: {error}"));
-    let mut terminated = signal(SignalKind::terminate()).map_err(failed)?;
+    let mut terminated = Signals::new([Signal::Terminate]).map_err(failed)?;
     let mut screen = Screen::open().map_err(failed)?;
     let mut events = EventStream::new();
     let mut session = Session::new(recorder, title, Theme::of_terminal());

@@ -118,6 +118,7 @@ fn restore(is_taken: &AtomicBool) {
 }
 
 #[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use std::io::Read as _;
 
