@@ -81,6 +81,12 @@ impl Selection {
         Self { url: Some(url), cases, ..Self::default() }
     }
 
+    /// The server role, for the server at `url`: all cases without compression, also those with large messages.
+    pub(crate) fn without_compression(url: String) -> Self {
+        let cases = SHORT_SECTIONS.iter().chain(&["9.*"]).map(ToString::to_string).collect();
+        Self { url: Some(url), cases, ..Self::default() }
+    }
+
     fn has(&self, role: Role) -> bool {
         match self.role {
             Some(only) => only == role,

@@ -55,8 +55,13 @@ pub(crate) fn proxies(workspace: &Workspace) -> Result<(), Failure> {
 
 /// Installs the message brokers that connect nodes. The tests start them, not the system.
 pub(crate) fn engines(workspace: &Workspace) -> Result<(), Failure> {
-    let missing: Vec<&str> = ["nats-server", "redis-server"].into_iter().filter(|program| !is_there(program)).collect();
-    apt_packages(workspace, &missing)
+    programs(workspace, &[("nats-server", "nats-server"), ("redis-server", "redis-server")])
+}
+
+/// Installs the package of each program that is missing.
+pub(crate) fn programs(workspace: &Workspace, wanted: &[(&str, &str)]) -> Result<(), Failure> {
+    let missing = wanted.iter().filter(|(program, _)| !is_there(program));
+    apt_packages(workspace, &missing.map(|(_, package)| *package).collect::<Vec<_>>())
 }
 
 /// Installs valgrind, which counts instructions.

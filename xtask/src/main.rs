@@ -11,6 +11,7 @@ mod fuzz;
 mod guard;
 mod install;
 mod pack;
+mod platforms;
 mod projects;
 mod report;
 mod scripts;
@@ -43,7 +44,7 @@ enum Command {
         /// Run only these steps; --list prints their names.
         #[arg(value_name = "STEP")]
         only: Vec<String>,
-        /// Run all cases of Autobahn, each fuzz target for a minute, and the tests with current brokers.
+        /// Run all cases of Autobahn, each fuzz target for a minute, current brokers, and other systems in emulators.
         #[arg(long)]
         all: bool,
         /// Print the names of the steps, and exit.

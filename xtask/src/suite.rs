@@ -2,6 +2,7 @@
 
 use std::thread;
 
+use crate::platforms::{compiled, miri, qemu, wine};
 use crate::report::Report;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
@@ -27,7 +28,7 @@ struct Lane {
 
 /// The lanes of a stage run in parallel, and the next stage waits for all of them. The second stage compiles everything
 /// once. Later compilers run at a low priority, so that they do not delay tests, browsers and servers.
-const STAGES: &[&[Lane]] = &[&[SOURCES], &[BUILD, INSTALL], &[TESTS, BROWSERS, CHECKS]];
+const STAGES: &[&[Lane]] = &[&[SOURCES], &[BUILD, INSTALL], &[TESTS, BROWSERS, CHECKS], &[EMULATORS]];
 
 const SOURCES: Lane = lane(&[
     Step {
@@ -64,6 +65,12 @@ const CHECKS: Lane = Lane { is_low_priority: true, ..lane(CHECK_STEPS) };
 const CHECK_STEPS: &[Step] = &[
     Step { name: "clippy", about: "no warning, all targets, all features", run: clippy },
     Step { name: "features", about: "builds without default features", run: no_features },
+    Step {
+        name: "targets",
+        about: "types and lints for macOS, Windows, FreeBSD, 32-bit ARM and wasm32",
+        run: compiled::targets,
+    },
+    Step { name: "oldest", about: "only with --all: the oldest supported compiler", run: compiled::oldest },
     Step { name: "doc", about: "the documentation builds without a warning", run: documentation },
     Step { name: "package", about: "every crate can be packaged for the registry", run: packages },
     Step { name: "scripts", about: "new JavaScript and Python: Biome, Ruff, and types", run: scripts::check },
@@ -147,6 +154,13 @@ const BROWSER_STEPS: &[Step] = &[
         run: autobahn::Selection::run_both,
     },
 ];
+
+/// Emulators are slow, so they have the machine to themselves.
+const EMULATORS: Lane = lane(&[
+    Step { name: "wine", about: "only with --all: tests, test suites and the program for Windows", run: wine::check },
+    Step { name: "qemu", about: "only with --all: the tests of protocols and transport for aarch64", run: qemu::check },
+    Step { name: "miri", about: "only with --all: the files with unsafe code, under Miri", run: miri::check },
+]);
 
 const fn lane(steps: &'static [Step]) -> Lane {
     Lane { steps, is_low_priority: false, after: None }

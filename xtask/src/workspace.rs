@@ -99,8 +99,17 @@ impl Workspace {
     /// A command of the cargo that started this program. On CI it turns off incremental compilation, because the files
     /// for later builds would be lost.
     pub(crate) fn cargo<I: IntoIterator<Item: AsRef<OsStr>>>(&self, arguments: I) -> Command {
-        let mut command = self.command(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        command.args(arguments);
+        self.other_cargo(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()), arguments)
+    }
+
+    /// The same for a `program` that starts the cargo of another toolchain.
+    pub(crate) fn other_cargo<I: IntoIterator<Item: AsRef<OsStr>>>(
+        &self,
+        program: impl AsRef<OsStr>,
+        arguments: I,
+    ) -> Command {
+        let mut command = self.command(program);
+        command.args(arguments).env_remove("CARGO");
         // `cargo run` sets variables about this package. If they were passed on, cargo would compile ring and
         // everything that depends on it again.
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"CARGO_PKG_")) {

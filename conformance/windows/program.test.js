@@ -1,0 +1,103 @@
+// The program and an example, built for Windows and run under wine. `cargo xtask test --all wine` sets the variables.
+
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { createInterface } from "node:readline";
+import { test } from "node:test";
+
+const { WebSocket } = createRequire(new URL("../phoenix/", import.meta.url))("ws");
+const { WINGBEAT_WINE: wine, WINGBEAT_WINDOWS_BUILD: built, WINGBEAT_CONSOLE_EVENT: consoleEvent } = process.env;
+const program = join(built, "wingbeat.exe");
+const env = { ...process.env, WINGBEAT_SECRET: "a secret of the tests, long enough", WINGBEAT_THREADS: "2" };
+const EVENTS = { "Ctrl-C": 0, "Ctrl-Break": 1, "a closed console": 2 };
+
+/** The name that wine gives to a path of this machine. */
+const onDrive = (path) => `Z:${path.replaceAll("/", "\\")}`;
+
+const run = (args, options) => spawnSync(wine, [program, ...args], { env, encoding: "utf8", timeout: 60_000, ...options });
+
+/** Starts a program, and waits for the first line that matches. The program ends with the test. */
+async function start(t, binary, args, pattern, stream = "stdout") {
+  const child = spawn(wine, [consoleEvent, `"${onDrive(binary)}" ${args}`], { env });
+  const exited = once(child, "exit");
+  t.after(() => child.stdin.end() && exited);
+  for await (const line of createInterface({ input: child[stream] })) {
+    const address = line.match(pattern)?.[1];
+    if (address) return { address, exited, send: (event) => child.stdin.write(`${EVENTS[event]}\n`) };
+  }
+  assert.fail(`${binary} ended before it listened`);
+}
+
+const serve = (t, args = "") => start(t, program, `serve --listen 127.0.0.1:0 ${args}`, /listening on \w+:\/\/(\S+)/);
+
+for (const event of Object.keys(EVENTS)) {
+  test(`${event} drains the server`, async (t) => {
+    const server = await serve(t);
+    const clients = Array.from({ length: 10 }, () => new WebSocket(`ws://${server.address}/socket/websocket?vsn=2.0.0`));
+    await Promise.all(clients.map((client) => once(client, "open")));
+    const closed = clients.map(async (client) => (await once(client, "close"))[0]);
+    server.send(event);
+    assert.deepEqual(await Promise.all(closed), Array(10).fill(1012));
+    assert.deepEqual(await server.exited, [0, null]);
+  });
+}
+
+test("the terminal client joins the chat over TLS, with lines that end in CRLF", async (t) => {
+  const server = await serve(t, "--dev-cert");
+  const input = '["1","1","chat:lobby","phx_join",{}]\r\n[null,"2","phoenix","heartbeat",{}]\r\n';
+  const ended = run(["connect", "--insecure", "--linger", "2", `wss://${server.address}/socket/websocket?vsn=2.0.0`], { input });
+  assert.equal(ended.status, 0, ended.stderr);
+  assert.match(ended.stdout, /"1","chat:lobby","phx_reply"/);
+  assert.match(ended.stdout, /"2","phoenix","phx_reply"/);
+});
+
+test("the server has the pages of the chat and of the inspector", async (t) => {
+  const server = await serve(t, "--inspect");
+  for (const path of ["/", "/wingbeat.js", "/inspector/"]) {
+    assert.equal((await fetch(`http://${server.address}${path}`)).status, 200, path);
+  }
+});
+
+test("the example echoes, also through the inspector's proxy and under load", async (t) => {
+  const echo = await start(t, join(built, "examples/echo.exe"), "", /ws:\/\/(\S+)\/echo/);
+  const args = `inspect ws://${echo.address} --json --listen 127.0.0.1:0`;
+  const proxy = await start(t, program, args, /ws:\/\/(\S+) lead to/, "stderr");
+  const client = new WebSocket(`ws://${proxy.address}/echo`);
+  await once(client, "open");
+  client.send("hello");
+  assert.equal(String((await once(client, "message"))[0]), "hello");
+  client.terminate();
+  const measured = run(["bench", "--json", "--duration", "1", `ws://${echo.address}/echo`]);
+  assert.equal(measured.status, 0, measured.stderr);
+});
+
+test("Unix sockets and shared ports are refused with a reason", () => {
+  for (const [args, reason] of [
+    [["serve", "--unix", "a.sock"], "Unix sockets are not supported on Windows"],
+    [["connect", "--unix", "a.sock", "ws://localhost/"], "Unix sockets are not supported on this system"],
+    [["serve", "--listen", "127.0.0.1:0", "--shared-port"], "processes cannot share a port on Windows"],
+  ]) {
+    const ended = run(args);
+    assert.ok(ended.status > 0 && ended.stderr.includes(reason), ended.stderr);
+  }
+});
+
+test("a new project names the checkout in the forms that cargo reads", (t) => {
+  const cwd = mkdtempSync(join(tmpdir(), "wingbeat-windows-"));
+  t.after(() => rmSync(cwd, { recursive: true }));
+  const checkout = resolve(import.meta.dirname, "../..");
+  for (const [name, option, source] of [
+    ["local", "--path", `path = ${JSON.stringify(onDrive(join(checkout, "crates/wingbeat")))}`],
+    ["cloned", "--git", `git = "file:///Z:${encodeURI(checkout)}"`],
+  ]) {
+    const ended = run(["new", name, option, onDrive(checkout)], { cwd });
+    assert.equal(ended.status, 0, ended.stderr);
+    const manifest = readFileSync(join(cwd, name, "Cargo.toml"), "utf8");
+    assert.ok(manifest.includes(`wingbeat = { ${source} }`), manifest);
+  }
+});

@@ -1,0 +1,53 @@
+//! Checks types and lints for systems that cannot run here, and types with the oldest supported compiler.
+
+use cargo_metadata::MetadataCommand;
+
+use super::toolchain::Toolchain;
+use crate::tally::Tally;
+use crate::workspace::{Failure, Workspace};
+
+/// The facade with its examples, the program, and the tests of the code for each system.
+const DESKTOP: &[&str] = &["-p", "wingbeat", "-p", "wingbeat-cli", "-p", "wingbeat-transport", "--all-targets"];
+
+/// Everything that the GitHub workflow tests on macOS and Windows.
+const ALL_PORTABLE: &[&str] =
+    &["--workspace", "--exclude", "wingbeat-bench", "--exclude", "wingbeat-bench-guard", "--all-targets"];
+
+const TARGETS: &[(&str, &[&str])] = &[
+    ("aarch64-apple-darwin", DESKTOP),
+    ("x86_64-pc-windows-msvc", DESKTOP),
+    ("x86_64-unknown-freebsd", &["-p", "wingbeat-transport"]),
+    ("armv7-unknown-linux-gnueabihf", &["-p", "wingbeat"]),
+    (super::wasm::TARGET, &["-p", "wingbeat-websocket", "-p", "wingbeat-phoenix", "-p", "wingbeat-channels-client"]),
+];
+
+/// Packages whose build scripts need a C compiler for the target. Nothing is linked here, so they are skipped.
+const WRITTEN_IN_C: &[&str] = &["ring", "libmimalloc-sys"];
+
+/// Runs clippy for each target, with all features. Each target counts as one test.
+pub(crate) fn targets(workspace: &Workspace) -> Result<Tally, Failure> {
+    let metadata = MetadataCommand::new().current_dir(&workspace.root).exec()?;
+    let in_c = metadata.packages.iter().filter(|package| WRITTEN_IN_C.contains(&package.name.as_str()));
+    let libraries: Vec<_> = in_c.filter_map(|package| package.links.as_ref()).collect();
+    let mut tally = Tally::default();
+    for &(target, selection) in TARGETS {
+        let Some(toolchain) = Toolchain::with_target(workspace, target)? else { continue };
+        let mut clippy = toolchain.cargo(workspace, &["clippy", "--target", target, "--all-features", "--locked"]);
+        clippy.args(if workspace.is_thorough && selection == DESKTOP { ALL_PORTABLE } else { selection });
+        // A setting for a library replaces its build script.
+        clippy.args(libraries.iter().map(|library| format!("--config=target.{target}.{library}.rustc-link-lib=[]")));
+        workspace.run(clippy.args(["--", "-D", "warnings"]))?;
+        tally += Tally::PASSED;
+    }
+    Ok(tally)
+}
+
+/// Checks the facade and the program with the compiler that `rust-version` names, but only with `--all`.
+pub(crate) fn oldest(workspace: &Workspace) -> Result<Tally, Failure> {
+    let version = concat!(env!("CARGO_PKG_RUST_VERSION"), ".0");
+    let Some(toolchain) = workspace.is_thorough.then(|| Toolchain::of_version(workspace, version)).flatten() else {
+        return Ok(Tally::default());
+    };
+    let check = ["check", "-p", "wingbeat", "-p", "wingbeat-cli", "--all-features", "--locked"];
+    workspace.run(&mut toolchain.cargo(workspace, &check)).map(|_| Tally::PASSED)
+}

@@ -1,0 +1,30 @@
+//! Runs the tests of the files with `unsafe` under Miri, which finds undefined behaviour.
+
+use super::skipped;
+use super::toolchain::{Toolchain, succeeds};
+use crate::tally::Tally;
+use crate::workspace::{Failure, Workspace};
+
+/// Packages, and their modules with `unsafe`. Miri cannot make the system call of `send_queue.rs`.
+const MODULES: &[(&str, &[&str])] =
+    &[("wingbeat-websocket", &["mask::", "utf8::", "utf8_check::"]), ("wingbeat-inspector", &["uncached::"])];
+
+/// Runs the tests, but only with `--all`.
+pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut tally = Tally::default();
+    if !workspace.is_thorough {
+        return Ok(tally);
+    }
+    if !succeeds(workspace, "rustup", &["component", "add", "--toolchain", "nightly", "miri", "rust-src"]) {
+        skipped("Miri", "it needs a nightly toolchain of rustup");
+        return Ok(tally);
+    }
+    for (package, modules) in MODULES {
+        let test = ["miri", "test", "--lib", "--locked", "-p", package, "--"];
+        let mut miri = Toolchain::Rustup("nightly".to_owned()).cargo(workspace, &test);
+        // Miri finds only those features of the processor that are enabled here. proptest reads files.
+        miri.env("RUSTFLAGS", "-C target-feature=+avx2").env("MIRIFLAGS", "-Zmiri-disable-isolation");
+        tally += Tally::of(&workspace.run(miri.env("PROPTEST_CASES", "4").args(*modules))?);
+    }
+    Ok(tally)
+}

@@ -1,0 +1,38 @@
+//! Checks for other systems than this one: compilers for them, emulators, and a browser.
+
+pub(crate) mod compiled;
+pub(crate) mod miri;
+pub(crate) mod qemu;
+mod toolchain;
+pub(crate) mod wasm;
+pub(crate) mod wine;
+
+use std::process::Command;
+
+use crate::tally::Tally;
+use crate::workspace::{Failure, Workspace};
+
+/// A test that cannot run under an emulator, and the reason.
+type Exception = (&'static str, &'static str);
+
+/// Runs the tests of `packages` with `test`, a command of `cargo test`. One process runs many tests, because an
+/// emulator starts slowly.
+fn run_emulated(
+    workspace: &Workspace,
+    mut test: Command,
+    packages: &[&str],
+    exceptions: &[Exception],
+) -> Result<Tally, Failure> {
+    test.args(["--lib", "--tests", "--all-features", "--locked", "--no-fail-fast"]);
+    test.args(packages.iter().flat_map(|package| ["-p", package])).env("RUST_BACKTRACE", "0").arg("--");
+    for (name, reason) in exceptions {
+        skipped(name, reason);
+        test.args(["--skip", name]);
+    }
+    Ok(Tally::of(&workspace.run(&mut test)?))
+}
+
+/// Says that a check does not run, and why.
+fn skipped(what: &str, reason: &str) {
+    println!("{:<12} skipped {what}: {reason}", "");
+}

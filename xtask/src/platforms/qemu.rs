@@ -1,0 +1,30 @@
+//! Runs tests for aarch64 under qemu, which emulates the processor and passes system calls to this machine.
+
+use super::toolchain::Toolchain;
+use super::{Exception, run_emulated};
+use crate::install;
+use crate::tally::Tally;
+use crate::workspace::{Failure, Workspace};
+
+const TARGET: &str = "aarch64-unknown-linux-gnu";
+const PACKAGES: &[&str] = &["wingbeat-websocket", "wingbeat-phoenix", "wingbeat-transport"];
+
+const EXCEPTIONS: &[Exception] = &[
+    ("sock_diag::", "qemu does not pass these requests to the kernel, so the server uses the send queue"),
+    ("as_bsd::", "a program under qemu cannot start another one for aarch64"),
+];
+
+/// Runs the tests, but only with `--all`.
+pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
+    if !workspace.is_thorough {
+        return Ok(Tally::default());
+    }
+    let Some(toolchain) = Toolchain::with_target(workspace, TARGET)? else { return Ok(Tally::default()) };
+    install::programs(workspace, &[("qemu-aarch64", "qemu-user")])?;
+    let compiler = "aarch64-linux-gnu-gcc";
+    install::programs(workspace, &[(compiler, "libc6-dev-arm64-cross"), (compiler, "gcc-aarch64-linux-gnu")])?;
+    let mut test = toolchain.cargo(workspace, &["test", "--target", TARGET]);
+    test.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", compiler);
+    test.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER", "qemu-aarch64 -L /usr/aarch64-linux-gnu");
+    run_emulated(workspace, test, PACKAGES, EXCEPTIONS)
+}

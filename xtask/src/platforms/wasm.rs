@@ -1,0 +1,3 @@
+//! Tests the Rust client for channels in Chromium.
+
+pub(super) const TARGET: &str = "wasm32-unknown-unknown";

@@ -1,0 +1,92 @@
+//! Builds for Windows with MinGW, and runs tests and test suites under wine.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::toolchain::Toolchain;
+use super::{Exception, run_emulated};
+use crate::autobahn::Selection;
+use crate::conformance::REFERENCE_APP;
+use crate::install;
+use crate::server::Server;
+use crate::tally::Tally;
+use crate::workspace::{Failure, Workspace};
+
+const TARGET: &str = "x86_64-pc-windows-gnu";
+const COMPILER: &str = "x86_64-w64-mingw32-gcc";
+const PACKAGES: &[&str] = &["wingbeat-transport", "wingbeat-channels", "wingbeat-client", "wingbeat-channels-client"];
+
+const EXCEPTIONS: &[Exception] = &[];
+
+/// Runs everything, but only with `--all`.
+pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
+    if !workspace.is_thorough {
+        return Ok(Tally::default());
+    }
+    let Some(toolchain) = Toolchain::with_target(workspace, TARGET)? else { return Ok(Tally::default()) };
+    let wine = Wine::install(workspace)?;
+    let mut test = toolchain.cargo(workspace, &["test", "--target", TARGET]);
+    test.env("CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUNNER", wine.launcher("wine", None)?);
+    let mut tally = run_emulated(workspace, test, PACKAGES, EXCEPTIONS)?;
+
+    let mut build = toolchain.cargo(workspace, &["build", "--target", TARGET, "--locked", "--example", "echo"]);
+    build.args(["-p", "wingbeat", "-p", "wingbeat-cli", "-p", "wingbeat-conformance"]);
+    workspace.run(build.args(["--bin", "wingbeat", "--bin", REFERENCE_APP]))?;
+    let built = Toolchain::folder(workspace).join(TARGET).join("debug");
+    let app = wine.launcher(REFERENCE_APP, Some(&built.join("reference-app.exe")))?;
+
+    let server = Server::start(&app, workspace.is_verbose)?;
+    tally += Selection::without_compression(format!("ws://{}/echo", server.address)).run(workspace)?;
+
+    install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
+    let mut node = workspace.command("node");
+    node.args(["--test", "--test-force-exit", "--test-concurrency=1"]).current_dir(workspace.root.join("conformance"));
+    node.args(["phoenix/phoenix.test.js", "phoenix/phoenix-1.7.test.js", "windows/program.test.js"]);
+    node.env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_WINE", wine.launcher("wine", None)?);
+    node.env("WINGBEAT_WINDOWS_BUILD", &built).env("WINGBEAT_CONSOLE_EVENT", wine.folder.join("console-event.exe"));
+    tally += Tally::of(&workspace.run(&mut node)?);
+    Ok(tally)
+}
+
+/// A folder with the files of wine, so that the user's own stay unchanged.
+struct Wine {
+    folder: PathBuf,
+}
+
+impl Wine {
+    fn install(workspace: &Workspace) -> Result<Self, Failure> {
+        let needed = [("wine", "wine"), ("wine", "wine64"), (COMPILER, "gcc-mingw-w64-x86-64-win32")];
+        install::programs(workspace, &needed)?;
+        let wine = Self { folder: workspace.target.join("wine") };
+        fs::create_dir_all(&wine.folder)?;
+        let compile = |source: &str, output: &Path, options: &[&str]| {
+            let mut gcc = workspace.command(COMPILER);
+            gcc.args(["-Wall", "-Wextra", "-Werror", "-o"]).arg(output);
+            workspace.run(gcc.arg(Path::new("conformance/windows").join(source)).args(options))
+        };
+        compile("console-event.c", &wine.folder.join("console-event.exe"), &[])?;
+        let library = wine.folder.join("prefix/drive_c/windows/system32/bcryptprimitives.dll");
+        if !library.exists() {
+            workspace.run(workspace.command(wine.launcher("wine", None)?).args(["wineboot", "--init"]))?;
+        }
+        if !library.exists() {
+            compile("bcryptprimitives.c", &library, &["-shared", "-ladvapi32"])?;
+        }
+        Ok(wine)
+    }
+
+    /// Writes a script that starts `program` under wine. Without a program, the first argument of the script names it.
+    fn launcher(&self, name: &str, program: Option<&Path>) -> Result<PathBuf, Failure> {
+        let quoted = |path: &Path| {
+            let path = path.to_string_lossy();
+            shlex::try_quote(&path).map(String::from).map_err(|error| Failure(format!("{path}: {error}")))
+        };
+        let (prefix, program) = (quoted(&self.folder.join("prefix"))?, program.map(quoted).transpose()?);
+        // Without the overrides, wine offers to download Mono and Gecko.
+        let settings = format!("WINEPREFIX={prefix} WINEDEBUG=-all WINEDLLOVERRIDES=mscoree,mshtml=");
+        let path = self.folder.join(name);
+        fs::write(&path, format!("#!/bin/sh\n{settings} exec wine {} \"$@\"\n", program.unwrap_or_default()))?;
+        std::process::Command::new("chmod").arg("+x").arg(&path).status()?;
+        Ok(path)
+    }
+}
