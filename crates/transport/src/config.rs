@@ -23,9 +23,9 @@ pub struct Config {
     pub listeners: Vec<Listener>,
     /// Whether other processes may listen on the same TCP ports, so that a new server can start before the old one has
     /// [drained](crate::Running::drain). All of these processes must set this option and run as the same user. Default:
-    /// no; a port that is in use is then an error.
+    /// no; a port that is in use is then an error. Windows cannot share ports, so the server does not start there.
     pub shared_port: bool,
-    /// The number of workers. Each has its own thread and, for TCP, its own listening socket. Default: one per core.
+    /// The number of workers. Each has its own thread. Default: one per core.
     pub threads: usize,
     /// The maximum number of open connections of all workers together. Further ones get a 503 response, or are closed
     /// without a response if they use TLS. Default: 1,000,000.

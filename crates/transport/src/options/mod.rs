@@ -44,8 +44,8 @@ pub struct SocketOptions {
     pub close_timeout: Duration,
     /// How long a peer that keeps reading may take to read all data before the Close; `None` for no limit. Default: 10
     /// min, counted from when [`close_timeout`](Self::close_timeout) first started again. Beyond it the server drops
-    /// the socket and the unsent data. On Linux the server asks the kernel what the peer has acknowledged. Where
-    /// netlink is forbidden, a very slow reader that keeps sending may lose the last megabytes.
+    /// the socket and the unsent data. The server asks the operating system what the peer has acknowledged.
+    /// Windows does not tell, so there a very slow reader that keeps sending may lose what the system has buffered.
     pub delivery_timeout: Option<Duration>,
     /// The size of a connection's output queue, in bytes of memory. Default: 1 MiB. Beyond it:
     /// [`when_full`](Self::when_full). While more than 64 KiB wait, the server does not read from the peer; broadcasts

@@ -36,15 +36,15 @@ pub(crate) enum Place {
 }
 
 impl Listener {
-    /// Listens on a TCP address. With port 0 the system chooses the port. The kernel distributes the connections among
-    /// the workers.
+    /// Listens on a TCP address. With port 0 the system chooses the port. All workers get connections.
     #[must_use]
     pub fn tcp(address: SocketAddr) -> Self {
         Self::new(Place::Tcp(address))
     }
 
     /// Listens on a Unix socket. The server replaces a socket file that no process listens on, and removes its own file
-    /// when it ends. Clients have no address, unless a trusted proxy sends one.
+    /// when it ends. Clients have no address, unless a trusted proxy sends one. On Windows, the server does not start
+    /// with this listener.
     #[must_use]
     pub fn unix(path: impl Into<PathBuf>) -> Self {
         Self::new(Place::Unix { path: path.into(), mode: None })
