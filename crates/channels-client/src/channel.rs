@@ -3,21 +3,20 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use wingbeat_phoenix::{FromEvent, IntoPayload, Payload, RawPayload, Topic};
+use wingbeat_phoenix::{IntoPayload, Payload, RawPayload, Topic};
 
 use crate::error::{ChannelError, PushError};
-use crate::events::{Events, Queue, QueueWriter};
 use crate::history::{HistoryOptions, HistoryState};
 use crate::inbox::{Command, Responder};
-use crate::listeners::{CallbackRef, ChannelListener, ReceivedEvent};
+use crate::listeners::{CallbackRef, ChannelListener};
 use crate::param_source::ParamSource;
 use crate::push::Push;
+use crate::queue::ReceivedEvent;
 use crate::session::{ChannelId, PushMessage};
-use crate::socket::SocketInner;
-use crate::state::ChannelState;
+use crate::socket_inner::SocketInner;
+use crate::state::{ChannelState, StateCell};
 
 /// A channel: one topic of a [`Socket`](crate::Socket), created by [`Socket::channel`](crate::Socket::channel). Clones
 /// are handles of the same channel.
@@ -25,8 +24,8 @@ use crate::state::ChannelState;
 /// After the first [`join`](Self::join) the channel rejoins automatically: after a lost connection, a crash on the
 /// server or a refused join. It stops when you [`leave`](Self::leave) or when the server closes the channel.
 ///
-/// Dropping the last clone leaves the channel. [`Events`] and [`Presence`](crate::Presence) each hold a clone. A clone
-/// that a callback owns counts too, so it keeps the channel joined until the channel is closed.
+/// Dropping the last clone leaves the channel. [`Events`](crate::Events) and [`Presence`](crate::Presence) each hold a
+/// clone. A clone that a callback owns counts too, so it keeps the channel joined until the channel is closed.
 ///
 /// Callbacks run on the socket's task, one at a time and in the order of the messages, so they must not block. If one
 /// panics, the others still run.
@@ -38,20 +37,6 @@ struct ChannelInner {
     topic: Topic,
     state: StateCell,
     socket: Arc<SocketInner>,
-}
-
-/// The channel's state, which the socket's task writes and the handles read.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct StateCell(Arc<AtomicU8>);
-
-impl StateCell {
-    pub(crate) fn set(&self, state: ChannelState) {
-        self.0.store(state as u8, Ordering::Relaxed);
-    }
-
-    fn get(&self) -> ChannelState {
-        ChannelState::ALL[usize::from(self.0.load(Ordering::Relaxed)) % ChannelState::ALL.len()]
-    }
 }
 
 impl Channel {
@@ -163,8 +148,8 @@ impl Channel {
         push
     }
 
-    /// Leaves the topic and closes the channel permanently. Callbacks and [`Events`] receive no further events. Await
-    /// the result to wait until the server has confirmed or the timeout is over.
+    /// Leaves the topic and closes the channel permanently. Callbacks and [`Events`](crate::Events) receive no further
+    /// events. Await the result to wait until the server has confirmed or the timeout is over.
     pub fn leave(&self) -> Push {
         let (answer, push) = Push::new();
         self.send(Command::Leave { channel: self.0.id, timeout: None, answer: Some(Responder::Push(answer)) });
@@ -205,15 +190,6 @@ impl Channel {
         self.send(Command::Forget { channel: Some(self.0.id), callback: None, event: Some(event.into()) });
     }
 
-    /// Returns a stream of all events that arrive from now on. `T` is an enum that serde reads from
-    /// `{"event": .., "payload": ..}`, or [`RawEvent`](wingbeat_phoenix::RawEvent).
-    #[must_use]
-    pub fn events<T: FromEvent>(&self) -> Events<T> {
-        let queue = Arc::new(Queue::default());
-        self.send(Command::Listen { channel: self.0.id, listener: ChannelListener::Queue(QueueWriter(queue.clone())) });
-        Events::new(queue, self.clone())
-    }
-
     /// Calls `callback` with the result of each join, including automatic rejoins.
     pub fn on_join(&self, callback: impl FnMut(&Result<Payload, PushError>) + Send + 'static) -> CallbackRef {
         self.add(|it| ChannelListener::Join(it, Box::new(callback)))
@@ -240,13 +216,17 @@ impl Channel {
     /// including replies. It returns a new payload, or `None` to leave the payload unchanged. A channel has one hook; a
     /// further call replaces it.
     pub fn on_message(&self, hook: impl FnMut(&str, RawPayload<'_>) -> Option<Payload> + Send + 'static) {
-        self.send(Command::Listen { channel: self.0.id, listener: ChannelListener::Hook(Box::new(hook)) });
+        self.add_listener(ChannelListener::Hook(Box::new(hook)));
     }
 
     fn add(&self, listener: impl FnOnce(CallbackRef) -> ChannelListener) -> CallbackRef {
         let it = CallbackRef(self.0.socket.next_id());
-        self.send(Command::Listen { channel: self.0.id, listener: listener(it) });
+        self.add_listener(listener(it));
         it
+    }
+
+    pub(crate) fn add_listener(&self, listener: ChannelListener) {
+        self.send(Command::Listen { channel: self.0.id, listener });
     }
 
     fn send(&self, command: Command) {

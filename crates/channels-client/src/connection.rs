@@ -12,9 +12,9 @@ use wingbeat_websocket::CloseCode;
 
 use crate::address::Address;
 use crate::error::{BoxError, SocketError};
-use crate::listeners::ConnectionEnd;
 use crate::long_poll::LongPoll;
 use crate::options::ClientSocketOptions;
+use crate::state::ConnectionEnd;
 
 /// The prefix of the subprotocol that carries the auth token (`docs/guide/protocol.md`, "Connecting").
 const BEARER: &str = "base64url.bearer.phx.";

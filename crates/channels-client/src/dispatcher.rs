@@ -12,12 +12,16 @@ use std::time::Instant;
 use wingbeat_client::Received;
 use wingbeat_phoenix::{ClientSerializer, Incoming, Payload, RawPayload};
 
-use crate::channel::StateCell;
-use crate::driver::{MAX_KEPT_BYTES, now};
 use crate::inbox::Responder;
-use crate::listeners::{ChannelListeners, ReceivedEvent, SocketListeners};
+use crate::listeners::{ChannelListeners, SocketListeners};
 use crate::param_source::ParamSource;
+use crate::queue::ReceivedEvent;
 use crate::session::{Action, ChannelId, Session};
+use crate::state::StateCell;
+use crate::sys::now;
+
+/// The capacity, in bytes, that a buffer keeps after a large message.
+pub(crate) const MAX_KEPT_BYTES: usize = 64 << 10;
 
 /// The session and everything that listens to its messages.
 pub(crate) struct Dispatcher {

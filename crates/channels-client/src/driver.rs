@@ -17,18 +17,17 @@ use wingbeat_phoenix::{Name, Payload, RefBuf};
 use wingbeat_websocket::CloseCode;
 
 use crate::address::Address;
+use crate::callback::call;
 use crate::connection::{Connecting, Connection};
-use crate::dispatcher::{ChannelEntry, Dispatcher};
+use crate::dispatcher::{ChannelEntry, Dispatcher, MAX_KEPT_BYTES};
 use crate::error::{PushError, SocketError};
 use crate::inbox::{Command, Inbox, Responder};
-use crate::listeners::{ChannelListeners, ConnectionEnd, SocketListener};
+use crate::listeners::{ChannelListeners, SocketListener};
 use crate::options::{ClientSocketOptions, Transport};
 use crate::param_source::ParamSource;
 use crate::session::{Action, ChannelId, Fallback, OutgoingMessage, Policy, Session};
-use crate::state::{ChannelState, SocketState};
-
-/// The capacity, in bytes, that a buffer keeps after a large message.
-pub(crate) const MAX_KEPT_BYTES: usize = 64 << 10;
+use crate::state::{ChannelState, ConnectionEnd, SocketState};
+use crate::sys::now;
 
 /// How many replaced connections may still deliver their output in the background. Further ones are dropped at once.
 const MAX_RELEASED: usize = 4;
@@ -301,7 +300,7 @@ impl Driver {
             Command::ListenToSocket(mut listener) => {
                 if let (SocketListener::Open(_, callback), ConnectionState::Open(_)) = (&mut listener, &self.connection)
                 {
-                    crate::listeners::call(callback);
+                    call(callback);
                 }
                 self.dispatcher.listeners.add(listener);
             }
@@ -352,9 +351,4 @@ impl ConnectionState {
             },
         }
     }
-}
-
-/// Reads tokio's clock, which tests can pause.
-pub(crate) fn now() -> Instant {
-    time::Instant::now().into_std()
 }

@@ -2,30 +2,19 @@
 //! history is the one after the last event that the application has taken, not the last that has arrived: applications
 //! store it and continue there after a restart.
 
-use std::collections::VecDeque;
 use std::fmt;
 use std::future::poll_fn;
 use std::marker::PhantomData;
-use std::ops::Deref;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll, Waker};
+use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use futures_util::Stream;
-use wingbeat_phoenix::{FromEvent, Name, PayloadError, RawEvent};
+use wingbeat_phoenix::{FromEvent, Name, RawEvent};
 
 use crate::channel::Channel;
-#[cfg(doc)]
-use crate::history::HistoryOptions;
-use crate::history::HistoryState;
-use crate::listeners::ReceivedEvent;
-
-/// How many events may wait to be read. Beyond this, the oldest are dropped.
-const MAX_EVENTS: usize = 1024;
-/// How many bytes of event names and payloads may wait to be read. Beyond this, the oldest events are dropped; a single
-/// event may be larger.
-const MAX_BYTES: usize = 16 << 20;
+use crate::listeners::ChannelListener;
+use crate::queue::{EventError, Queue, QueueWriter};
 
 /// A stream of a channel's events, parsed as `T`. See [`Channel::events`].
 ///
@@ -37,34 +26,18 @@ pub struct Events<T = RawEvent> {
     of: PhantomData<fn() -> T>,
 }
 
-wingbeat_client::debug_as_sentence!(EventError);
-
-/// Why an event is missing or unreadable. Later events still arrive.
-#[derive(thiserror::Error)]
-#[non_exhaustive]
-pub enum EventError {
-    /// This many events were dropped before the next one, because the application read too slowly.
-    #[error("{0} events were lost: the application did not read them in time")]
-    Lagged(u64),
-    /// The channel was disconnected for longer than the server's history reaches, so events are missing here. Only
-    /// channels [with history](Channel::with_history) report this.
-    #[error("events were missed that the server no longer holds: load the state anew")]
-    Gap,
-    /// The event does not fit the requested type, or its payload is malformed JSON.
-    #[error("the event {event:?} cannot be read: {error}")]
-    Payload {
-        /// The name of the event.
-        event: String,
-        /// Why the payload cannot be read.
-        error: PayloadError,
-    },
+impl Channel {
+    /// Returns a stream of all events that arrive from now on. `T` is an enum that serde reads from
+    /// `{"event": .., "payload": ..}`, or [`RawEvent`].
+    #[must_use]
+    pub fn events<T: FromEvent>(&self) -> Events<T> {
+        let queue = Arc::new(Queue::default());
+        self.add_listener(ChannelListener::Queue(QueueWriter(queue.clone())));
+        Events { queue, _channel: self.clone(), of: PhantomData }
+    }
 }
 
 impl<T: FromEvent> Events<T> {
-    pub(crate) fn new(queue: Arc<Queue>, channel: Channel) -> Self {
-        Self { queue, _channel: channel, of: PhantomData }
-    }
-
     /// Returns the next event, or `None` when the channel is closed. Cancel-safe: dropping the future loses no event.
     ///
     /// # Errors
@@ -74,8 +47,8 @@ impl<T: FromEvent> Events<T> {
     }
 
     /// Returns the position in the topic's history after the last event that you received, for
-    /// [`HistoryOptions::since`]. Store it together with the results of the events, to continue there after a restart.
-    /// `None` if the channel has no history.
+    /// [`HistoryOptions::since`](crate::HistoryOptions::since). Store it together with the results of the events, to
+    /// continue there after a restart. `None` if the channel has no history.
     #[must_use]
     pub fn position(&self) -> Option<String> {
         self.queue.position()
@@ -102,177 +75,12 @@ impl<T: FromEvent> Stream for Events<T> {
 
 impl<T> Drop for Events<T> {
     fn drop(&mut self) {
-        self.queue.is_abandoned.store(true, Ordering::Relaxed);
+        self.queue.abandon();
     }
 }
 
 impl<T> fmt::Debug for Events<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Events").finish_non_exhaustive()
-    }
-}
-
-/// The end of a [`Queue`] that belongs to the socket's task. Dropping it closes the queue, so that the application never
-/// waits for a task that has ended.
-pub(crate) struct QueueWriter(pub(crate) Arc<Queue>);
-
-impl Deref for QueueWriter {
-    type Target = Queue;
-
-    fn deref(&self) -> &Queue {
-        &self.0
-    }
-}
-
-impl Drop for QueueWriter {
-    fn drop(&mut self) {
-        self.close();
-    }
-}
-
-/// The queue between the socket's task, which adds events, and the application, which takes them.
-#[derive(Default)]
-pub(crate) struct Queue {
-    contents: Mutex<QueueContents>,
-    /// Whether the application has dropped its [`Events`].
-    is_abandoned: AtomicBool,
-}
-
-#[derive(Default)]
-struct QueueContents {
-    events: VecDeque<Event>,
-    /// The position in the topic's history after the event that was taken last.
-    position: Option<Box<str>>,
-    bytes: usize,
-    lost: u64,
-    is_closed: bool,
-    waker: Option<Waker>,
-}
-
-struct Event {
-    event: Result<RawEvent, EventError>,
-    /// The position in the topic's history after this event, if known.
-    position: Option<Box<str>>,
-}
-
-impl Queue {
-    pub(crate) fn push(&self, received: &ReceivedEvent<'_>) {
-        let event = received.event.to_owned();
-        let event = match received.payload.to_payload() {
-            Ok(payload) => Ok(RawEvent { event, payload }),
-            Err(error) => Err(EventError::Payload { event, error }),
-        };
-        let event = Event { event, position: received.position.map(Into::into) };
-        self.with(|contents| contents.push(event));
-    }
-
-    /// Call this when the channel has reached this position without an event, or after a gap.
-    pub(crate) fn move_to(&self, position: &str, state: Option<HistoryState>) {
-        let position = Some(position.into());
-        self.with(|contents| match contents.events.back_mut() {
-            _ if matches!(state, Some(HistoryState::Gap { .. })) => {
-                contents.push(Event { event: Err(EventError::Gap), position });
-            }
-            Some(last) => last.position = position,
-            None => contents.position = position,
-        });
-    }
-
-    fn position(&self) -> Option<String> {
-        let contents = self.contents.lock().unwrap_or_else(PoisonError::into_inner);
-        contents.position.as_deref().map(str::to_owned)
-    }
-
-    pub(crate) fn close(&self) {
-        self.with(|contents| contents.is_closed = true);
-    }
-
-    pub(crate) fn is_abandoned(&self) -> bool {
-        self.is_abandoned.load(Ordering::Relaxed)
-    }
-
-    fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Result<RawEvent, EventError>>> {
-        let mut contents = self.contents.lock().unwrap_or_else(PoisonError::into_inner);
-        if contents.lost > 0 {
-            return Poll::Ready(Some(Err(EventError::Lagged(std::mem::take(&mut contents.lost)))));
-        }
-        if let Some(next) = contents.events.pop_front() {
-            contents.bytes -= next.len();
-            if next.position.is_some() {
-                contents.position = next.position;
-            }
-            return Poll::Ready(Some(next.event));
-        }
-        if contents.is_closed {
-            return Poll::Ready(None);
-        }
-        contents.waker = Some(cx.waker().clone());
-        Poll::Pending
-    }
-
-    /// Changes the queue, then wakes the reader. The lock is released before the wake.
-    fn with(&self, change: impl FnOnce(&mut QueueContents)) {
-        let waker = {
-            let mut contents = self.contents.lock().unwrap_or_else(PoisonError::into_inner);
-            change(&mut contents);
-            contents.waker.take()
-        };
-        if let Some(waker) = waker {
-            waker.wake();
-        }
-    }
-}
-
-impl QueueContents {
-    fn push(&mut self, event: Event) {
-        self.bytes += event.len();
-        self.events.push_back(event);
-        while self.events.len() > MAX_EVENTS || (self.bytes > MAX_BYTES && self.events.len() > 1) {
-            self.lost += 1;
-            self.bytes -= self.events.pop_front().as_ref().map_or(0, Event::len);
-        }
-    }
-}
-
-impl Event {
-    fn len(&self) -> usize {
-        self.event.as_ref().map_or(0, |RawEvent { event, payload }| event.len() + payload.borrow().len())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use wingbeat_phoenix::PayloadRef;
-
-    #[test]
-    fn a_slow_reader_loses_the_oldest_events_and_gets_their_number() {
-        let queue = Queue::default();
-        let bytes = vec![0; MAX_BYTES / 2];
-        let hear = |event: &str, payload: &[u8]| {
-            queue.push(&ReceivedEvent {
-                event,
-                payload: PayloadRef::Binary(payload).into(),
-                join_ref: None,
-                is_early: false,
-                position: None,
-            });
-        };
-        (0..MAX_EVENTS + 3).for_each(|_| hear("small", &[]));
-        let cx = &mut Context::from_waker(Waker::noop());
-        let mut next = || match queue.poll_next(cx) {
-            Poll::Ready(Some(Ok(RawEvent { event, .. }))) => event,
-            Poll::Ready(Some(Err(error))) => error.to_string(),
-            other => format!("{other:?}"),
-        };
-        assert_eq!(next(), "3 events were lost: the application did not read them in time");
-        assert_eq!(next(), "small");
-        hear("large", &bytes);
-        hear("large", &bytes);
-        assert_eq!(next(), format!("{MAX_EVENTS} events were lost: the application did not read them in time"));
-        assert_eq!(next(), "large");
-        assert_eq!(next(), "Pending");
-        queue.close();
-        assert_eq!(next(), "Ready(None)");
     }
 }

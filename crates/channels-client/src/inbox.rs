@@ -14,6 +14,7 @@ use crate::history::HistoryOptions;
 use crate::listeners::{ChannelListener, SocketListener};
 use crate::param_source::ParamSource;
 use crate::session::{ChannelId, PushMessage};
+use crate::state::StateCell;
 
 /// The assumed memory of a push besides its event and payload, in bytes.
 const OVERHEAD_BYTES: usize = 128;
@@ -23,7 +24,7 @@ pub(crate) enum Command {
         channel: ChannelId,
         topic: Topic,
         payload: ParamSource<Payload>,
-        state: crate::channel::StateCell,
+        state: StateCell,
     },
     /// Requests the messages that the channel misses, from its next join on.
     RequestHistory {

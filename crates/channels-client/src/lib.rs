@@ -32,6 +32,7 @@
 struct Readme;
 
 mod address;
+mod callback;
 mod channel;
 mod connection;
 mod delays;
@@ -47,25 +48,30 @@ mod options;
 mod param_source;
 mod presence;
 mod push;
+mod queue;
 mod session;
 mod socket;
+mod socket_inner;
 mod state;
+mod sys;
 
 pub use channel::Channel;
 pub use delays::Delays;
 pub use error::{BoxError, ChannelError, InvalidSocket, PushError, SocketError};
-pub use events::{EventError, Events};
+pub use events::Events;
 pub use history::{HistoryOptions, HistoryState};
-#[expect(deprecated, reason = "the old name stays")]
-pub use listeners::Closed;
-pub use listeners::{CallbackRef, ConnectionEnd};
+pub use listeners::CallbackRef;
 #[expect(deprecated, reason = "the old name stays")]
 pub use options::SocketOptions;
-pub use options::{ClientSocketOptions, FallbackMemory, Transport};
+pub use options::{ClientSocketOptions, Transport};
 pub use presence::{Entry, Meta, Presence, Presences};
 pub use push::Push;
+pub use queue::EventError;
+pub use session::FallbackMemory;
 pub use socket::Socket;
-pub use state::{ChannelState, SocketState};
+#[expect(deprecated, reason = "the old name stays")]
+pub use state::Closed;
+pub use state::{ChannelState, ConnectionEnd, SocketState};
 pub use wingbeat_client::{CloseCode, ConnectOptions, DialOptions, Proxy, TlsOptions};
 pub use wingbeat_phoenix::{
     ClientSerializer, FromEvent, Incoming, IntoPayload, Msgpack, Payload, PayloadError, RawEvent, RawPayload, V1Json,

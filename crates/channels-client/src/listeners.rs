@@ -1,45 +1,17 @@
-//! The application's callbacks and event queues, and how to call them. Each callback runs within [`call`] or
-//! [`call_async`], which catch its panic: otherwise the panic would end the socket's task.
+//! The application's callbacks and event queues. Each callback runs within [`call`], which catches its panic.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
-use futures_util::FutureExt as _;
 use wingbeat_phoenix::{Incoming, Payload, RawPayload};
-use wingbeat_websocket::CloseCode;
 
-use crate::error::{BoxError, ChannelError, PushError, SocketError};
-use crate::events::QueueWriter;
+use crate::callback::call;
+use crate::error::{ChannelError, PushError, SocketError};
 use crate::history::HistoryState;
+use crate::queue::{QueueWriter, ReceivedEvent};
+use crate::state::ConnectionEnd;
 
 /// Identifies a callback, to remove it with [`Channel::off`](crate::Channel::off) or
 /// [`Socket::off`](crate::Socket::off).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CallbackRef(pub(crate) u64);
-
-/// How a connection ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConnectionEnd {
-    /// The close code that the server sent, or 1006 if the connection was lost.
-    pub code: CloseCode,
-    /// The reason that the server gave, often empty.
-    pub reason: String,
-}
-
-/// The old name of [`ConnectionEnd`].
-#[deprecated(note = "renamed to `ConnectionEnd`")]
-pub type Closed = ConnectionEnd;
-
-/// A received event of a channel, borrowed from its frame.
-pub(crate) struct ReceivedEvent<'a> {
-    pub(crate) event: &'a str,
-    pub(crate) payload: RawPayload<'a>,
-    /// The ref of the channel's current join.
-    pub(crate) join_ref: Option<u64>,
-    /// Whether the reply to that join is still to come.
-    pub(crate) is_early: bool,
-    /// The event's position in the history of the topic, if the server keeps one.
-    pub(crate) position: Option<&'a str>,
-}
 
 type OnEvent = Box<dyn FnMut(&ReceivedEvent<'_>) + Send>;
 type OnJoin = Box<dyn FnMut(&Result<Payload, PushError>) + Send>;
@@ -212,23 +184,5 @@ impl SocketListeners {
                 call(|| callback(message));
             }
         }
-    }
-}
-
-/// Calls a callback and catches its panic, so that the other callbacks and the socket continue. The panic hook still
-/// reports it.
-pub(crate) fn call(callback: impl FnOnce()) {
-    let _ = catch_unwind(AssertUnwindSafe(callback));
-}
-
-/// Calls an async function of the application and turns its panic into an error, for the same reason as [`call`].
-pub(crate) async fn call_async<T, E, F>(function: impl FnOnce() -> F) -> Result<T, BoxError>
-where
-    F: Future<Output = Result<T, E>>,
-    E: Into<BoxError>,
-{
-    match AssertUnwindSafe(async { function().await }).catch_unwind().await {
-        Ok(returned) => returned.map_err(Into::into),
-        Err(_) => Err("the function panicked".into()),
     }
 }

@@ -4,7 +4,6 @@ use std::fmt;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -12,10 +11,11 @@ use serde_json::{Value, json};
 use wingbeat_client::{ConnectOptions, Io};
 use wingbeat_phoenix::{ClientSerializer, V1Json, V2Json};
 
+use crate::callback::call_async;
 use crate::delays::Delays;
 use crate::error::BoxError;
-use crate::listeners::call_async;
 use crate::param_source::ParamSource;
+use crate::session::FallbackMemory;
 
 /// The options of a [`Socket`](crate::Socket). The defaults are those of phoenix.js, plus jitter.
 ///
@@ -86,21 +86,6 @@ pub enum Transport {
     WebSocket,
     /// HTTP requests that the server answers when it has messages.
     LongPoll,
-}
-
-/// Remembers whether the [fallback to long poll](ClientSocketOptions::long_poll_fallback) was necessary. Sockets that
-/// get clones of one value share it, like the pages of one browser session.
-#[derive(Clone, Debug, Default)]
-pub struct FallbackMemory(Arc<AtomicBool>);
-
-impl FallbackMemory {
-    pub(crate) fn recall(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn remember(&self, is_needed: bool) {
-        self.0.store(is_needed, Ordering::Relaxed);
-    }
 }
 
 type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn Io>>> + Send>>;

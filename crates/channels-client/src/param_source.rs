@@ -5,8 +5,8 @@ use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use crate::callback::call_async;
 use crate::error::BoxError;
-use crate::listeners::call_async;
 
 type ParamFuture<T> = Pin<Box<dyn Future<Output = Result<T, BoxError>> + Send>>;
 

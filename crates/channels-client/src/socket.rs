@@ -1,9 +1,7 @@
-//! The application's handle of a socket. The background task ends when the last [`SocketInner`] is dropped. Each
-//! channel holds one; the task itself must not, or it would never end.
+//! The application's handle of a socket. It starts the background task and sends commands to it.
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use http::header::AUTHORIZATION;
@@ -17,10 +15,11 @@ use crate::channel::Channel;
 use crate::driver::Driver;
 use crate::error::{BoxError, InvalidSocket, PushError, SocketError};
 use crate::inbox::{Command, Inbox};
-use crate::listeners::{CallbackRef, ConnectionEnd, SocketListener};
+use crate::listeners::{CallbackRef, SocketListener};
 use crate::options::ClientSocketOptions;
 use crate::param_source::ParamSource;
-use crate::state::SocketState;
+use crate::socket_inner::SocketInner;
+use crate::state::{ConnectionEnd, SocketState};
 
 /// A connection to a Phoenix or Wingbeat server that reconnects automatically, with any number of channels. Clones are
 /// handles of the same socket.
@@ -29,27 +28,6 @@ use crate::state::SocketState;
 /// closes the connection with code 1000 and ends.
 #[derive(Clone)]
 pub struct Socket(Arc<SocketInner>);
-
-/// What the handles of a socket and its channels share. Dropping the last one ends the socket.
-pub(crate) struct SocketInner {
-    pub(crate) inbox: Arc<Inbox>,
-    pub(crate) timeout: Duration,
-    ids: AtomicU64,
-    state: watch::Receiver<SocketState>,
-}
-
-impl SocketInner {
-    /// Returns a new id for a channel or a callback.
-    pub(crate) fn next_id(&self) -> u64 {
-        self.ids.fetch_add(1, Ordering::Relaxed)
-    }
-}
-
-impl Drop for SocketInner {
-    fn drop(&mut self) {
-        self.inbox.close();
-    }
-}
 
 impl Socket {
     /// Connects to the socket mounted at `url`, such as `wss://example.org/socket`, and reconnects whenever the
@@ -70,7 +48,7 @@ impl Socket {
         let (states, state) = watch::channel(SocketState::Connecting);
         let timeout = options.timeout;
         runtime.spawn(Driver::new(address, options, inbox.clone(), states).run());
-        Ok(Self(Arc::new(SocketInner { inbox, timeout, ids: AtomicU64::new(1), state })))
+        Ok(Self(Arc::new(SocketInner::new(inbox, timeout, state))))
     }
 
     /// Creates a channel for `topic`. Call [`join`](Channel::join) to join it; the server's `join` callback receives

@@ -1,6 +1,11 @@
 //! The states of sockets and channels. [`ChannelState::ALL`] must have the order of the declaration, because the state
 //! of a channel is shared between threads as a number.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+use wingbeat_websocket::CloseCode;
+
 /// The state of a [`Socket`](crate::Socket).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SocketState {
@@ -13,6 +18,19 @@ pub enum SocketState {
     /// [`reconnects_after_normal_close`](crate::ClientSocketOptions::reconnects_after_normal_close) is false.
     Disconnected,
 }
+
+/// How a connection ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConnectionEnd {
+    /// The close code that the server sent, or 1006 if the connection was lost.
+    pub code: CloseCode,
+    /// The reason that the server gave, often empty.
+    pub reason: String,
+}
+
+/// The old name of [`ConnectionEnd`].
+#[deprecated(note = "renamed to `ConnectionEnd`")]
+pub type Closed = ConnectionEnd;
 
 /// The state of a [`Channel`](crate::Channel).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +49,20 @@ pub enum ChannelState {
 }
 
 impl ChannelState {
-    /// All states in the order of the declaration. `StateCell` in `channel.rs` finds a state by its number here.
-    pub(crate) const ALL: [Self; 5] = [Self::Closed, Self::Joining, Self::Joined, Self::Errored, Self::Leaving];
+    /// All states in the order of the declaration. [`StateCell`] finds a state by its number here.
+    const ALL: [Self; 5] = [Self::Closed, Self::Joining, Self::Joined, Self::Errored, Self::Leaving];
+}
+
+/// The channel's state, which the socket's task writes and the handles read.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct StateCell(Arc<AtomicU8>);
+
+impl StateCell {
+    pub(crate) fn set(&self, state: ChannelState) {
+        self.0.store(state as u8, Ordering::Relaxed);
+    }
+
+    pub(crate) fn get(&self) -> ChannelState {
+        ChannelState::ALL[usize::from(self.0.load(Ordering::Relaxed)) % ChannelState::ALL.len()]
+    }
 }

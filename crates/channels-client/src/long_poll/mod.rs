@@ -21,8 +21,8 @@ use wingbeat_websocket::CloseCode;
 
 use self::request::{Answer, PolledMessage, Requester};
 use crate::error::BoxError;
-use crate::listeners::ConnectionEnd;
 use crate::options::ClientSocketOptions;
+use crate::state::ConnectionEnd;
 
 /// The maximum number of messages in one request. Phoenix ignores all messages after the first 100.
 const MAX_BATCH_LINES: usize = 100;

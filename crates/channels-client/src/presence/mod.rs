@@ -8,8 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use self::state::{Change, State, Tracker};
 pub use self::state::{Entry, Meta, Presences};
+use crate::callback::call;
 use crate::channel::Channel;
-use crate::listeners::{ReceivedEvent, call};
+use crate::queue::ReceivedEvent;
 
 /// Follows who is present in a channel's topic. The server must track presence there.
 ///

@@ -2,9 +2,24 @@
 //! within a time limit, and the server must then answer a heartbeat within the same limit. The result can be shared
 //! with other sockets through [`FallbackMemory`].
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::options::FallbackMemory;
+/// Remembers whether the [fallback to long poll](crate::ClientSocketOptions::long_poll_fallback) was necessary. Sockets
+/// that get clones of one value share it, like the pages of one browser session.
+#[derive(Clone, Debug, Default)]
+pub struct FallbackMemory(Arc<AtomicBool>);
+
+impl FallbackMemory {
+    pub(super) fn recall(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn remember(&self, is_needed: bool) {
+        self.0.store(is_needed, Ordering::Relaxed);
+    }
+}
 
 #[derive(Debug)]
 pub(crate) struct Fallback {

@@ -6,30 +6,13 @@
 //! server has said where it starts. Messages before that belong to an earlier join and arrive again after this one, so
 //! the session drops them.
 
-use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
+use serde::Deserialize;
 use wingbeat_phoenix::{Incoming, Payload};
 
+use super::cursor::HistoryCursor;
 use super::{Action, ChannelId, Session};
 use crate::history::{HistoryOptions, HistoryState};
 use crate::state::ChannelState;
-
-/// A channel's position in the history of its topic. Its serialized form is the `phx_history` member of a join's
-/// payload.
-#[derive(Debug, Serialize)]
-pub(super) struct HistoryCursor {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    last: Option<u32>,
-    /// The newest known position.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    at: Option<String>,
-    /// The server's id for this client. With it the server leaves out the client's own messages.
-    #[serde(rename = "self", skip_serializing_if = "Option::is_none")]
-    client: Option<Box<str>>,
-    /// Whether the server has said where the current join starts.
-    #[serde(skip)]
-    is_confirmed: bool,
-}
 
 /// The payload of `phx_history`.
 #[derive(Deserialize)]
@@ -46,30 +29,6 @@ struct HistoryEvent {
 #[derive(Deserialize)]
 struct HeartbeatResponse {
     at: Option<Box<str>>,
-}
-
-impl HistoryCursor {
-    pub(super) fn new(options: HistoryOptions) -> Self {
-        let HistoryOptions { last, since } = options;
-        Self { last, at: since, client: None, is_confirmed: false }
-    }
-
-    /// Starts a join: adds the history request to its payload. A payload that is not a JSON object stays unchanged, and
-    /// the channel gets no history.
-    pub(super) fn begin(&mut self, payload: Payload) -> Payload {
-        self.is_confirmed = false;
-        let Some(members) = payload.as_json().and_then(|json| json.strip_prefix('{')) else { return payload };
-        let comma = if members.trim_start().starts_with('}') { "" } else { "," };
-        let asked = serde_json::to_string(self).map(|cursor| format!(r#"{{"phx_history":{cursor}{comma}{members}"#));
-        asked.and_then(RawValue::from_string).map_or(payload, Payload::Json)
-    }
-
-    /// Reuses the string's memory, because each message moves the position.
-    fn move_to(&mut self, position: &str) {
-        let at = self.at.get_or_insert_default();
-        at.clear();
-        at.push_str(position);
-    }
 }
 
 impl<A> Session<A> {

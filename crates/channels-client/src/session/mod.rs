@@ -10,6 +10,7 @@
 //! `None`.
 
 mod connection;
+mod cursor;
 mod fallback;
 mod history;
 mod joining;
@@ -24,9 +25,9 @@ use std::time::{Duration, Instant};
 use wingbeat_phoenix::{Incoming, Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
 
+use self::cursor::HistoryCursor;
 pub(crate) use self::fallback::Fallback;
-use self::history::HistoryCursor;
-pub(crate) use self::pushing::PushMessage;
+pub use self::fallback::FallbackMemory;
 use self::timers::{Timer, Timers};
 use crate::delays::{Delays, Random};
 use crate::error::{ChannelError, PushError};
@@ -80,6 +81,15 @@ pub(crate) enum Action<A> {
         state: Option<HistoryState>,
     },
     Closed(ChannelId),
+}
+
+/// A push from the application.
+#[derive(Debug)]
+pub(crate) struct PushMessage {
+    pub(crate) event: Box<str>,
+    pub(crate) payload: Payload,
+    /// How long the reply may take, counted from the call and not from when the message is sent.
+    pub(crate) timeout: Duration,
 }
 
 /// A message to the server.

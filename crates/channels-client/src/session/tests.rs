@@ -8,10 +8,7 @@ mod simulation;
 use serde_json::json;
 use wingbeat_phoenix::{ClientSerializer, IntoPayload, V2Json};
 
-use super::history::HistoryCursor;
-use super::pushing::PushMessage;
 use super::*;
-use crate::options::FallbackMemory;
 
 const SECOND: Duration = Duration::from_secs(1);
 

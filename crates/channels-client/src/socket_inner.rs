@@ -1,0 +1,36 @@
+//! What keeps a socket's task running. The task ends when the last [`SocketInner`] is dropped. Each handle of the socket
+//! and each channel holds one; the task itself must not, or it would never end.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::inbox::Inbox;
+use crate::state::SocketState;
+
+/// What the handles of a socket and its channels share. Dropping the last one ends the socket.
+pub(crate) struct SocketInner {
+    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) timeout: Duration,
+    ids: AtomicU64,
+    pub(crate) state: watch::Receiver<SocketState>,
+}
+
+impl SocketInner {
+    pub(crate) const fn new(inbox: Arc<Inbox>, timeout: Duration, state: watch::Receiver<SocketState>) -> Self {
+        Self { inbox, timeout, ids: AtomicU64::new(1), state }
+    }
+
+    /// Returns a new id for a channel or a callback.
+    pub(crate) fn next_id(&self) -> u64 {
+        self.ids.fetch_add(1, Ordering::Relaxed)
+    }
+}
+
+impl Drop for SocketInner {
+    fn drop(&mut self) {
+        self.inbox.close();
+    }
+}
