@@ -1,14 +1,12 @@
 //! Builds the URL of a connection: the socket's URL, a path segment for the transport, the query params and the
-//! protocol version (`docs/guide/protocol.md`, "Connecting"). Removes a user and password from the URL first, because
-//! errors show the URL. A long-poll URL must always have a query, because each request appends its own params with `&`.
+//! protocol version (`docs/guide/protocol.md`, "Connecting"). A long-poll URL must always have a query, because each
+//! request appends its own params with `&`.
 
 use std::fmt::Write as _;
 
-use http::HeaderValue;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
-use wingbeat_client::{InvalidUri, take_credentials};
-use wingbeat_websocket::handshake::WebSocketUri;
+use wingbeat_websocket::handshake::{InvalidUri, WebSocketUri};
 
 use crate::error::InvalidSocket;
 
@@ -18,8 +16,6 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b
 /// The URL at which the server mounts a socket, such as `wss://example.org/socket`.
 #[derive(Clone, Debug)]
 pub(crate) struct Address {
-    /// The `Authorization` header, if the URL has a user and password.
-    pub(crate) authorization: Option<HeaderValue>,
     /// Scheme, host and path, without a slash at the end.
     base: String,
     /// The query of the application's URL, with an ampersand at the end; empty if there is none.
@@ -29,8 +25,6 @@ pub(crate) struct Address {
 impl Address {
     /// Accepts `http` for `ws` and `https` for `wss`. Removes `/websocket` from the end of the path.
     pub(crate) fn parse(text: &str) -> Result<Self, InvalidSocket> {
-        let (text, authorization) = take_credentials(text);
-        let text = &*text;
         let invalid = |error| InvalidSocket::Address(text.to_owned(), error);
         let rest = ["ws", "http"].iter().find_map(|scheme| {
             let (start, rest) = text.split_at_checked(scheme.len())?;
@@ -43,7 +37,7 @@ impl Address {
         // In `ws://websocket`, it is the host.
         let base = path.strip_suffix("/websocket").filter(|base| !base.ends_with(":/")).unwrap_or(path).to_owned();
         let query = if query.is_empty() { String::new() } else { format!("{query}&") };
-        Ok(Self { authorization, base, query })
+        Ok(Self { base, query })
     }
 
     pub(crate) fn websocket(&self, params: &Value, vsn: &str) -> String {
@@ -114,9 +108,6 @@ mod tests {
             assert_eq!(address.websocket(&none, "2.0.0").to_lowercase(), websocket, "{text}");
             assert_eq!(address.long_poll(&none, "2.0.0").to_lowercase(), long_poll, "{text}");
         }
-        let address = Address::parse("wss://ann:secret@h/socket").unwrap();
-        assert_eq!(address.long_poll(&none, "2.0.0"), "https://h/socket/longpoll?vsn=2.0.0");
-        assert_eq!(address.authorization.unwrap(), "Basic YW5uOnNlY3JldA==");
         for text in ["", "h/socket", "ftp://h/socket", "é", "ws://"] {
             assert!(Address::parse(text).is_err(), "{text}");
         }

@@ -1,20 +1,19 @@
 //! A network connection of either transport, and how to open one. For each attempt, the application gives its params
 //! and its auth token anew. A WebSocket carries the token as a subprotocol, if possible in the form that Phoenix reads.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use serde_json::Value;
-use wingbeat_client::{ClientSendError, Message, Received, WebSocket};
-use wingbeat_websocket::CloseCode;
+use wingbeat_websocket::{CloseCode, Message, Received};
 
 use crate::address::Address;
-use crate::error::{BoxError, SocketError};
+use crate::error::{BoxError, PushError, SocketError};
 use crate::long_poll::LongPoll;
 use crate::options::ClientSocketOptions;
 use crate::state::ConnectionEnd;
+use crate::sys::{BoxFuture, WebSocket};
 
 /// The prefix of the subprotocol that carries the auth token (`docs/guide/protocol.md`, "Connecting").
 const BEARER: &str = "base64url.bearer.phx.";
@@ -24,7 +23,7 @@ pub(crate) enum Connection {
     LongPoll(Box<LongPoll>),
 }
 
-pub(crate) type Connecting = Pin<Box<dyn Future<Output = Result<Connection, SocketError>> + Send>>;
+pub(crate) type Connecting = BoxFuture<'static, Result<Connection, SocketError>>;
 
 impl Connection {
     /// Gets the params and the auth token from the application, then connects.
@@ -37,7 +36,7 @@ impl Connection {
             };
             let connected = if by_long_poll {
                 let url = address.long_poll(&params, &options.vsn);
-                LongPoll::connect(&url, token, options).await.map(|poll| Self::LongPoll(Box::new(poll)))
+                LongPoll::connect(&url, token, &options).await.map(|poll| Self::LongPoll(Box::new(poll)))
             } else {
                 open_websocket(&address, &params, token, &options).await
             };
@@ -68,7 +67,7 @@ impl Connection {
         }
     }
 
-    pub(crate) fn feed(&mut self, message: Message<'_>) -> Result<(), ClientSendError> {
+    pub(crate) fn feed(&mut self, message: Message<'_>) -> Result<(), PushError> {
         match self {
             Self::WebSocket(socket) => socket.feed(message),
             Self::LongPoll(poll) => poll.feed(message),
@@ -93,9 +92,7 @@ impl Connection {
     pub(crate) fn outcome(&self) -> ConnectionEnd {
         let lost = || ConnectionEnd { code: CloseCode::ABNORMAL, reason: String::new() };
         match self {
-            Self::WebSocket(socket) => socket
-                .outcome()
-                .map_or_else(lost, |closed| ConnectionEnd { code: closed.code, reason: closed.reason.clone() }),
+            Self::WebSocket(socket) => socket.outcome().unwrap_or_else(lost),
             Self::LongPoll(poll) => poll.outcome().cloned().unwrap_or_else(lost),
         }
     }
@@ -116,17 +113,8 @@ async fn open_websocket(
     options: &ClientSocketOptions,
 ) -> Result<Connection, BoxError> {
     let url = address.websocket(params, &options.vsn);
-    let mut connect = options.connect.clone();
-    connect.socket.max_output_bytes = options.max_buffered_bytes;
-    if let Some(token) = token {
-        let bearer = format!("{BEARER}{}", encode_token(&token));
-        let subprotocols = std::mem::take(&mut connect.socket.request.subprotocols);
-        connect = connect.with_subprotocols(subprotocols.into_iter().chain(["phoenix".to_owned(), bearer]));
-    }
-    let socket = match &options.dialer {
-        Some(dialer) => WebSocket::open(dialer.dial().await?, &url, &connect.socket).await?,
-        None => WebSocket::connect(&url, &connect).await?,
-    };
+    let subprotocols = token.map(|token| vec!["phoenix".to_owned(), format!("{BEARER}{}", encode_token(&token))]);
+    let socket = WebSocket::connect(options.network(), &url, subprotocols.unwrap_or_default()).await?;
     Ok(Connection::WebSocket(Box::new(socket)))
 }
 

@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Instant;
 
-use wingbeat_client::Received;
 use wingbeat_phoenix::{ClientSerializer, Incoming, Payload, RawPayload};
+use wingbeat_websocket::Received;
 
 use crate::inbox::Responder;
 use crate::listeners::{ChannelListeners, SocketListeners};
@@ -18,7 +17,7 @@ use crate::param_source::ParamSource;
 use crate::queue::ReceivedEvent;
 use crate::session::{Action, ChannelId, Session};
 use crate::state::StateCell;
-use crate::sys::now;
+use crate::sys::{Instant, now};
 
 /// The capacity, in bytes, that a buffer keeps after a large message.
 pub(crate) const MAX_KEPT_BYTES: usize = 64 << 10;

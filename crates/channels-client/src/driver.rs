@@ -5,16 +5,13 @@
 
 use std::mem;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use futures_util::StreamExt as _;
-use futures_util::future::BoxFuture;
+use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{oneshot, watch};
-use tokio::time::{self, sleep_until};
-use wingbeat_client::{ClientSendError, Message};
 use wingbeat_phoenix::{Name, Payload, RefBuf};
-use wingbeat_websocket::CloseCode;
+use wingbeat_websocket::{CloseCode, Message};
 
 use crate::address::Address;
 use crate::callback::call;
@@ -27,13 +24,10 @@ use crate::options::{ClientSocketOptions, Transport};
 use crate::param_source::ParamSource;
 use crate::session::{Action, ChannelId, Fallback, OutgoingMessage, Policy, Session};
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
-use crate::sys::now;
+use crate::sys::{BoxFuture, Instant, Timer, now, random_seed};
 
 /// How many replaced connections may still deliver their output in the background. Further ones are dropped at once.
 const MAX_RELEASED: usize = 4;
-
-/// The timer's initial deadline, which the first real one replaces.
-const INITIAL_DEADLINE: Duration = Duration::from_secs(86_400);
 
 pub(crate) struct Driver {
     address: Arc<Address>,
@@ -85,8 +79,7 @@ impl Driver {
         let by_long_poll = options.transport == Transport::LongPoll;
         let fallback = options.long_poll_fallback.filter(|_| !by_long_poll);
         let fallback = fallback.map(|after| Fallback::new(after, options.fallback_memory.clone()));
-        // The seed only spreads clients over time. Without system randomness, all clients use the same delays.
-        let seed = options.seed.unwrap_or_else(|| getrandom::u64().unwrap_or_default());
+        let seed = options.seed.unwrap_or_else(random_seed);
         let dispatcher =
             Dispatcher::new(options.serializer.clone(), Session::new(policy, seed, by_long_poll, fallback));
         Self {
@@ -106,8 +99,7 @@ impl Driver {
     /// Runs until all handles are dropped and the connection is closed.
     pub(crate) async fn run(mut self) {
         self.dispatcher.session.connect(now());
-        let timer = sleep_until(time::Instant::now() + INITIAL_DEADLINE);
-        tokio::pin!(timer);
+        let mut timer = Timer::new();
         let mut commands = Vec::new();
         loop {
             self.run_actions();
@@ -115,10 +107,7 @@ impl Driver {
             if is_closed && self.is_idle() {
                 return;
             }
-            let deadline = self.dispatcher.session.next_deadline().map(time::Instant::from_std);
-            if let Some(deadline) = deadline.filter(|deadline| *deadline != timer.deadline()) {
-                timer.as_mut().reset(deadline);
-            }
+            let due = self.dispatcher.session.next_deadline().map(|deadline| timer.until(deadline));
             tokio::select! {
                 progress = self.connection.progress() => self.handle_progress(progress),
                 () = self.inbox.arrived() => {
@@ -134,7 +123,7 @@ impl Driver {
                     self.dispatcher.session.handle_join_payload(channel, join, payload, now());
                 }
                 Some(()) = self.released.next() => {}
-                () = &mut timer, if deadline.is_some() => self.dispatcher.session.handle_due(now()),
+                Some(()) = OptionFuture::from(due) => self.dispatcher.session.handle_due(now()),
             }
         }
     }
@@ -256,10 +245,7 @@ impl Driver {
             Ok(text) if !self.dispatcher.serializer.writes_binary(&message) => Message::Text(text),
             _ => Message::Binary(&self.output),
         };
-        connection.feed(frame).map_err(|error| match error {
-            ClientSendError::Full => PushError::BufferFull,
-            _ => PushError::Lost,
-        })
+        connection.feed(frame)
     }
 
     fn request_payload(&mut self, channel: ChannelId, join: u64) {

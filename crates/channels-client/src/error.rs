@@ -5,8 +5,11 @@ use std::error::Error;
 use std::sync::Arc;
 
 use wingbeat_phoenix::{EncodeError, Payload, PayloadError};
+use wingbeat_websocket::handshake::InvalidUri;
 
-wingbeat_client::debug_as_sentence!(PushError, ChannelError, SocketError, InvalidSocket);
+use crate::sentence::debug_as_sentence;
+
+debug_as_sentence!(PushError, ChannelError, SocketError, InvalidSocket);
 
 /// An error that a function of the application returns.
 pub type BoxError = Box<dyn Error + Send + Sync>;
@@ -122,7 +125,7 @@ pub enum SocketError {
 pub enum InvalidSocket {
     /// The URL is invalid. It needs `ws://`, `wss://`, `http://` or `https://`, a host, and the path of a socket.
     #[error("{0:?} is not the URL of a socket: {1}")]
-    Address(String, wingbeat_client::InvalidUri),
+    Address(String, InvalidUri),
     /// There is no tokio runtime. The socket needs one for its background task.
     #[error("there is no tokio runtime: create the socket within one")]
     NoRuntime,

@@ -3,7 +3,7 @@
 //! destructors must not run while the queue is locked, because they may send commands.
 
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::{Notify, oneshot};
 use wingbeat_phoenix::{Payload, Topic};
@@ -15,6 +15,7 @@ use crate::listeners::{ChannelListener, SocketListener};
 use crate::param_source::ParamSource;
 use crate::session::{ChannelId, PushMessage};
 use crate::state::StateCell;
+use crate::sys::{Instant, now};
 
 /// The assumed memory of a push besides its event and payload, in bytes.
 const OVERHEAD_BYTES: usize = 128;
@@ -123,7 +124,7 @@ impl Inbox {
         match refused {
             None => self.arrived.notify_one(),
             Some((Command::Push { answer, .. } | Command::Join { answer, .. }, error)) => {
-                answer.respond(Err(error), Instant::now());
+                answer.respond(Err(error), now());
             }
             // Dropping the other commands drops their senders, which ends the calls that wait for them.
             Some(_) => {}

@@ -49,6 +49,7 @@ mod param_source;
 mod presence;
 mod push;
 mod queue;
+mod sentence;
 mod session;
 mod socket;
 mod socket_inner;

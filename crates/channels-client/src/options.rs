@@ -1,17 +1,12 @@
 //! The options of a socket: how it connects, its timeouts and its limits.
 
-use std::fmt;
-use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use wingbeat_client::{ConnectOptions, Io};
 use wingbeat_phoenix::{ClientSerializer, V1Json, V2Json};
 
-use crate::callback::call_async;
 use crate::delays::Delays;
 use crate::error::BoxError;
 use crate::param_source::ParamSource;
@@ -32,9 +27,10 @@ use crate::session::FallbackMemory;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ClientSocketOptions {
-    /// Headers, TLS, proxies and limits of the connection. Default: [`ConnectOptions::default`] without automatic
-    /// Pings, because heartbeats already detect a dead server.
-    pub connect: ConnectOptions,
+    /// Headers, TLS, proxies and limits of the connection. Default:
+    /// [`ConnectOptions::default`](crate::ConnectOptions::default) without automatic Pings, because heartbeats already
+    /// detect a dead server.
+    pub connect: wingbeat_client::ConnectOptions,
     /// How long the server may take to reply to a push, a join or a leave. Default: 10 s.
     pub timeout: Duration,
     /// The time from the reply to a heartbeat until the next heartbeat. Default: 30 s.
@@ -70,7 +66,7 @@ pub struct ClientSocketOptions {
     pub(crate) auth_token: Option<ParamSource<String>>,
     pub(crate) vsn: String,
     pub(crate) serializer: Arc<dyn ClientSerializer>,
-    pub(crate) dialer: Option<Dialer>,
+    pub(crate) dialer: Option<crate::sys::Dialer>,
     pub(crate) seed: Option<u64>,
 }
 
@@ -88,28 +84,10 @@ pub enum Transport {
     LongPoll,
 }
 
-type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn Io>>> + Send>>;
-
-/// The application's function that opens the streams to the server, instead of a network connection.
-#[derive(Clone)]
-pub(crate) struct Dialer(Arc<dyn Fn() -> Dialing + Send + Sync>);
-
-impl Dialer {
-    pub(crate) async fn dial(&self) -> Result<Box<dyn Io>, BoxError> {
-        call_async(|| (self.0)()).await
-    }
-}
-
-impl fmt::Debug for Dialer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a function")
-    }
-}
-
 impl Default for ClientSocketOptions {
     fn default() -> Self {
         Self {
-            connect: ConnectOptions::default().with_keep_alive(None),
+            connect: wingbeat_client::ConnectOptions::default().with_keep_alive(None),
             timeout: Duration::from_secs(10),
             heartbeat_interval: Duration::from_secs(30),
             heartbeat_timeout: Duration::from_secs(30),
@@ -187,12 +165,6 @@ impl ClientSocketOptions {
         Self { vsn: vsn.into(), serializer: Arc::new(serializer), ..self }
     }
 
-    /// Sets the headers, TLS, proxies and limits of the connection.
-    #[must_use]
-    pub fn with_connect(self, connect: ConnectOptions) -> Self {
-        Self { connect, ..self }
-    }
-
     /// Sets how long the server may take to reply to a push, a join or a leave.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Self {
@@ -252,21 +224,5 @@ impl ClientSocketOptions {
     #[must_use]
     pub fn with_seed(self, seed: u64) -> Self {
         Self { seed: Some(seed), ..self }
-    }
-
-    /// Sets a function that opens the streams to the server, instead of a network connection. Such a stream can be a
-    /// tunnel, or a [`duplex`](tokio::io::duplex) in a test. [`DialOptions`](wingbeat_client::DialOptions) then have no
-    /// effect: the function must provide TLS and proxies itself.
-    #[must_use]
-    pub fn with_dialer<F, S>(self, dial: impl Fn() -> F + Send + Sync + 'static) -> Self
-    where
-        F: Future<Output = io::Result<S>> + Send + 'static,
-        S: Io,
-    {
-        let dialer = Dialer(Arc::new(move || {
-            let dialing = dial();
-            Box::pin(async move { Ok(Box::new(dialing.await?) as Box<dyn Io>) })
-        }));
-        Self { dialer: Some(dialer), ..self }
     }
 }

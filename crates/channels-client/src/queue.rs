@@ -10,6 +10,7 @@ use std::task::{Context, Poll, Waker};
 use wingbeat_phoenix::{PayloadError, RawEvent, RawPayload};
 
 use crate::history::HistoryState;
+use crate::sentence::debug_as_sentence;
 
 /// How many events may wait to be read. Beyond this, the oldest are dropped.
 const MAX_EVENTS: usize = 1024;
@@ -17,7 +18,7 @@ const MAX_EVENTS: usize = 1024;
 /// event may be larger.
 const MAX_BYTES: usize = 16 << 20;
 
-wingbeat_client::debug_as_sentence!(EventError);
+debug_as_sentence!(EventError);
 
 /// Why an event is missing or unreadable. Later events still arrive.
 #[derive(thiserror::Error)]

@@ -4,8 +4,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::AUTHORIZATION;
-use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use wingbeat_phoenix::{Incoming, IntoPayload, Payload, Topic};
 use wingbeat_websocket::CloseCode;
@@ -20,6 +18,7 @@ use crate::options::ClientSocketOptions;
 use crate::param_source::ParamSource;
 use crate::socket_inner::SocketInner;
 use crate::state::{ConnectionEnd, SocketState};
+use crate::sys;
 
 /// A connection to a Phoenix or Wingbeat server that reconnects automatically, with any number of channels. Clones are
 /// handles of the same socket.
@@ -38,16 +37,11 @@ impl Socket {
     /// `url` is invalid, or there is no tokio runtime. Failed attempts to connect are reported to
     /// [`on_error`](Self::on_error).
     pub fn connect(url: &str, mut options: ClientSocketOptions) -> Result<Self, InvalidSocket> {
-        let address = Address::parse(url)?;
-        if let Some(authorization) = &address.authorization {
-            let headers = &mut options.connect.socket.request.headers;
-            headers.entry(AUTHORIZATION).or_insert_with(|| authorization.clone());
-        }
-        let runtime = Handle::try_current().map_err(|_| InvalidSocket::NoRuntime)?;
+        let address = Address::parse(&options.take_url(url)?)?;
         let inbox = Arc::new(Inbox::new(options.max_buffered_bytes));
         let (states, state) = watch::channel(SocketState::Connecting);
         let timeout = options.timeout;
-        runtime.spawn(Driver::new(address, options, inbox.clone(), states).run());
+        sys::spawn(Driver::new(address, options, inbox.clone(), states).run())?;
         Ok(Self(Arc::new(SocketInner::new(inbox, timeout, state))))
     }
 

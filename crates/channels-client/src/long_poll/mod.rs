@@ -13,16 +13,13 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use futures_util::future::BoxFuture;
-use http::Method;
-use tokio::time::sleep;
-use wingbeat_client::{ClientSendError, Message, Received};
-use wingbeat_websocket::CloseCode;
+use wingbeat_websocket::{CloseCode, Message, Received};
 
 use self::request::{Answer, PolledMessage, Requester};
-use crate::error::BoxError;
+use crate::error::{BoxError, PushError};
 use crate::options::ClientSocketOptions;
 use crate::state::ConnectionEnd;
+use crate::sys::{BoxFuture, sleep};
 
 /// The maximum number of messages in one request. Phoenix ignores all messages after the first 100.
 const MAX_BATCH_LINES: usize = 100;
@@ -77,11 +74,11 @@ impl LongPoll {
     pub(crate) async fn connect(
         url: &str,
         auth_token: Option<String>,
-        options: Arc<ClientSocketOptions>,
+        options: &ClientSocketOptions,
     ) -> Result<Self, BoxError> {
         let max_output_bytes = options.max_buffered_bytes;
         let requester = Arc::new(Requester::new(url, auth_token.as_deref(), options)?);
-        let answer = requester.request(Method::GET, None, None, None).await?;
+        let answer = requester.request(None, None, None).await?;
         let token = answer.token.filter(|_| answer.status == 410);
         let token = token.ok_or_else(|| format!("the server answered {} and no session", answer.status))?;
         Ok(Self {
@@ -177,9 +174,9 @@ impl LongPoll {
         self.received.pop_front()
     }
 
-    pub(crate) fn feed(&mut self, message: Message<'_>) -> Result<(), ClientSendError> {
+    pub(crate) fn feed(&mut self, message: Message<'_>) -> Result<(), PushError> {
         if self.closing.is_some() || self.closed.is_some() {
-            return Err(ClientSendError::Closed);
+            return Err(PushError::Lost);
         }
         let line = match message {
             Message::Text(text) => BatchLine { text: text.to_owned(), is_alone: !text.starts_with('[') },
@@ -187,7 +184,7 @@ impl LongPoll {
         };
         let waiting = self.waiting_bytes + self.posted_bytes;
         if waiting > 0 && waiting + line.text.len() > self.max_output_bytes {
-            return Err(ClientSendError::Full);
+            return Err(PushError::BufferFull);
         }
         self.waiting_bytes += line.text.len();
         self.lines.push_back(line);
@@ -227,9 +224,8 @@ impl LongPoll {
         self.posted_bytes = body.len();
         let (requester, token) = (self.requester.clone(), self.token.clone());
         let content_type = if is_alone { "application/json" } else { "application/x-ndjson" };
-        self.posting = Some(Box::pin(async move {
-            requester.request(Method::POST, Some(&token), None, Some((content_type, body))).await.ok()
-        }));
+        self.posting =
+            Some(Box::pin(async move { requester.request(Some(&token), None, Some((content_type, body))).await.ok() }));
     }
 
     fn end(&mut self, code: CloseCode, reason: &str) {
@@ -266,7 +262,7 @@ fn poll(
         if let Some(after) = after {
             sleep(after).await;
         }
-        requester.request(Method::GET, Some(&token), cursor, None).await.ok()
+        requester.request(Some(&token), cursor, None).await.ok()
     })
 }
 

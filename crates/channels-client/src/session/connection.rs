@@ -2,13 +2,12 @@
 //! connection opens or ends. An open connection does not reset the delay before the next reconnect; only a received
 //! message does (see `Session::handle_message`).
 
-use std::time::Instant;
-
 use wingbeat_phoenix::{Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
 
 use super::{Action, ConnectionState, Deadline, OutgoingMessage, PendingMessage, Purpose, Session};
 use crate::error::{ChannelError, PushError};
+use crate::sys::Instant;
 
 impl<A> Session<A> {
     /// Connects and stays connected until [`disconnect`](Self::disconnect).

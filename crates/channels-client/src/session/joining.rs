@@ -3,13 +3,14 @@
 //! late reply or close of the old join would count for the new one.
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use wingbeat_phoenix::{Payload, Topic, events};
 
 use super::{Action, ChannelId, ChannelRecord, Deadline, OutgoingMessage, PendingMessage, Purpose, Retry, Session};
 use crate::error::{ChannelError, PushError};
 use crate::state::ChannelState;
+use crate::sys::Instant;
 
 impl<A> Session<A> {
     /// Adds a channel of the application. It is not joined yet.

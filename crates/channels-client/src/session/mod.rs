@@ -20,7 +20,7 @@ mod tests;
 mod timers;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use wingbeat_phoenix::{Incoming, Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
@@ -33,6 +33,7 @@ use crate::delays::{Delays, Random};
 use crate::error::{ChannelError, PushError};
 use crate::history::HistoryState;
 use crate::state::{ChannelState, SocketState};
+use crate::sys::Instant;
 
 /// Identifies a channel of the application. Ids are never reused.
 pub(crate) type ChannelId = u64;

@@ -2,13 +2,12 @@
 //! heartbeats and joins included: with the reply, after the timeout, or when the connection or channel is lost. A push
 //! that was sent is never sent again, because the server may have handled it.
 
-use std::time::Instant;
-
 use wingbeat_phoenix::{Incoming, Payload};
 
 use super::{Action, ChannelId, Deadline, OutgoingMessage, PendingMessage, Purpose, PushMessage, Session, parse_ref};
 use crate::error::PushError;
 use crate::state::ChannelState;
+use crate::sys::Instant;
 
 impl<A> Session<A> {
     /// Sends an event, or queues it until the channel is joined. If it times out in the queue, it is not sent.

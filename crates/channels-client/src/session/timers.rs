@@ -1,7 +1,9 @@
 //! A queue of deadlines. It has no clock; the caller passes the time.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use crate::sys::Instant;
 
 /// Identifies a deadline, to cancel it.
 pub(super) type Timer = (Instant, u64);

@@ -1,10 +1,8 @@
-//! The clock of the socket's task.
+//! What the socket needs from its platform: a task, a clock, WebSockets and HTTP requests.
 
-use std::time::Instant;
+mod native;
 
-use tokio::time;
-
-/// Reads tokio's clock, which tests can pause.
-pub(crate) fn now() -> Instant {
-    time::Instant::now().into_std()
-}
+use self::native as platform;
+pub(crate) use self::platform::{
+    BoxFuture, Dialer, HttpClient, Instant, Timer, WebSocket, now, random_seed, sleep, spawn, timeout,
+};

@@ -1,0 +1,93 @@
+//! HTTP requests to one URL, over reused connections.
+
+use std::sync::{Mutex, PoisonError};
+
+use bytes::Bytes;
+use http::header::{CONTENT_TYPE, HOST};
+use http::{HeaderMap, HeaderValue, Method, Request};
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper_util::rt::TokioIo;
+use wingbeat_websocket::handshake::WebSocketUri;
+
+use super::network::Network;
+use crate::error::BoxError;
+
+/// How many idle connections are kept: one for the poll and one for sending.
+const MAX_IDLE: usize = 2;
+
+pub(crate) struct HttpClient {
+    url: String,
+    /// The path and query of `url`.
+    target: String,
+    headers: HeaderMap,
+    network: Network,
+    idle: Mutex<Vec<SendRequest<Full<Bytes>>>>,
+}
+
+impl HttpClient {
+    /// Each request will have the header `fields`.
+    pub(crate) fn new(network: Network, url: &str, fields: &[(&'static str, &str)]) -> Result<Self, BoxError> {
+        let uri = WebSocketUri::parse(&url.replacen("http", "ws", 1))?;
+        let mut headers = network.connect.socket.request.headers.clone();
+        headers.insert(HOST, uri.host_header().parse()?);
+        for (name, value) in fields {
+            headers.insert(*name, value.parse()?);
+        }
+        Ok(Self { url: url.to_owned(), target: uri.resource().to_owned(), headers, network, idle: Mutex::default() })
+    }
+
+    /// Appends `query` to the URL, and sends a POST with the content type and text of `body`, or else a GET. Returns the
+    /// body of the response. Dropping the future closes the connection, so a late response cannot be taken for that of
+    /// the next request.
+    pub(crate) async fn request(&self, query: &str, body: Option<(&'static str, String)>) -> Result<Bytes, BoxError> {
+        let (content_type, body) = body.unzip();
+        let mut request = Request::new(Full::from(body.unwrap_or_default()));
+        *request.uri_mut() = format!("{}{query}", self.target).parse()?;
+        *request.headers_mut() = self.headers.clone();
+        if let Some(content_type) = content_type {
+            *request.method_mut() = Method::POST;
+            request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+        }
+        self.exchange(request).await
+    }
+
+    async fn exchange(&self, mut request: Request<Full<Bytes>>) -> Result<Bytes, BoxError> {
+        let response = loop {
+            let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
+            let is_new = idle.is_none();
+            let mut sender = match idle {
+                Some(sender) => sender,
+                None => self.connect().await?,
+            };
+            match sender.try_send_request(request).await {
+                Ok(response) => break (sender, response),
+                // The server closed the idle connection before the request was sent. Sending it again cannot duplicate
+                // it.
+                Err(mut error) => match error.take_message().filter(|_| !is_new) {
+                    Some(unsent) => request = unsent,
+                    None => return Err(error.into_error().into()),
+                },
+            }
+        };
+        let (sender, response) = response;
+        let max_bytes = self.network.connect.socket.limits.max_message_bytes.saturating_mul(2);
+        let body = Limited::new(response.into_body(), max_bytes).collect().await?.to_bytes();
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        if idle.len() < MAX_IDLE {
+            idle.push(sender);
+        }
+        Ok(body)
+    }
+
+    async fn connect(&self) -> Result<SendRequest<Full<Bytes>>, BoxError> {
+        let stream = match &self.network.dialer {
+            Some(dialer) => dialer.dial().await?,
+            None => self.network.connect.dial.connect(&self.url).await?,
+        };
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        // This task ends when `sender` is dropped.
+        tokio::spawn(connection);
+        Ok(sender)
+    }
+}

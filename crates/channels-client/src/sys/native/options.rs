@@ -1,0 +1,63 @@
+//! The options that need control over the network connection.
+
+use std::borrow::Cow;
+use std::io;
+use std::sync::Arc;
+
+use http::header::AUTHORIZATION;
+use wingbeat_client::{ConnectOptions, Io, take_credentials};
+
+use super::network::{Dialer, Network};
+use crate::error::InvalidSocket;
+use crate::options::ClientSocketOptions;
+
+impl ClientSocketOptions {
+    /// Sets the headers, TLS, proxies and limits of the connection.
+    #[must_use]
+    pub fn with_connect(self, connect: ConnectOptions) -> Self {
+        Self { connect, ..self }
+    }
+
+    /// Sets a function that opens the streams to the server, instead of a network connection. Such a stream can be a
+    /// tunnel, or a [`duplex`](tokio::io::duplex) in a test. [`DialOptions`](wingbeat_client::DialOptions) then have no
+    /// effect: the function must provide TLS and proxies itself.
+    #[must_use]
+    pub fn with_dialer<F, S>(self, dial: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = io::Result<S>> + Send + 'static,
+        S: Io,
+    {
+        let dialer = Dialer(Arc::new(move || {
+            let dialing = dial();
+            Box::pin(async move { Ok(Box::new(dialing.await?) as Box<dyn Io>) })
+        }));
+        Self { dialer: Some(dialer), ..self }
+    }
+
+    /// Returns the absolute URL without user and password, because errors show the URL. They become a header.
+    pub(crate) fn take_url<'u>(&mut self, url: &'u str) -> Result<Cow<'u, str>, InvalidSocket> {
+        let (url, authorization) = take_credentials(url);
+        if let Some(authorization) = authorization {
+            self.connect.socket.request.headers.entry(AUTHORIZATION).or_insert(authorization);
+        }
+        Ok(url)
+    }
+
+    pub(crate) fn network(&self) -> Network {
+        let mut connect = self.connect.clone();
+        connect.socket.max_output_bytes = self.max_buffered_bytes;
+        Network { connect, dialer: self.dialer.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn user_and_password_move_from_the_url_to_a_header() {
+        let mut options = ClientSocketOptions::default();
+        assert_eq!(options.take_url("wss://ann:secret@h/socket").unwrap(), "wss://h/socket");
+        assert_eq!(options.connect.socket.request.headers[AUTHORIZATION], "Basic YW5uOnNlY3JldA==");
+    }
+}

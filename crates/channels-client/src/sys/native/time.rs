@@ -1,0 +1,33 @@
+//! The clock and the timers of tokio, which tests can pause.
+
+use std::pin::Pin;
+use std::time::Duration;
+pub(crate) use std::time::Instant;
+
+use tokio::time::{self, Sleep};
+pub(crate) use tokio::time::{sleep, timeout};
+
+/// The timer's initial deadline, which the first real one replaces.
+const INITIAL_DEADLINE: Duration = Duration::from_secs(86_400);
+
+pub(crate) fn now() -> Instant {
+    time::Instant::now().into_std()
+}
+
+/// One timer for deadlines that change often.
+pub(crate) struct Timer(Pin<Box<Sleep>>);
+
+impl Timer {
+    pub(crate) fn new() -> Self {
+        Self(Box::pin(sleep(INITIAL_DEADLINE)))
+    }
+
+    /// Waits until `deadline`. Cancel-safe; a further call with the same deadline continues the wait.
+    pub(crate) fn until(&mut self, deadline: Instant) -> impl Future<Output = ()> {
+        let deadline = time::Instant::from_std(deadline);
+        if deadline != self.0.deadline() {
+            self.0.as_mut().reset(deadline);
+        }
+        self.0.as_mut()
+    }
+}

@@ -1,0 +1,49 @@
+//! A WebSocket of `wingbeat-client`.
+
+use std::mem;
+
+use wingbeat_client::ClientSendError;
+use wingbeat_websocket::{CloseCode, Message, Received};
+
+use super::network::Network;
+use crate::error::{BoxError, PushError};
+use crate::state::ConnectionEnd;
+
+pub(crate) struct WebSocket(wingbeat_client::WebSocket);
+
+impl WebSocket {
+    /// Offers `subprotocols` after those that the application has set.
+    pub(crate) async fn connect(network: Network, url: &str, subprotocols: Vec<String>) -> Result<Self, BoxError> {
+        let Network { mut connect, dialer } = network;
+        let chosen = mem::take(&mut connect.socket.request.subprotocols);
+        let connect = connect.with_subprotocols(chosen.into_iter().chain(subprotocols));
+        Ok(Self(match dialer {
+            Some(dialer) => wingbeat_client::WebSocket::open(dialer.dial().await?, url, &connect.socket).await?,
+            None => wingbeat_client::WebSocket::connect(url, &connect).await?,
+        }))
+    }
+
+    pub(crate) fn ready(&mut self) -> impl Future<Output = bool> {
+        self.0.ready()
+    }
+
+    #[inline]
+    pub(crate) fn take_received(&mut self) -> Option<Received<'_>> {
+        self.0.take_received()
+    }
+
+    pub(crate) fn feed(&mut self, message: Message<'_>) -> Result<(), PushError> {
+        self.0.feed(message).map_err(|error| match error {
+            ClientSendError::Full => PushError::BufferFull,
+            _ => PushError::Lost,
+        })
+    }
+
+    pub(crate) fn close(&mut self, code: CloseCode, reason: &str) {
+        self.0.close(code, reason);
+    }
+
+    pub(crate) fn outcome(&self) -> Option<ConnectionEnd> {
+        self.0.outcome().map(|closed| ConnectionEnd { code: closed.code, reason: closed.reason.clone() })
+    }
+}
