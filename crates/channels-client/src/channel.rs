@@ -17,6 +17,7 @@ use crate::queue::ReceivedEvent;
 use crate::session::{ChannelId, PushMessage};
 use crate::socket_inner::SocketInner;
 use crate::state::{ChannelState, StateCell};
+use crate::sys::{MaybeSend, Sendable};
 
 /// A channel: one topic of a [`Socket`](crate::Socket), created by [`Socket::channel`](crate::Socket::channel). Clones
 /// are handles of the same channel.
@@ -28,7 +29,7 @@ use crate::state::{ChannelState, StateCell};
 /// clone. A clone that a callback owns counts too, so it keeps the channel joined until the channel is closed.
 ///
 /// Callbacks run on the socket's task, one at a time and in the order of the messages, so they must not block. If one
-/// panics, the others still run.
+/// panics, the others still run, except in a browser, where a panic ends the program.
 #[derive(Clone)]
 pub struct Channel(Arc<ChannelInner>);
 
@@ -172,12 +173,17 @@ impl Channel {
     /// });
     /// # }
     /// ```
-    pub fn on(&self, event: &str, mut callback: impl FnMut(RawPayload<'_>) + Send + 'static) -> CallbackRef {
+    pub fn on(&self, event: &str, mut callback: impl FnMut(RawPayload<'_>) + MaybeSend + 'static) -> CallbackRef {
         self.listen(event, move |received| callback(received.payload))
     }
 
-    pub(crate) fn listen(&self, event: &str, callback: impl FnMut(&ReceivedEvent<'_>) + Send + 'static) -> CallbackRef {
-        self.add(|it| ChannelListener::Event(it, event.into(), Box::new(callback)))
+    pub(crate) fn listen(
+        &self,
+        event: &str,
+        callback: impl FnMut(&ReceivedEvent<'_>) + MaybeSend + 'static,
+    ) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| ChannelListener::Event(it, event.into(), Box::new(move |received| callback(received))))
     }
 
     /// Removes a callback of this channel, of any kind.
@@ -191,32 +197,37 @@ impl Channel {
     }
 
     /// Calls `callback` with the result of each join, including automatic rejoins.
-    pub fn on_join(&self, callback: impl FnMut(&Result<Payload, PushError>) + Send + 'static) -> CallbackRef {
-        self.add(|it| ChannelListener::Join(it, Box::new(callback)))
+    pub fn on_join(&self, callback: impl FnMut(&Result<Payload, PushError>) + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| ChannelListener::Join(it, Box::new(move |result| callback(result))))
     }
 
     /// Calls `callback` when the channel crashed on the server or the connection was lost. The channel rejoins
     /// automatically.
-    pub fn on_error(&self, callback: impl FnMut(&ChannelError) + Send + 'static) -> CallbackRef {
-        self.add(|it| ChannelListener::Error(it, Box::new(callback)))
+    pub fn on_error(&self, callback: impl FnMut(&ChannelError) + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| ChannelListener::Error(it, Box::new(move |error| callback(error))))
     }
 
     /// Calls `callback` after each join of a channel [with history](Self::with_history), before the missed messages
     /// arrive. Also calls it when the server has dropped messages because the client read too slowly.
-    pub fn on_history(&self, callback: impl FnMut(HistoryState) + Send + 'static) -> CallbackRef {
-        self.add(|it| ChannelListener::History(it, Box::new(callback)))
+    pub fn on_history(&self, callback: impl FnMut(HistoryState) + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| ChannelListener::History(it, Box::new(move |state| (*callback)(state))))
     }
 
     /// Calls `callback` when the channel is closed: you left it, or the server closed it.
-    pub fn on_close(&self, callback: impl FnMut() + Send + 'static) -> CallbackRef {
-        self.add(|it| ChannelListener::Close(it, Box::new(callback)))
+    pub fn on_close(&self, callback: impl FnMut() + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| ChannelListener::Close(it, Box::new(move || (*callback)())))
     }
 
     /// Sets a hook that gets the event and payload of every message of this channel before anything else does,
     /// including replies. It returns a new payload, or `None` to leave the payload unchanged. A channel has one hook; a
     /// further call replaces it.
-    pub fn on_message(&self, hook: impl FnMut(&str, RawPayload<'_>) -> Option<Payload> + Send + 'static) {
-        self.add_listener(ChannelListener::Hook(Box::new(hook)));
+    pub fn on_message(&self, hook: impl FnMut(&str, RawPayload<'_>) -> Option<Payload> + MaybeSend + 'static) {
+        let mut hook = Sendable::new(hook);
+        self.add_listener(ChannelListener::Hook(Box::new(move |event, payload| hook(event, payload))));
     }
 
     fn add(&self, listener: impl FnOnce(CallbackRef) -> ChannelListener) -> CallbackRef {

@@ -19,12 +19,18 @@
 //! - **Callbacks borrow payloads from the received frame.** A payload is parsed or copied only if you ask for it.
 //! - **Every queue has a limit.** When one is full, pushes fail and event streams report how many events were lost.
 //!
+//! # In a browser
+//!
+//! For `wasm32-unknown-unknown` the crate uses the browser's `WebSocket`, `fetch` and timers, and needs no runtime. The
+//! options for headers, TLS and proxies are absent there. The bounds `MaybeSend` and `MaybeSync` of callbacks mean
+//! nothing in a browser, and `Send` and `Sync` elsewhere. The handles are `Send` and `Sync` everywhere.
+//!
 //! # Inside
 //!
 //! The application's handles (`socket`, `channel`, `presence`) send commands to an `inbox`. Each socket has one
 //! background task, the `driver`, which takes these commands and the messages of the `connection`. It passes both to
 //! the `session`, a state machine without IO, and carries out the actions that the session returns. The `dispatcher`
-//! decodes messages and calls the `listeners`.
+//! decodes messages and calls the `listeners`. All that differs in a browser is in `sys`.
 
 /// The examples of the README compile.
 #[cfg(doctest)]
@@ -68,16 +74,19 @@ pub use options::{ClientSocketOptions, Transport};
 pub use presence::{Entry, Meta, Presence, Presences};
 pub use push::Push;
 pub use queue::EventError;
+pub use serde_json;
 pub use session::FallbackMemory;
 pub use socket::Socket;
 #[expect(deprecated, reason = "the old name stays")]
 pub use state::Closed;
 pub use state::{ChannelState, ConnectionEnd, SocketState};
-pub use wingbeat_client::{CloseCode, ConnectOptions, DialOptions, Proxy, TlsOptions};
+#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
+pub use wingbeat_client::{ConnectOptions, DialOptions, Proxy, TlsOptions};
 pub use wingbeat_phoenix::{
     ClientSerializer, FromEvent, Incoming, IntoPayload, Msgpack, Payload, PayloadError, RawEvent, RawPayload, V1Json,
     V2Json,
 };
+pub use wingbeat_websocket::CloseCode;
 
 /// Connects to the socket mounted at `url` with the default options; [`Socket::connect`] takes others.
 ///

@@ -11,6 +11,7 @@ use crate::delays::Delays;
 use crate::error::BoxError;
 use crate::param_source::ParamSource;
 use crate::session::FallbackMemory;
+use crate::sys::{MaybeSend, MaybeSync};
 
 /// The options of a [`Socket`](crate::Socket). The defaults are those of phoenix.js, plus jitter.
 ///
@@ -29,7 +30,8 @@ use crate::session::FallbackMemory;
 pub struct ClientSocketOptions {
     /// Headers, TLS, proxies and limits of the connection. Default:
     /// [`ConnectOptions::default`](crate::ConnectOptions::default) without automatic Pings, because heartbeats already
-    /// detect a dead server.
+    /// detect a dead server. Absent in a browser.
+    #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
     pub connect: wingbeat_client::ConnectOptions,
     /// How long the server may take to reply to a push, a join or a leave. Default: 10 s.
     pub timeout: Duration,
@@ -66,6 +68,7 @@ pub struct ClientSocketOptions {
     pub(crate) auth_token: Option<ParamSource<String>>,
     pub(crate) vsn: String,
     pub(crate) serializer: Arc<dyn ClientSerializer>,
+    #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
     pub(crate) dialer: Option<crate::sys::Dialer>,
     pub(crate) seed: Option<u64>,
 }
@@ -87,6 +90,7 @@ pub enum Transport {
 impl Default for ClientSocketOptions {
     fn default() -> Self {
         Self {
+            #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
             connect: wingbeat_client::ConnectOptions::default().with_keep_alive(None),
             timeout: Duration::from_secs(10),
             heartbeat_interval: Duration::from_secs(30),
@@ -104,6 +108,7 @@ impl Default for ClientSocketOptions {
             auth_token: None,
             vsn: "2.0.0".to_owned(),
             serializer: Arc::new(V2Json),
+            #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
             dialer: None,
             seed: None,
         }
@@ -126,9 +131,9 @@ impl ClientSocketOptions {
     /// The same as [`with_params`](Self::with_params), with a function that is called for each attempt to connect. If
     /// it fails, the attempt fails and the socket tries again.
     #[must_use]
-    pub fn with_params_from<F, E>(self, params: impl Fn() -> F + Send + Sync + 'static) -> Self
+    pub fn with_params_from<F, E>(self, params: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
     where
-        F: Future<Output = Result<Value, E>> + Send + 'static,
+        F: Future<Output = Result<Value, E>> + MaybeSend + 'static,
         E: Into<BoxError>,
     {
         Self { params: ParamSource::function(params), ..self }
@@ -144,9 +149,9 @@ impl ClientSocketOptions {
     /// The same as [`with_auth_token`](Self::with_auth_token), with a function that is called for each attempt to
     /// connect.
     #[must_use]
-    pub fn with_auth_token_from<F, E>(self, token: impl Fn() -> F + Send + Sync + 'static) -> Self
+    pub fn with_auth_token_from<F, E>(self, token: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
     where
-        F: Future<Output = Result<String, E>> + Send + 'static,
+        F: Future<Output = Result<String, E>> + MaybeSend + 'static,
         E: Into<BoxError>,
     {
         Self { auth_token: Some(ParamSource::function(token)), ..self }

@@ -2,13 +2,13 @@
 //! form must not show the value: it may be a token, and the options of a socket print it.
 
 use std::fmt;
-use std::pin::Pin;
 use std::sync::Arc;
 
 use crate::callback::call_async;
 use crate::error::BoxError;
+use crate::sys::{BoxFuture, MaybeSend, MaybeSync, Sendable};
 
-type ParamFuture<T> = Pin<Box<dyn Future<Output = Result<T, BoxError>> + Send>>;
+type ParamFuture<T> = BoxFuture<'static, Result<T, BoxError>>;
 
 #[derive(Clone)]
 pub(crate) enum ParamSource<T> {
@@ -17,11 +17,12 @@ pub(crate) enum ParamSource<T> {
 }
 
 impl<T: Clone> ParamSource<T> {
-    pub(crate) fn function<F, E>(function: impl Fn() -> F + Send + Sync + 'static) -> Self
+    pub(crate) fn function<F, E>(function: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
     where
-        F: Future<Output = Result<T, E>> + Send + 'static,
+        F: Future<Output = Result<T, E>> + MaybeSend + 'static,
         E: Into<BoxError>,
     {
+        let function = Sendable::new(function);
         Self::Function(Arc::new(move || {
             let future = function();
             Box::pin(async move { future.await.map_err(Into::into) })

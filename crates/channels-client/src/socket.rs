@@ -18,13 +18,13 @@ use crate::options::ClientSocketOptions;
 use crate::param_source::ParamSource;
 use crate::socket_inner::SocketInner;
 use crate::state::{ConnectionEnd, SocketState};
-use crate::sys;
+use crate::sys::{self, MaybeSend, MaybeSync, Sendable};
 
 /// A connection to a Phoenix or Wingbeat server that reconnects automatically, with any number of channels. Clones are
 /// handles of the same socket.
 ///
-/// A background task on the tokio runtime runs the socket. When the last clone and the last channel are dropped, it
-/// closes the connection with code 1000 and ends.
+/// A background task on the tokio runtime, or on the browser's event loop, runs the socket. When the last clone and the
+/// last channel are dropped, it closes the connection with code 1000 and ends.
 #[derive(Clone)]
 pub struct Socket(Arc<SocketInner>);
 
@@ -32,6 +32,8 @@ impl Socket {
     /// Connects to the socket mounted at `url`, such as `wss://example.org/socket`, and reconnects whenever the
     /// connection is lost. Returns at once; use [`opened`](Self::opened) to wait for the connection. A user and
     /// password in the URL are sent as `Authorization: Basic`.
+    ///
+    /// In a browser, `url` may be a path on the server of the page, such as `/socket`, and must have no user or password.
     ///
     /// # Errors
     /// `url` is invalid, or there is no tokio runtime. Failed attempts to connect are reported to
@@ -63,9 +65,13 @@ impl Socket {
     /// for example to get a new token. If it fails, the join fails with [`PushError::Params`] and the channel tries
     /// again.
     #[must_use]
-    pub fn channel_with<F, P, E>(&self, topic: &str, payload: impl Fn() -> F + Send + Sync + 'static) -> Channel
+    pub fn channel_with<F, P, E>(
+        &self,
+        topic: &str,
+        payload: impl Fn() -> F + MaybeSend + MaybeSync + 'static,
+    ) -> Channel
     where
-        F: Future<Output = Result<P, E>> + Send + 'static,
+        F: Future<Output = Result<P, E>> + MaybeSend + 'static,
         P: IntoPayload,
         E: Into<BoxError>,
     {
@@ -103,16 +109,17 @@ impl Socket {
     /// Disconnects until you call [`reconnect`](Self::reconnect). Earlier messages are still sent. The channels stay
     /// and rejoin after the next connect.
     ///
-    /// Waits until the connection is closed. If the server stops reading or answering,
-    /// [`write_timeout`](wingbeat_client::WebSocketOptions::write_timeout) and
-    /// [`close_timeout`](wingbeat_client::WebSocketOptions::close_timeout) limit the wait. Once polled, the socket
-    /// disconnects even if you drop the future.
+    /// Waits until the connection is closed. If the server stops reading or answering, `write_timeout` and
+    /// `close_timeout` of the connection's options limit the wait; a browser gives up after 5 s in which it could send
+    /// nothing. Once polled, the socket disconnects even if you drop the future.
     pub async fn disconnect(&self) {
         self.disconnect_with(CloseCode::NORMAL, "").await;
     }
 
-    /// The same as [`disconnect`](Self::disconnect), with a close code and reason.
+    /// The same as [`disconnect`](Self::disconnect), with a close code and reason. A browser sends only 1000 and 3000
+    /// to 4999; with another code the client closes without code and reason, and writes an error to the console.
     pub async fn disconnect_with(&self, code: CloseCode, reason: &str) {
+        sys::check_close_code(code);
         let (done, is_done) = oneshot::channel();
         self.0.inbox.send(Command::Disconnect { code, reason: reason.to_owned(), done });
         // An error means that the task has ended, so there is no connection.
@@ -127,23 +134,27 @@ impl Socket {
     }
 
     /// Calls `callback` each time the connection opens, and at once if it is already open.
-    pub fn on_open(&self, callback: impl FnMut() + Send + 'static) -> CallbackRef {
-        self.add(|it| SocketListener::Open(it, Box::new(callback)))
+    pub fn on_open(&self, callback: impl FnMut() + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| SocketListener::Open(it, Box::new(move || (*callback)())))
     }
 
     /// Calls `callback` each time a connection has ended.
-    pub fn on_close(&self, callback: impl FnMut(&ConnectionEnd) + Send + 'static) -> CallbackRef {
-        self.add(|it| SocketListener::Close(it, Box::new(callback)))
+    pub fn on_close(&self, callback: impl FnMut(&ConnectionEnd) + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| SocketListener::Close(it, Box::new(move |end| callback(end))))
     }
 
     /// Calls `callback` with errors that concern no channel, such as a failed attempt to connect.
-    pub fn on_error(&self, callback: impl FnMut(&SocketError) + Send + 'static) -> CallbackRef {
-        self.add(|it| SocketListener::Error(it, Box::new(callback)))
+    pub fn on_error(&self, callback: impl FnMut(&SocketError) + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| SocketListener::Error(it, Box::new(move |error| callback(error))))
     }
 
     /// Calls `callback` with every received message, after the callbacks of its channel.
-    pub fn on_message(&self, callback: impl FnMut(&Incoming<'_>) + Send + 'static) -> CallbackRef {
-        self.add(|it| SocketListener::Message(it, Box::new(callback)))
+    pub fn on_message(&self, callback: impl FnMut(&Incoming<'_>) + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| SocketListener::Message(it, Box::new(move |message| callback(message))))
     }
 
     /// Removes a callback of the socket.

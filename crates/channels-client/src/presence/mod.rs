@@ -11,6 +11,7 @@ pub use self::state::{Entry, Meta, Presences};
 use crate::callback::call;
 use crate::channel::Channel;
 use crate::queue::ReceivedEvent;
+use crate::sys::{MaybeSend, Sendable};
 
 /// Follows who is present in a channel's topic. The server must track presence there.
 ///
@@ -73,19 +74,22 @@ impl Presence {
 
     /// Calls `callback` for each key with new metas: with the key, its previous entry if it had one, and an entry that
     /// has only the new metas.
-    pub fn on_join(&self, callback: impl FnMut(&str, Option<&Entry>, &Entry) + Send + 'static) {
-        *lock(&self.inner.on_join) = Some(Box::new(callback));
+    pub fn on_join(&self, callback: impl FnMut(&str, Option<&Entry>, &Entry) + MaybeSend + 'static) {
+        let mut callback = Sendable::new(callback);
+        *lock(&self.inner.on_join) = Some(Box::new(move |key, before, joined| callback(key, before, joined)));
     }
 
     /// Calls `callback` for each key that has lost metas: with the key, an entry with the remaining metas, which may be
     /// none, and an entry with the removed ones.
-    pub fn on_leave(&self, callback: impl FnMut(&str, &Entry, &Entry) + Send + 'static) {
-        *lock(&self.inner.on_leave) = Some(Box::new(callback));
+    pub fn on_leave(&self, callback: impl FnMut(&str, &Entry, &Entry) + MaybeSend + 'static) {
+        let mut callback = Sendable::new(callback);
+        *lock(&self.inner.on_leave) = Some(Box::new(move |key, remaining, left| callback(key, remaining, left)));
     }
 
     /// Calls `callback` once after each change, with everybody who is present.
-    pub fn on_sync(&self, callback: impl FnMut(&Presences) + Send + 'static) {
-        *lock(&self.inner.on_sync) = Some(Box::new(callback));
+    pub fn on_sync(&self, callback: impl FnMut(&Presences) + MaybeSend + 'static) {
+        let mut callback = Sendable::new(callback);
+        *lock(&self.inner.on_sync) = Some(Box::new(move |presences| callback(presences)));
     }
 }
 

@@ -1,8 +1,23 @@
-//! What the socket needs from its platform: a task, a clock, WebSockets and HTTP requests.
+//! All that differs between a program on an operating system (`native`) and a page or worker in a browser (`browser`).
+//! Both offer the same names:
+//!
+//! - `task`: how the socket's task starts, and the bounds of the application's functions.
+//! - `time`: the clock and timers.
+//! - `websocket`, `http`: the two transports, with the options of `network`.
+//! - `options`: the methods of `ClientSocketOptions` that depend on the platform.
 
+#[cfg(all(target_family = "wasm", target_os = "unknown"))]
+mod browser;
+#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
 mod native;
 
+#[cfg(all(target_family = "wasm", target_os = "unknown"))]
+use self::browser as platform;
+#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
 use self::native as platform;
+#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
+pub(crate) use self::native::Dialer;
 pub(crate) use self::platform::{
-    BoxFuture, Dialer, HttpClient, Instant, Timer, WebSocket, now, random_seed, sleep, spawn, timeout,
+    BoxFuture, HttpClient, Instant, MaybeSend, MaybeSync, Sendable, Timer, WebSocket, check_close_code, now,
+    random_seed, sleep, spawn, timeout,
 };

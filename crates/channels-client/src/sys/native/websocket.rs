@@ -47,3 +47,6 @@ impl WebSocket {
         self.0.outcome().map(|closed| ConnectionEnd { code: closed.code, reason: closed.reason.clone() })
     }
 }
+
+/// This WebSocket can send every code that RFC 6455 allows, so there is nothing to report.
+pub(crate) const fn check_close_code(_: CloseCode) {}

@@ -1,0 +1,17 @@
+//! The platform of a page or a worker: the browser's event loop, `WebSocket` and `fetch`.
+//!
+//! Each value that gives the browser a closure takes it back when it is dropped. A dropped socket therefore leaves no
+//! connection, request or timer behind.
+
+mod global;
+mod http;
+mod network;
+mod options;
+mod task;
+mod time;
+mod websocket;
+
+pub(crate) use self::http::HttpClient;
+pub(crate) use self::task::{BoxFuture, MaybeSend, MaybeSync, Sendable, random_seed, spawn};
+pub(crate) use self::time::{Instant, Timer, now, sleep, timeout};
+pub(crate) use self::websocket::{WebSocket, check_close_code};
