@@ -55,7 +55,7 @@ const CRATE_RULES: &[CrateRules] = &[
     },
     CrateRules {
         name: "wingbeat-channels-client",
-        imports: &["wingbeat-client", "wingbeat-transport", "wingbeat-phoenix", "wingbeat-websocket"],
+        imports: &["wingbeat-client", "wingbeat-phoenix", "wingbeat-websocket"],
         never: &["mio", "axum", "clap"],
     },
     CrateRules {
@@ -190,6 +190,20 @@ fn crates_import_only_what_the_table_allows() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// A program that only connects compiles no server. This also covers what a client gets through other crates.
+#[test]
+fn clients_depend_on_no_server_crate() {
+    let metadata = metadata();
+    let mut left = vec!["wingbeat-client".to_owned(), "wingbeat-channels-client".to_owned()];
+    while let Some(name) = left.pop() {
+        for import in dependencies(&metadata, &name).into_iter().filter(|import| import.starts_with("wingbeat")) {
+            let is_allowed = ["wingbeat-client", "wingbeat-phoenix", "wingbeat-websocket"].contains(&&*import);
+            assert!(is_allowed, "{name} depends on {import}, so a client would compile server code");
+            left.push(import);
+        }
+    }
+}
+
 #[test]
 fn every_published_crate_is_in_the_table() {
     for package in metadata().packages {
@@ -271,7 +285,7 @@ fn assert_layers(folder: &str, layers: &[&[&str]]) {
 /// Files that import each other in a circle are hard to understand, because one must read all of them.
 #[test]
 fn circles_of_imports_are_small() {
-    for (folder, limit) in [("crates/channels", 8), ("crates/transport", 5)] {
+    for (folder, limit) in [("crates/channels", 8), ("crates/channels-client", 1), ("crates/transport", 5)] {
         let imports = imports(folder);
         let circle = imports.largest_circle();
         assert!(circle.len() <= limit, "{} files of {folder} import each other: {circle:?}", circle.len());
