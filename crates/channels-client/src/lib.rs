@@ -62,6 +62,7 @@ mod socket_inner;
 mod state;
 mod sys;
 
+pub use bytes::Bytes;
 pub use channel::Channel;
 pub use delays::Delays;
 pub use error::{BoxError, ChannelError, InvalidSocket, PushError, SocketError};
@@ -81,12 +82,13 @@ pub use socket::Socket;
 pub use state::Closed;
 pub use state::{ChannelState, ConnectionEnd, SocketState};
 #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
-pub use wingbeat_client::{ConnectOptions, DialOptions, Proxy, TlsOptions};
+pub use wingbeat_client::{self as client, ConnectOptions, DialOptions, Proxy, TlsOptions};
 pub use wingbeat_phoenix::{
-    ClientSerializer, FromEvent, Incoming, IntoPayload, Msgpack, Payload, PayloadError, RawEvent, RawPayload, V1Json,
-    V2Json,
+    self as phoenix, ClientSerializer, FromEvent, Incoming, IntoPayload, Msgpack, Payload, PayloadError, RawEvent,
+    RawPayload, V1Json, V2Json,
 };
 pub use wingbeat_websocket::CloseCode;
+pub use wingbeat_websocket::handshake::InvalidUri;
 
 /// Connects to the socket mounted at `url` with the default options; [`Socket::connect`] takes others.
 ///

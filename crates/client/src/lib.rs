@@ -48,10 +48,14 @@ pub use crate::websocket::options::{ConnectOptions, PingOptions, WebSocketOption
 pub use crate::websocket::{ConnectEvent, Progress, WebSocket};
 pub use ::bytes::Bytes;
 pub use ::http;
+pub use ::rustls;
 pub use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflateParams};
-pub use wingbeat_websocket::handshake::{ClientOptions, InvalidRequest, InvalidUri, ResponseError};
+pub use wingbeat_websocket::handshake::{
+    ClientOptions, Extension, HeadLimits, InvalidRequest, InvalidUri, ResponseError,
+};
 pub use wingbeat_websocket::{
-    CloseCode, CloseFrame, Limits, Message, MessageKind, OwnedMessage, ProtocolError, Received,
+    CloseCode, CloseFrame, Direction, Limits, Message, MessageKind, Opcode, OwnedMessage, ProtocolError, RawFrame,
+    Received, Role,
 };
 
 // Old names. Structs have a deprecated type alias. Enums are re-exported without a warning, because `use` cannot import
