@@ -1,0 +1,56 @@
+//! A page that joins a room, sends what the user types, and lists what everybody sends.
+
+mod events;
+
+use wasm_bindgen::prelude::*;
+use web_sys::{Document, Element, Event, HtmlInputElement};
+use wingbeat_channels_client::Channel;
+use wingbeat_channels_client::serde_json::json;
+
+use crate::events::{RoomEvent, Shout};
+
+/// Runs the page until the server closes the channel.
+#[wasm_bindgen]
+pub async fn run(url: &str) -> Result<(), JsValue> {
+    let document = web_sys::window().and_then(|window| window.document()).ok_or("there is no document")?;
+    let socket = wingbeat_channels_client::connect(url).map_err(JsError::from)?;
+    let room = socket.channel("room:lobby", json!({}));
+    show_status(&room, find(&document, "status")?);
+    send_input(room.clone(), &document)?;
+
+    let list = find(&document, "shouts")?;
+    let mut events = room.events::<RoomEvent>();
+    room.join();
+    while let Some(event) = events.recv().await {
+        let text = match event {
+            Ok(RoomEvent::Shout(Shout { text })) => text,
+            Err(error) => error.to_string(),
+        };
+        list.append_child(&document.create_element("li")?.into())?.set_text_content(Some(&text));
+    }
+    Ok(())
+}
+
+/// In a browser, callbacks may hold elements of the page.
+fn show_status(room: &Channel, status: Element) {
+    let joined = status.clone();
+    room.on_join(move |result| match result {
+        Ok(_) => joined.set_text_content(Some("joined")),
+        Err(error) => joined.set_text_content(Some(&error.to_string())),
+    });
+    room.on_error(move |error| status.set_text_content(Some(&error.to_string())));
+}
+
+fn send_input(room: Channel, document: &Document) -> Result<(), JsValue> {
+    let input: HtmlInputElement = find(document, "text")?.dyn_into()?;
+    let submit = Closure::<dyn FnMut(Event)>::new(move |event: Event| {
+        event.prevent_default();
+        room.push("shout", Shout { text: input.value() });
+        input.set_value("");
+    });
+    find(document, "form")?.add_event_listener_with_callback("submit", submit.into_js_value().unchecked_ref())
+}
+
+fn find(document: &Document, id: &str) -> Result<Element, JsValue> {
+    document.get_element_by_id(id).ok_or_else(|| format!("the page has no element #{id}").into())
+}
