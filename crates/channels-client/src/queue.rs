@@ -53,8 +53,8 @@ pub(crate) struct ReceivedEvent<'a> {
     pub(crate) position: Option<&'a str>,
 }
 
-/// The end of a [`Queue`] that belongs to the socket's task. Dropping it closes the queue, so that the application never
-/// waits for a task that has ended.
+/// The end of a [`Queue`] that belongs to the socket's task. Dropping it closes the queue, so that the application
+/// never waits for a task that has ended.
 pub(crate) struct QueueWriter(pub(crate) Arc<Queue>);
 
 impl Deref for QueueWriter {

@@ -33,7 +33,8 @@ impl Socket {
     /// connection is lost. Returns at once; use [`opened`](Self::opened) to wait for the connection. A user and
     /// password in the URL are sent as `Authorization: Basic`.
     ///
-    /// In a browser, `url` may be a path on the server of the page, such as `/socket`, and must have no user or password.
+    /// In a browser, `url` may be a path on the server of the page, such as `/socket`, and must have no user or
+    /// password.
     ///
     /// # Errors
     /// `url` is invalid, or there is no tokio runtime. Failed attempts to connect are reported to

@@ -1,5 +1,5 @@
-//! What keeps a socket's task running. The task ends when the last [`SocketInner`] is dropped. Each handle of the socket
-//! and each channel holds one; the task itself must not, or it would never end.
+//! What keeps a socket's task running. The task ends when the last [`SocketInner`] is dropped. Each handle of the
+//! socket and each channel holds one; the task itself must not, or it would never end.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,5 +1,5 @@
-//! Lets the tests call the client from JavaScript. Each callback holds an `Rc`, so this crate compiles only if the client
-//! accepts callbacks that are not `Send`.
+//! Lets the tests call the client from JavaScript. Each callback holds an `Rc`, so this crate compiles only if the
+//! client accepts callbacks that are not `Send`.
 
 mod client;
 mod report;

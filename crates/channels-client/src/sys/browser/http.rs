@@ -28,8 +28,8 @@ impl HttpClient {
         Ok(Self { url: url.to_owned(), headers })
     }
 
-    /// Appends `query` to the URL, and sends a POST with the content type and text of `body`, or else a GET. Returns the
-    /// body of the response. Dropping the future aborts the request.
+    /// Appends `query` to the URL, and sends a POST with the content type and text of `body`, or else a GET. Returns
+    /// the body of the response. Dropping the future aborts the request.
     pub(crate) async fn request(&self, query: &str, body: Option<(&'static str, String)>) -> Result<Vec<u8>, BoxError> {
         let abort = AbortOnDrop(AbortController::new().map_err(to_error)?);
         let headers = Headers::new_with_headers(&self.headers).map_err(to_error)?;

@@ -11,8 +11,8 @@ use crate::error::InvalidSocket;
 use crate::options::ClientSocketOptions;
 
 impl ClientSocketOptions {
-    /// Returns the absolute URL: a path such as `/socket` belongs to the server of the page. Refuses a user and password,
-    /// because they would need a header.
+    /// Returns the absolute URL: a path such as `/socket` belongs to the server of the page. Refuses a user and
+    /// password, because they would need a header.
     pub(crate) fn take_url<'u>(&mut self, url: &'u str) -> Result<Cow<'u, str>, InvalidSocket> {
         let parsed = match origin() {
             Some(origin) if url.starts_with('/') => Url::new_with_base(url, &origin),

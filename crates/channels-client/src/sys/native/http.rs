@@ -37,9 +37,9 @@ impl HttpClient {
         Ok(Self { url: url.to_owned(), target: uri.resource().to_owned(), headers, network, idle: Mutex::default() })
     }
 
-    /// Appends `query` to the URL, and sends a POST with the content type and text of `body`, or else a GET. Returns the
-    /// body of the response. Dropping the future closes the connection, so a late response cannot be taken for that of
-    /// the next request.
+    /// Appends `query` to the URL, and sends a POST with the content type and text of `body`, or else a GET. Returns
+    /// the body of the response. Dropping the future closes the connection, so a late response cannot be taken for that
+    /// of the next request.
     pub(crate) async fn request(&self, query: &str, body: Option<(&'static str, String)>) -> Result<Bytes, BoxError> {
         let (content_type, body) = body.unzip();
         let mut request = Request::new(Full::from(body.unwrap_or_default()));
