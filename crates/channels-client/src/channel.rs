@@ -3,21 +3,21 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use wingbeat_phoenix::{FromEvent, IntoPayload, Payload, RawPayload, Topic};
+use wingbeat_phoenix::{IntoPayload, Payload, RawPayload, Topic};
 
 use crate::error::{ChannelError, PushError};
-use crate::events::{Events, Queue, QueueWriter};
 use crate::history::{HistoryOptions, HistoryState};
 use crate::inbox::{Command, Responder};
-use crate::listeners::{CallbackRef, ChannelListener, ReceivedEvent};
+use crate::listeners::{CallbackRef, ChannelListener};
 use crate::param_source::ParamSource;
 use crate::push::Push;
+use crate::queue::ReceivedEvent;
 use crate::session::{ChannelId, PushMessage};
-use crate::socket::SocketInner;
-use crate::state::ChannelState;
+use crate::socket_inner::SocketInner;
+use crate::state::{ChannelState, StateCell};
+use crate::sys::{MaybeSend, Sendable};
 
 /// A channel: one topic of a [`Socket`](crate::Socket), created by [`Socket::channel`](crate::Socket::channel). Clones
 /// are handles of the same channel.
@@ -25,11 +25,11 @@ use crate::state::ChannelState;
 /// After the first [`join`](Self::join) the channel rejoins automatically: after a lost connection, a crash on the
 /// server or a refused join. It stops when you [`leave`](Self::leave) or when the server closes the channel.
 ///
-/// Dropping the last clone leaves the channel. [`Events`] and [`Presence`](crate::Presence) each hold a clone. A clone
-/// that a callback owns counts too, so it keeps the channel joined until the channel is closed.
+/// Dropping the last clone leaves the channel. [`Events`](crate::Events) and [`Presence`](crate::Presence) each hold a
+/// clone. A clone that a callback owns counts too, so it keeps the channel joined until the channel is closed.
 ///
 /// Callbacks run on the socket's task, one at a time and in the order of the messages, so they must not block. If one
-/// panics, the others still run.
+/// panics, the others still run, except in a browser, where a panic ends the program.
 #[derive(Clone)]
 pub struct Channel(Arc<ChannelInner>);
 
@@ -38,20 +38,6 @@ struct ChannelInner {
     topic: Topic,
     state: StateCell,
     socket: Arc<SocketInner>,
-}
-
-/// The channel's state, which the socket's task writes and the handles read.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct StateCell(Arc<AtomicU8>);
-
-impl StateCell {
-    pub(crate) fn set(&self, state: ChannelState) {
-        self.0.store(state as u8, Ordering::Relaxed);
-    }
-
-    fn get(&self) -> ChannelState {
-        ChannelState::ALL[usize::from(self.0.load(Ordering::Relaxed)) % ChannelState::ALL.len()]
-    }
 }
 
 impl Channel {
@@ -163,8 +149,8 @@ impl Channel {
         push
     }
 
-    /// Leaves the topic and closes the channel permanently. Callbacks and [`Events`] receive no further events. Await
-    /// the result to wait until the server has confirmed or the timeout is over.
+    /// Leaves the topic and closes the channel permanently. Callbacks and [`Events`](crate::Events) receive no further
+    /// events. Await the result to wait until the server has confirmed or the timeout is over.
     pub fn leave(&self) -> Push {
         let (answer, push) = Push::new();
         self.send(Command::Leave { channel: self.0.id, timeout: None, answer: Some(Responder::Push(answer)) });
@@ -187,12 +173,17 @@ impl Channel {
     /// });
     /// # }
     /// ```
-    pub fn on(&self, event: &str, mut callback: impl FnMut(RawPayload<'_>) + Send + 'static) -> CallbackRef {
+    pub fn on(&self, event: &str, mut callback: impl FnMut(RawPayload<'_>) + MaybeSend + 'static) -> CallbackRef {
         self.listen(event, move |received| callback(received.payload))
     }
 
-    pub(crate) fn listen(&self, event: &str, callback: impl FnMut(&ReceivedEvent<'_>) + Send + 'static) -> CallbackRef {
-        self.add(|it| ChannelListener::Event(it, event.into(), Box::new(callback)))
+    pub(crate) fn listen(
+        &self,
+        event: &str,
+        callback: impl FnMut(&ReceivedEvent<'_>) + MaybeSend + 'static,
+    ) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| ChannelListener::Event(it, event.into(), Box::new(move |received| callback(received))))
     }
 
     /// Removes a callback of this channel, of any kind.
@@ -205,48 +196,48 @@ impl Channel {
         self.send(Command::Forget { channel: Some(self.0.id), callback: None, event: Some(event.into()) });
     }
 
-    /// Returns a stream of all events that arrive from now on. `T` is an enum that serde reads from
-    /// `{"event": .., "payload": ..}`, or [`RawEvent`](wingbeat_phoenix::RawEvent).
-    #[must_use]
-    pub fn events<T: FromEvent>(&self) -> Events<T> {
-        let queue = Arc::new(Queue::default());
-        self.send(Command::Listen { channel: self.0.id, listener: ChannelListener::Queue(QueueWriter(queue.clone())) });
-        Events::new(queue, self.clone())
-    }
-
     /// Calls `callback` with the result of each join, including automatic rejoins.
-    pub fn on_join(&self, callback: impl FnMut(&Result<Payload, PushError>) + Send + 'static) -> CallbackRef {
-        self.add(|it| ChannelListener::Join(it, Box::new(callback)))
+    pub fn on_join(&self, callback: impl FnMut(&Result<Payload, PushError>) + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| ChannelListener::Join(it, Box::new(move |result| callback(result))))
     }
 
     /// Calls `callback` when the channel crashed on the server or the connection was lost. The channel rejoins
     /// automatically.
-    pub fn on_error(&self, callback: impl FnMut(&ChannelError) + Send + 'static) -> CallbackRef {
-        self.add(|it| ChannelListener::Error(it, Box::new(callback)))
+    pub fn on_error(&self, callback: impl FnMut(&ChannelError) + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| ChannelListener::Error(it, Box::new(move |error| callback(error))))
     }
 
     /// Calls `callback` after each join of a channel [with history](Self::with_history), before the missed messages
     /// arrive. Also calls it when the server has dropped messages because the client read too slowly.
-    pub fn on_history(&self, callback: impl FnMut(HistoryState) + Send + 'static) -> CallbackRef {
-        self.add(|it| ChannelListener::History(it, Box::new(callback)))
+    pub fn on_history(&self, callback: impl FnMut(HistoryState) + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| ChannelListener::History(it, Box::new(move |state| (*callback)(state))))
     }
 
     /// Calls `callback` when the channel is closed: you left it, or the server closed it.
-    pub fn on_close(&self, callback: impl FnMut() + Send + 'static) -> CallbackRef {
-        self.add(|it| ChannelListener::Close(it, Box::new(callback)))
+    pub fn on_close(&self, callback: impl FnMut() + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| ChannelListener::Close(it, Box::new(move || (*callback)())))
     }
 
     /// Sets a hook that gets the event and payload of every message of this channel before anything else does,
     /// including replies. It returns a new payload, or `None` to leave the payload unchanged. A channel has one hook; a
     /// further call replaces it.
-    pub fn on_message(&self, hook: impl FnMut(&str, RawPayload<'_>) -> Option<Payload> + Send + 'static) {
-        self.send(Command::Listen { channel: self.0.id, listener: ChannelListener::Hook(Box::new(hook)) });
+    pub fn on_message(&self, hook: impl FnMut(&str, RawPayload<'_>) -> Option<Payload> + MaybeSend + 'static) {
+        let mut hook = Sendable::new(hook);
+        self.add_listener(ChannelListener::Hook(Box::new(move |event, payload| hook(event, payload))));
     }
 
     fn add(&self, listener: impl FnOnce(CallbackRef) -> ChannelListener) -> CallbackRef {
         let it = CallbackRef(self.0.socket.next_id());
-        self.send(Command::Listen { channel: self.0.id, listener: listener(it) });
+        self.add_listener(listener(it));
         it
+    }
+
+    pub(crate) fn add_listener(&self, listener: ChannelListener) {
+        self.send(Command::Listen { channel: self.0.id, listener });
     }
 
     fn send(&self, command: Command) {

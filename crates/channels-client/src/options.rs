@@ -1,21 +1,17 @@
 //! The options of a socket: how it connects, its timeouts and its limits.
 
-use std::fmt;
-use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use wingbeat_client::{ConnectOptions, Io};
 use wingbeat_phoenix::{ClientSerializer, V1Json, V2Json};
 
 use crate::delays::Delays;
 use crate::error::BoxError;
-use crate::listeners::call_async;
 use crate::param_source::ParamSource;
+use crate::session::FallbackMemory;
+use crate::sys::{MaybeSend, MaybeSync};
 
 /// The options of a [`Socket`](crate::Socket). The defaults are those of phoenix.js, plus jitter.
 ///
@@ -32,9 +28,11 @@ use crate::param_source::ParamSource;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ClientSocketOptions {
-    /// Headers, TLS, proxies and limits of the connection. Default: [`ConnectOptions::default`] without automatic
-    /// Pings, because heartbeats already detect a dead server.
-    pub connect: ConnectOptions,
+    /// Headers, TLS, proxies and limits of the connection. Default:
+    /// [`ConnectOptions::default`](crate::ConnectOptions::default) without automatic Pings, because heartbeats already
+    /// detect a dead server. Absent in a browser.
+    #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
+    pub connect: wingbeat_client::ConnectOptions,
     /// How long the server may take to reply to a push, a join or a leave. Default: 10 s.
     pub timeout: Duration,
     /// The time from the reply to a heartbeat until the next heartbeat. Default: 30 s.
@@ -70,7 +68,8 @@ pub struct ClientSocketOptions {
     pub(crate) auth_token: Option<ParamSource<String>>,
     pub(crate) vsn: String,
     pub(crate) serializer: Arc<dyn ClientSerializer>,
-    pub(crate) dialer: Option<Dialer>,
+    #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
+    pub(crate) dialer: Option<crate::sys::Dialer>,
     pub(crate) seed: Option<u64>,
 }
 
@@ -88,43 +87,11 @@ pub enum Transport {
     LongPoll,
 }
 
-/// Remembers whether the [fallback to long poll](ClientSocketOptions::long_poll_fallback) was necessary. Sockets that
-/// get clones of one value share it, like the pages of one browser session.
-#[derive(Clone, Debug, Default)]
-pub struct FallbackMemory(Arc<AtomicBool>);
-
-impl FallbackMemory {
-    pub(crate) fn recall(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn remember(&self, is_needed: bool) {
-        self.0.store(is_needed, Ordering::Relaxed);
-    }
-}
-
-type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn Io>>> + Send>>;
-
-/// The application's function that opens the streams to the server, instead of a network connection.
-#[derive(Clone)]
-pub(crate) struct Dialer(Arc<dyn Fn() -> Dialing + Send + Sync>);
-
-impl Dialer {
-    pub(crate) async fn dial(&self) -> Result<Box<dyn Io>, BoxError> {
-        call_async(|| (self.0)()).await
-    }
-}
-
-impl fmt::Debug for Dialer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a function")
-    }
-}
-
 impl Default for ClientSocketOptions {
     fn default() -> Self {
         Self {
-            connect: ConnectOptions::default().with_keep_alive(None),
+            #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
+            connect: wingbeat_client::ConnectOptions::default().with_keep_alive(None),
             timeout: Duration::from_secs(10),
             heartbeat_interval: Duration::from_secs(30),
             heartbeat_timeout: Duration::from_secs(30),
@@ -141,6 +108,7 @@ impl Default for ClientSocketOptions {
             auth_token: None,
             vsn: "2.0.0".to_owned(),
             serializer: Arc::new(V2Json),
+            #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
             dialer: None,
             seed: None,
         }
@@ -163,9 +131,9 @@ impl ClientSocketOptions {
     /// The same as [`with_params`](Self::with_params), with a function that is called for each attempt to connect. If
     /// it fails, the attempt fails and the socket tries again.
     #[must_use]
-    pub fn with_params_from<F, E>(self, params: impl Fn() -> F + Send + Sync + 'static) -> Self
+    pub fn with_params_from<F, E>(self, params: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
     where
-        F: Future<Output = Result<Value, E>> + Send + 'static,
+        F: Future<Output = Result<Value, E>> + MaybeSend + 'static,
         E: Into<BoxError>,
     {
         Self { params: ParamSource::function(params), ..self }
@@ -181,9 +149,9 @@ impl ClientSocketOptions {
     /// The same as [`with_auth_token`](Self::with_auth_token), with a function that is called for each attempt to
     /// connect.
     #[must_use]
-    pub fn with_auth_token_from<F, E>(self, token: impl Fn() -> F + Send + Sync + 'static) -> Self
+    pub fn with_auth_token_from<F, E>(self, token: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
     where
-        F: Future<Output = Result<String, E>> + Send + 'static,
+        F: Future<Output = Result<String, E>> + MaybeSend + 'static,
         E: Into<BoxError>,
     {
         Self { auth_token: Some(ParamSource::function(token)), ..self }
@@ -200,12 +168,6 @@ impl ClientSocketOptions {
     #[must_use]
     pub fn with_serializer(self, vsn: impl Into<String>, serializer: impl ClientSerializer) -> Self {
         Self { vsn: vsn.into(), serializer: Arc::new(serializer), ..self }
-    }
-
-    /// Sets the headers, TLS, proxies and limits of the connection.
-    #[must_use]
-    pub fn with_connect(self, connect: ConnectOptions) -> Self {
-        Self { connect, ..self }
     }
 
     /// Sets how long the server may take to reply to a push, a join or a leave.
@@ -267,21 +229,5 @@ impl ClientSocketOptions {
     #[must_use]
     pub fn with_seed(self, seed: u64) -> Self {
         Self { seed: Some(seed), ..self }
-    }
-
-    /// Sets a function that opens the streams to the server, instead of a network connection. Such a stream can be a
-    /// tunnel, or a [`duplex`](tokio::io::duplex) in a test. [`DialOptions`](wingbeat_client::DialOptions) then have no
-    /// effect: the function must provide TLS and proxies itself.
-    #[must_use]
-    pub fn with_dialer<F, S>(self, dial: impl Fn() -> F + Send + Sync + 'static) -> Self
-    where
-        F: Future<Output = io::Result<S>> + Send + 'static,
-        S: Io,
-    {
-        let dialer = Dialer(Arc::new(move || {
-            let dialing = dial();
-            Box::pin(async move { Ok(Box::new(dialing.await?) as Box<dyn Io>) })
-        }));
-        Self { dialer: Some(dialer), ..self }
     }
 }

@@ -1,13 +1,9 @@
-//! The application's handle of a socket. The background task ends when the last [`SocketInner`] is dropped. Each
-//! channel holds one; the task itself must not, or it would never end.
+//! The application's handle of a socket. It starts the background task and sends commands to it.
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use http::header::AUTHORIZATION;
-use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use wingbeat_phoenix::{Incoming, IntoPayload, Payload, Topic};
 use wingbeat_websocket::CloseCode;
@@ -17,60 +13,39 @@ use crate::channel::Channel;
 use crate::driver::Driver;
 use crate::error::{BoxError, InvalidSocket, PushError, SocketError};
 use crate::inbox::{Command, Inbox};
-use crate::listeners::{CallbackRef, ConnectionEnd, SocketListener};
+use crate::listeners::{CallbackRef, SocketListener};
 use crate::options::ClientSocketOptions;
 use crate::param_source::ParamSource;
-use crate::state::SocketState;
+use crate::socket_inner::SocketInner;
+use crate::state::{ConnectionEnd, SocketState};
+use crate::sys::{self, MaybeSend, MaybeSync, Sendable};
 
 /// A connection to a Phoenix or Wingbeat server that reconnects automatically, with any number of channels. Clones are
 /// handles of the same socket.
 ///
-/// A background task on the tokio runtime runs the socket. When the last clone and the last channel are dropped, it
-/// closes the connection with code 1000 and ends.
+/// A background task on the tokio runtime, or on the browser's event loop, runs the socket. When the last clone and the
+/// last channel are dropped, it closes the connection with code 1000 and ends.
 #[derive(Clone)]
 pub struct Socket(Arc<SocketInner>);
-
-/// What the handles of a socket and its channels share. Dropping the last one ends the socket.
-pub(crate) struct SocketInner {
-    pub(crate) inbox: Arc<Inbox>,
-    pub(crate) timeout: Duration,
-    ids: AtomicU64,
-    state: watch::Receiver<SocketState>,
-}
-
-impl SocketInner {
-    /// Returns a new id for a channel or a callback.
-    pub(crate) fn next_id(&self) -> u64 {
-        self.ids.fetch_add(1, Ordering::Relaxed)
-    }
-}
-
-impl Drop for SocketInner {
-    fn drop(&mut self) {
-        self.inbox.close();
-    }
-}
 
 impl Socket {
     /// Connects to the socket mounted at `url`, such as `wss://example.org/socket`, and reconnects whenever the
     /// connection is lost. Returns at once; use [`opened`](Self::opened) to wait for the connection. A user and
     /// password in the URL are sent as `Authorization: Basic`.
     ///
+    /// In a browser, `url` may be a path on the server of the page, such as `/socket`, and must have no user or
+    /// password.
+    ///
     /// # Errors
     /// `url` is invalid, or there is no tokio runtime. Failed attempts to connect are reported to
     /// [`on_error`](Self::on_error).
     pub fn connect(url: &str, mut options: ClientSocketOptions) -> Result<Self, InvalidSocket> {
-        let address = Address::parse(url)?;
-        if let Some(authorization) = &address.authorization {
-            let headers = &mut options.connect.socket.request.headers;
-            headers.entry(AUTHORIZATION).or_insert_with(|| authorization.clone());
-        }
-        let runtime = Handle::try_current().map_err(|_| InvalidSocket::NoRuntime)?;
+        let address = Address::parse(&options.take_url(url)?)?;
         let inbox = Arc::new(Inbox::new(options.max_buffered_bytes));
         let (states, state) = watch::channel(SocketState::Connecting);
         let timeout = options.timeout;
-        runtime.spawn(Driver::new(address, options, inbox.clone(), states).run());
-        Ok(Self(Arc::new(SocketInner { inbox, timeout, ids: AtomicU64::new(1), state })))
+        sys::spawn(Driver::new(address, options, inbox.clone(), states).run())?;
+        Ok(Self(Arc::new(SocketInner::new(inbox, timeout, state))))
     }
 
     /// Creates a channel for `topic`. Call [`join`](Channel::join) to join it; the server's `join` callback receives
@@ -91,9 +66,13 @@ impl Socket {
     /// for example to get a new token. If it fails, the join fails with [`PushError::Params`] and the channel tries
     /// again.
     #[must_use]
-    pub fn channel_with<F, P, E>(&self, topic: &str, payload: impl Fn() -> F + Send + Sync + 'static) -> Channel
+    pub fn channel_with<F, P, E>(
+        &self,
+        topic: &str,
+        payload: impl Fn() -> F + MaybeSend + MaybeSync + 'static,
+    ) -> Channel
     where
-        F: Future<Output = Result<P, E>> + Send + 'static,
+        F: Future<Output = Result<P, E>> + MaybeSend + 'static,
         P: IntoPayload,
         E: Into<BoxError>,
     {
@@ -131,16 +110,17 @@ impl Socket {
     /// Disconnects until you call [`reconnect`](Self::reconnect). Earlier messages are still sent. The channels stay
     /// and rejoin after the next connect.
     ///
-    /// Waits until the connection is closed. If the server stops reading or answering,
-    /// [`write_timeout`](wingbeat_client::WebSocketOptions::write_timeout) and
-    /// [`close_timeout`](wingbeat_client::WebSocketOptions::close_timeout) limit the wait. Once polled, the socket
-    /// disconnects even if you drop the future.
+    /// Waits until the connection is closed. If the server stops reading or answering, `write_timeout` and
+    /// `close_timeout` of the connection's options limit the wait; a browser gives up after 5 s in which it could send
+    /// nothing. Once polled, the socket disconnects even if you drop the future.
     pub async fn disconnect(&self) {
         self.disconnect_with(CloseCode::NORMAL, "").await;
     }
 
-    /// The same as [`disconnect`](Self::disconnect), with a close code and reason.
+    /// The same as [`disconnect`](Self::disconnect), with a close code and reason. A browser sends only 1000 and 3000
+    /// to 4999; with another code the client closes without code and reason, and writes an error to the console.
     pub async fn disconnect_with(&self, code: CloseCode, reason: &str) {
+        sys::check_close_code(code);
         let (done, is_done) = oneshot::channel();
         self.0.inbox.send(Command::Disconnect { code, reason: reason.to_owned(), done });
         // An error means that the task has ended, so there is no connection.
@@ -155,23 +135,27 @@ impl Socket {
     }
 
     /// Calls `callback` each time the connection opens, and at once if it is already open.
-    pub fn on_open(&self, callback: impl FnMut() + Send + 'static) -> CallbackRef {
-        self.add(|it| SocketListener::Open(it, Box::new(callback)))
+    pub fn on_open(&self, callback: impl FnMut() + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| SocketListener::Open(it, Box::new(move || (*callback)())))
     }
 
     /// Calls `callback` each time a connection has ended.
-    pub fn on_close(&self, callback: impl FnMut(&ConnectionEnd) + Send + 'static) -> CallbackRef {
-        self.add(|it| SocketListener::Close(it, Box::new(callback)))
+    pub fn on_close(&self, callback: impl FnMut(&ConnectionEnd) + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| SocketListener::Close(it, Box::new(move |end| callback(end))))
     }
 
     /// Calls `callback` with errors that concern no channel, such as a failed attempt to connect.
-    pub fn on_error(&self, callback: impl FnMut(&SocketError) + Send + 'static) -> CallbackRef {
-        self.add(|it| SocketListener::Error(it, Box::new(callback)))
+    pub fn on_error(&self, callback: impl FnMut(&SocketError) + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| SocketListener::Error(it, Box::new(move |error| callback(error))))
     }
 
     /// Calls `callback` with every received message, after the callbacks of its channel.
-    pub fn on_message(&self, callback: impl FnMut(&Incoming<'_>) + Send + 'static) -> CallbackRef {
-        self.add(|it| SocketListener::Message(it, Box::new(callback)))
+    pub fn on_message(&self, callback: impl FnMut(&Incoming<'_>) + MaybeSend + 'static) -> CallbackRef {
+        let mut callback = Sendable::new(callback);
+        self.add(|it| SocketListener::Message(it, Box::new(move |message| callback(message))))
     }
 
     /// Removes a callback of the socket.
