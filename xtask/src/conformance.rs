@@ -6,6 +6,7 @@ use std::process::Command;
 
 use clap::Subcommand;
 
+use crate::platforms::wasm;
 use crate::server::Server;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
@@ -37,6 +38,8 @@ pub(crate) enum Suite {
     Client,
     /// Tests the chat in a real browser.
     Browser,
+    /// Tests the Rust client for channels in a real browser.
+    Wasm,
     /// Tests the inspector's page in a real browser.
     Inspector,
     /// Tests our server through the inspector's proxy, with npm's phoenix, ws, Chromium and the Autobahn suite.
@@ -55,6 +58,7 @@ impl Suite {
             Self::Proxies => proxies(workspace),
             Self::Client => client(workspace),
             Self::Browser => browser(workspace),
+            Self::Wasm => wasm::check(workspace),
             Self::Inspector => inspector(workspace),
             Self::Watched => watched(workspace),
         }

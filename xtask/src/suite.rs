@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use crate::platforms::{compiled, miri, qemu, wine};
+use crate::platforms::{compiled, miri, qemu, wasm, wine};
 use crate::report::Report;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
@@ -153,6 +153,7 @@ const BROWSER_STEPS: &[Step] = &[
         about: "the short set of the Autobahn suite (--all: every case, also over TLS), as server and client",
         run: autobahn::Selection::run_both,
     },
+    Step { name: "wasm", about: "the Rust client for channels, and its example, in a real browser", run: wasm::check },
 ];
 
 /// Emulators are slow, so they have the machine to themselves.

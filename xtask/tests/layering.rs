@@ -297,6 +297,23 @@ fn imports(folder: &str) -> Imports {
     Imports::read(&folder, &rust_files(&folder.join("src")))
 }
 
+/// Code for one operating system is in a module `system`, so that a port to another one reads only these.
+#[test]
+fn only_system_modules_name_an_operating_system() {
+    let words = ["(unix", "(windows", "target_os = \"linux", "target_os = \"macos", "target_vendor"];
+    for file in rust_files(&root().join("crates")).iter().filter(|file| !is_test(file)) {
+        let inside = file.strip_prefix(root()).unwrap();
+        if inside.with_extension("").components().any(|part| part.as_os_str() == "system") {
+            continue;
+        }
+        for line in code(&fs::read_to_string(file).unwrap()) {
+            let is_condition = line.contains("cfg") && words.iter().any(|word| line.contains(word));
+            let is_import = ["std::os::", "signal::unix", "rustix::", "libc::"].iter().any(|path| line.contains(path));
+            assert!(!is_condition && !is_import, "{} depends on the system: {}", inside.display(), line.trim());
+        }
+    }
+}
+
 /// Rule 7 of CONTRIBUTING.md: files must be short enough to read at once. Tests do not count.
 #[test]
 fn files_end_before_line_600() {

@@ -57,3 +57,7 @@ pub use limits::Limits;
 pub use message::{Message, MessageKind, OwnedMessage, Received};
 pub use opcode::Opcode;
 pub use raw_frame::{Direction, FrameFinder, RawFrame};
+
+/// The step of test loops that try every value. Miri is a thousand times slower, so it tries only some.
+#[cfg(test)]
+const TEST_STEP: usize = if cfg!(miri) { 29 } else { 1 };

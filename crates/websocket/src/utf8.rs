@@ -212,6 +212,7 @@ fn unfinished(bytes: &[u8]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::TEST_STEP;
     use crate::mask::Mask;
 
     /// Checks text in pieces. Returns the text, or the index of the piece that made it invalid.
@@ -264,8 +265,8 @@ mod tests {
 
     #[test]
     fn ws_t2_every_start_of_two_bytes_is_judged_as_the_standard_library_does() {
-        for first in 0..=255 {
-            for second in 0..=255 {
+        for first in (0..=255).step_by(TEST_STEP) {
+            for second in (0..=255).step_by(TEST_STEP) {
                 let bytes = [first, second];
                 let possible = |bytes: &[u8]| {
                     core::str::from_utf8(bytes).map_or_else(|error| error.error_len().is_none(), |_| true)

@@ -215,6 +215,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::TEST_STEP;
 
     fn assert_like_std(bytes: &[u8]) {
         assert_eq!(check(bytes), core::str::from_utf8(bytes).ok(), "{bytes:02x?}");
@@ -225,7 +226,7 @@ mod tests {
         let mut text = [b'a'; 200];
         // Both ends of a register, the last step, and the end.
         for at in [0, 31, 198] {
-            for pair in 0..=u16::MAX {
+            for pair in (0..=u16::MAX).step_by(TEST_STEP.pow(2)) {
                 text[at..at + 2].copy_from_slice(&pair.to_be_bytes());
                 assert_like_std(&text);
             }
@@ -239,8 +240,8 @@ mod tests {
         let bytes = [0x7F, 0x80, 0x8F, 0x90, 0x9F, 0xA0, 0xBF, 0xC1, 0xC2, 0xE0, 0xED, 0xF0, 0xF4, 0xF5];
         let mut text = [b'a'; 131];
         for at in [0, 30, 95, 127] {
-            for [a, b] in bytes.into_iter().flat_map(|a| bytes.map(|b| [a, b])) {
-                for [c, d] in bytes.into_iter().flat_map(|c| bytes.map(|d| [c, d])) {
+            for [a, b] in bytes.into_iter().flat_map(|a| bytes.map(|b| [a, b])).step_by(TEST_STEP) {
+                for [c, d] in bytes.into_iter().flat_map(|c| bytes.map(|d| [c, d])).step_by(TEST_STEP) {
                     text[at..at + 4].copy_from_slice(&[a, b, c, d]);
                     assert_like_std(&text);
                 }
@@ -251,6 +252,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[cfg_attr(miri, ignore = "under Miri, making one text takes minutes")]
         fn ws_t2_texts_of_any_length_with_a_wrong_byte(
             text in "(\\PC|[a-z]{30}){0,300}",
             cut in any::<prop::sample::Index>(),

@@ -22,9 +22,9 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     for (package, modules) in MODULES {
         let test = ["miri", "test", "--lib", "--locked", "-p", package, "--"];
         let mut miri = Toolchain::Rustup("nightly".to_owned()).cargo(workspace, &test);
-        // Miri finds only those features of the processor that are enabled here. proptest reads files.
-        miri.env("RUSTFLAGS", "-C target-feature=+avx2").env("MIRIFLAGS", "-Zmiri-disable-isolation");
-        tally += Tally::of(&workspace.run(miri.env("PROPTEST_CASES", "4").args(*modules))?);
+        // Miri finds only those features of the processor that are enabled here.
+        miri.env("RUSTFLAGS", "-C target-feature=+avx2");
+        tally += Tally::of(&workspace.run(miri.args(*modules))?);
     }
     Ok(tally)
 }
