@@ -1,4 +1,4 @@
-//! `Debug` output of errors as a sentence, for this crate and `channels-client`.
+//! `Debug` output of errors as a sentence.
 
 /// Implements `Debug` as the error message with its causes, because `fn main() -> Result<(), E>` prints `Debug`.
 #[doc(hidden)]

@@ -88,7 +88,8 @@ mod tests {
         let path = Error::Path { path: "chat".to_owned(), why: "it does not begin with '/'" };
         assert_eq!(format!("{path:?}"), "path \"chat\" cannot be mounted: it does not begin with '/'");
         let tls = crate::TlsConfig::from_pem_files("/nowhere/chain.pem", "/nowhere/key.pem").expect_err("no file");
-        assert!(format!("{tls:?}").starts_with("cannot read /nowhere/chain.pem: No such file"), "{tls:?}");
+        let cause = std::fs::read("/nowhere/chain.pem").expect_err("no file");
+        assert_eq!(format!("{tls:?}"), format!("cannot read /nowhere/chain.pem: {cause}"));
         let network = "10.0.0.0/33".parse::<crate::Network>().expect_err("33 bits");
         assert!(format!("{network:?}").contains("is not a network"), "{network:?}");
         let origin = "example.com".parse::<crate::OriginPattern>().expect_err("no scheme");

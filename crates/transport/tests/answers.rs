@@ -3,6 +3,7 @@
 //! names such as `ws_sec10_…`.
 
 use std::io::Write;
+use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use wingbeat_transport::{Cause, Context, EncodedMessage, Message, MessageKind, SendError};
@@ -116,14 +117,12 @@ fn ws_sec10_answers_that_the_socket_does_not_take_are_kept_in_order() {
     let messages = messages(1200);
     let (mut writer, all) = (peer.stream.try_clone().expect("a descriptor"), frames(&messages));
     // The peer reads nothing until neither side can write any more.
-    writer.set_write_timeout(Some(Duration::from_millis(300))).expect("a timeout");
-    let mut written = 0;
-    while let Ok(count) = writer.write(&all[written..]) {
-        written += count;
-    }
-    assert!(written < all.len(), "more than the kernel takes");
-    writer.set_write_timeout(Some(PATIENCE)).expect("a timeout");
-    let writing = std::thread::spawn(move || writer.write_all(&all[written..]));
+    let (wrote, progress) = channel();
+    let writing = std::thread::spawn(move || {
+        all.chunks(64 << 10).try_for_each(|piece| writer.write_all(piece).map(|()| wrote.send(()).unwrap_or(())))
+    });
+    while progress.recv_timeout(Duration::from_millis(300)).is_ok() {}
+    assert!(!writing.is_finished(), "more than the kernel takes");
     for message in &messages {
         assert!(peer.recv_binary() == *message, "{:?}", &message[..4]);
     }

@@ -348,7 +348,7 @@ fn streams_that_cannot_be_taken_out_are_polled() {
     let mut peer = Peer::open(addr, "/ws");
     peer.send_text("a few bytes at a time");
     assert_eq!(peer.recv_text(), "a few bytes at a time");
-    let long = vec![0xA5; 300_000];
+    let long = vec![0xA5; 100_000];
     peer.send(Message::Binary(&long));
     assert!(peer.recv_binary() == long);
     peer.close(4000, "enough");

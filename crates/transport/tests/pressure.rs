@@ -310,6 +310,7 @@ impl Streamer {
 impl Handler for Streamer {
     fn handle_message(&mut self, _: Message<'_>, cx: &mut Context<'_>) {
         self.stream(cx);
+        let _ = self.drained.send(0);
     }
 
     fn handle_drained(&mut self, cx: &mut Context<'_>) {
@@ -327,6 +328,8 @@ fn ws_sec10_a_long_stream_waits_for_its_reader() {
     let server = TestServer::start(Server::new(config()).handler("/", options, open));
     let mut peer = server.open("/");
     peer.send_text("go");
+    // A reader that is faster than the server would never let it stop.
+    assert_eq!(told.recv_timeout(PATIENCE), Ok(0));
     for index in 0..CHUNKS {
         assert_eq!(number(&peer.recv_binary()), index);
     }

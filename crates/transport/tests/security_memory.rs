@@ -225,6 +225,7 @@ fn connect_from(address: Ipv4Addr, to: SocketAddr) -> Option<TcpStream> {
 ///
 /// This takes one second, or `WINGBEAT_FLOOD_SECONDS`.
 #[test]
+#[cfg_attr(target_os = "macos", ignore = "macOS has only one loopback address")]
 fn ws_sec33_l11_l12_a_flood_of_connections_takes_no_more_than_its_share() {
     const SHARE: usize = 50;
     const ADDRESSES: u8 = 8;

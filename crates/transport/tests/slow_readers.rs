@@ -9,15 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use wingbeat_transport::{
-    Cause, Context, Drain, KeepAlive, Listener, Message, Server, SocketOptions, WebSocket, not_found,
+    Cause, Config, Context, Drain, KeepAlive, Listener, Message, Server, SocketOptions, WebSocket, not_found,
 };
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::frames::{DATA, END_STREAM, HEADERS, Raw, WINDOW_UPDATE};
 use crate::support::wire::{self, AnyPeer, Identity};
 use crate::support::{
-    BINARY, CLOSE, Events, FIN, PATIENCE, PING, TEXT, TestServer, close_payload, config, echo, eventually, masked,
-    options, probe, probe_server, wait_for,
+    BINARY, CLOSE, Events, FIN, PATIENCE, PING, TEXT, TestServer, close_payload, echo, eventually, masked, options,
+    probe, wait_for,
 };
 
 /// Much shorter than the time that the peer needs to read everything.
@@ -62,6 +62,16 @@ fn open(server: &TestServer) -> (AnyPeer, TcpStream) {
     let stream = narrow(server.addr());
     let speaker = stream.try_clone().expect("a descriptor");
     (wire::open(Slowly(stream), "/", "").rude(), speaker)
+}
+
+/// Windows does not tell what waits in a send buffer, so the buffer must be small. Under wine it would grow to megabytes.
+fn config() -> Config {
+    crate::support::config().with_send_buffer_bytes(cfg!(windows).then_some(64 << 10))
+}
+
+fn probe_server(options: SocketOptions, react: fn(Message<'_>, &mut Context<'_>)) -> (TestServer, Events) {
+    let (open, events) = probe(react);
+    (TestServer::start(Server::new(config()).handler("/", options, open)), events)
 }
 
 fn patient() -> SocketOptions {

@@ -29,17 +29,20 @@ pub(crate) fn targets(workspace: &Workspace) -> Result<Tally, Failure> {
     let metadata = MetadataCommand::new().current_dir(&workspace.root).exec()?;
     let in_c = metadata.packages.iter().filter(|package| WRITTEN_IN_C.contains(&package.name.as_str()));
     let libraries: Vec<_> = in_c.filter_map(|package| package.links.as_ref()).collect();
-    let mut tally = Tally::default();
+    let (mut tally, mut failures) = (Tally::default(), Vec::new());
     for &(target, selection) in TARGETS {
         let Some(toolchain) = Toolchain::with_target(workspace, target)? else { continue };
-        let mut clippy = toolchain.cargo(workspace, &["clippy", "--target", target, "--all-features", "--locked"]);
+        let mut clippy = toolchain
+            .cargo(workspace, &["clippy", "--quiet", "--keep-going", "--target", target, "--all-features", "--locked"]);
         clippy.args(if workspace.is_thorough && selection == DESKTOP { ALL_PORTABLE } else { selection });
         // A setting for a library replaces its build script.
         clippy.args(libraries.iter().map(|library| format!("--config=target.{target}.{library}.rustc-link-lib=[]")));
-        workspace.run(clippy.args(["--", "-D", "warnings"]))?;
-        tally += Tally::PASSED;
+        match workspace.run(clippy.args(["--", "-D", "warnings"])) {
+            Ok(_) => tally += Tally::PASSED,
+            Err(Failure(output)) => failures.push(output),
+        }
     }
-    Ok(tally)
+    if failures.is_empty() { Ok(tally) } else { Err(Failure(failures.join("\n"))) }
 }
 
 /// Checks the facade and the program with the compiler that `rust-version` names, but only with `--all`.

@@ -23,8 +23,10 @@ fn run_emulated(
     packages: &[&str],
     exceptions: &[Exception],
 ) -> Result<Tally, Failure> {
-    test.args(["--lib", "--tests", "--all-features", "--locked", "--no-fail-fast"]);
-    test.args(packages.iter().flat_map(|package| ["-p", package])).env("RUST_BACKTRACE", "0").arg("--");
+    test.args(["--quiet", "--lib", "--tests", "--all-features", "--locked", "--no-fail-fast"]);
+    test.args(packages.iter().flat_map(|package| ["-p", package])).env("RUST_BACKTRACE", "0").args(["--", "--quiet"]);
+    // The simulations make no system calls, so a twentieth of their schedules is enough here.
+    test.env("PRESENCE_SCHEDULES", "500").env("HISTORY_SCHEDULES", "500");
     for (name, reason) in exceptions {
         skipped(name, reason);
         test.args(["--skip", name]);

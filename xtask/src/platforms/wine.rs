@@ -16,7 +16,16 @@ const TARGET: &str = "x86_64-pc-windows-gnu";
 const COMPILER: &str = "x86_64-w64-mingw32-gcc";
 const PACKAGES: &[&str] = &["wingbeat-transport", "wingbeat-channels", "wingbeat-client", "wingbeat-channels-client"];
 
-const EXCEPTIONS: &[Exception] = &[];
+const NO_RESET: &str = "wine 8 reports a reset connection as one that was closed";
+const EXCEPTIONS: &[Exception] = &[
+    ("ws_cb35_a_socket_that_fails", NO_RESET),
+    ("ws_c8_a_peer_that_vanishes_is_1006", NO_RESET),
+    ("whenever_a_peer_leaves_it_is_told_once", NO_RESET),
+    ("may_break_off", NO_RESET),
+    ("a_refusal_is_reported_even_if_the_server_did_not_read_the_request", NO_RESET),
+    ("a_flood_of_connections", "wine is too slow for the number of echoes that the test expects during a flood"),
+    ("the_compiler_names_the_cause", "it needs a compiler for Windows"),
+];
 
 /// Runs everything, but only with `--all`.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {

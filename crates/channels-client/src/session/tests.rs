@@ -397,7 +397,8 @@ fn the_longest_durations_never_end() {
     client.actions.clear();
     client.advance_clock(3600 * SECOND);
     client.expect(&[]);
-    assert_eq!(client.session.next_deadline(), None);
+    // The clock of Windows has room for some of these times.
+    assert!(client.session.next_deadline().is_none_or(|deadline| deadline - client.now > Duration::MAX / 4));
 }
 
 #[test]

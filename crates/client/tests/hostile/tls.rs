@@ -122,11 +122,13 @@ fn trusting(authority: &Authority) -> TlsOptions {
 /// Servers that a client which trusts `ours` must reject, and a part of the expected error text.
 fn impostors(ours: &Authority) -> [(TlsOptions, Identity, &'static str); 4] {
     let stranger = Authority::new("a stranger's");
+    // macOS and Windows verify certificates themselves, and have their own words for the reason.
+    let by_system = if cfg!(target_os = "linux") { "UnknownIssuer" } else { "invalid peer certificate" };
     [
         (trusting(ours), ours.expired("server.test"), "expired"),
         (trusting(ours), ours.server(&["other.test"]), "not valid for name"),
         (trusting(ours), stranger.server(&["server.test"]), "UnknownIssuer"),
-        (TlsOptions::system(), ours.server(&["server.test"]), "UnknownIssuer"),
+        (TlsOptions::system(), ours.server(&["server.test"]), by_system),
     ]
 }
 

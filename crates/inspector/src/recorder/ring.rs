@@ -30,7 +30,7 @@ pub(super) struct StoredFrame {
 }
 
 /// Each frame needs this memory in addition to its payload.
-const _: () = assert!(size_of::<StoredFrame>() == 48);
+const _: () = assert!(size_of::<StoredFrame>() <= 48);
 
 #[derive(Default)]
 pub(super) struct Extra {

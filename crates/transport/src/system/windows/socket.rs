@@ -183,6 +183,8 @@ impl Socket {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a loopback port");
         let theirs = TcpStream::connect(listener.local_addr().expect("bound")).expect("it listens");
         let (ours, _) = listener.accept().expect("one");
+        // As small as that of a Unix socket, so that tests can fill it.
+        SockRef::from(&ours).set_send_buffer_size(64 << 10).expect("an option");
         for stream in [&ours, &theirs] {
             stream.set_nonblocking(true).and_then(|()| stream.set_nodelay(true)).expect("options");
         }
