@@ -262,3 +262,16 @@ fn supabase_is_off_by_default() {
     let server = Server::start(command.env("WINGBEAT_SECRET", SECRET).env("SUPABASE_JWT_SECRET", "short"));
     assert_eq!(status(&server.post("/realtime/v1/api/broadcast", "application/json", "{}")), "404");
 }
+
+#[test]
+fn the_server_accepts_more_connections_than_the_soft_limit_for_files() {
+    let mut command = Command::new("sh");
+    command.args(["-c", "ulimit -Sn 64 && exec \"$0\" serve --listen 127.0.0.1:0", env!("CARGO_BIN_EXE_wingbeat")]);
+    let server =
+        Server::start(command.env("WINGBEAT_SECRET", SECRET).env("WINGBEAT_THREADS", "1").stdout(Stdio::piped()));
+    let waiting: Vec<_> = (0..100).map(|_| TcpStream::connect(&server.address).unwrap()).collect();
+    assert!(server.get("/").starts_with("HTTP/1.1 200"));
+    // The first connection has not had to end to make room for the last.
+    waiting[0].set_nonblocking(true).unwrap();
+    assert_eq!(waiting[0].peek(&mut [0]).map_err(|error| error.kind()), Err(std::io::ErrorKind::WouldBlock));
+}

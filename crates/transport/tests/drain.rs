@@ -12,7 +12,7 @@ use wingbeat_transport::{
 };
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{Event, Events, PATIENCE, Peer, config, echo, options, probe, silent, upgrade, wait_for};
+use crate::support::{Events, PATIENCE, Peer, config, echo, options, probe, silent, upgrade, wait_for};
 
 fn server(config: Config) -> (Running, SocketAddr, Events) {
     let (open, events) = probe(echo);
@@ -234,7 +234,8 @@ fn a_new_server_takes_the_port_while_the_old_one_leaves() {
         peer.send_text("hello");
         assert_eq!(peer.recv_text(), "hello");
     }
-    let opened = new_events.rest().into_iter().filter(|event| matches!(event, Event::Opened(_))).count();
+    let opened =
+        new_events.rest().into_iter().filter(|event| matches!(event, crate::support::Event::Opened(_))).count();
     assert_eq!(opened, 20, "the new one has all of them");
     wait_for(new.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO));
 }

@@ -154,6 +154,9 @@ mod tests {
         let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
         let found = source_of(&format!("wingbeat-cli 0.1.0 (path+{})", own_url()));
         assert_eq!(found, Some(Source::checkout(checkout).unwrap()));
+        // cargo escapes characters such as spaces.
+        let escaped = own_url().as_str().replace("/crates/", "/cr%61tes/");
+        assert_eq!(source_of(&format!("wingbeat-cli 0.1.0 (path+{escaped})")), found);
         assert_eq!(source_of("wingbeat-clip 0.1.0 (git+https://a.test/w#abc)"), None);
     }
 

@@ -51,11 +51,11 @@ fn bind_one(address: SocketAddr, is_shared: bool) -> io::Result<TcpListener> {
 }
 
 #[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use super::*;
 
     #[test]
-    #[cfg(unix)]
     fn a_port_is_shared_among_workers_but_not_taken_from_others() {
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
         let (alone, shared) = (Config::default(), Config::default().with_shared_port(true));
