@@ -17,7 +17,7 @@ use crate::queue::ReceivedEvent;
 use crate::session::{ChannelId, PushMessage};
 use crate::socket_inner::SocketInner;
 use crate::state::{ChannelState, StateCell};
-use crate::sys::{MaybeSend, Sendable};
+use crate::system::{MaybeSend, Sendable};
 
 /// A channel: one topic of a [`Socket`](crate::Socket), created by [`Socket::channel`](crate::Socket::channel). Clones
 /// are handles of the same channel.

@@ -13,7 +13,7 @@ use crate::error::{BoxError, PushError, SocketError};
 use crate::long_poll::LongPoll;
 use crate::options::ClientSocketOptions;
 use crate::state::ConnectionEnd;
-use crate::sys::{BoxFuture, WebSocket};
+use crate::system::{BoxFuture, WebSocket};
 
 /// The prefix of the subprotocol that carries the auth token (`docs/guide/protocol.md`, "Connecting").
 const BEARER: &str = "base64url.bearer.phx.";

@@ -17,7 +17,7 @@ use crate::param_source::ParamSource;
 use crate::queue::ReceivedEvent;
 use crate::session::{Action, ChannelId, Session};
 use crate::state::StateCell;
-use crate::sys::{Instant, now};
+use crate::system::{Instant, now};
 
 /// The capacity, in bytes, that a buffer keeps after a large message.
 pub(crate) const MAX_KEPT_BYTES: usize = 64 << 10;

@@ -24,7 +24,7 @@ use crate::options::{ClientSocketOptions, Transport};
 use crate::param_source::ParamSource;
 use crate::session::{Action, ChannelId, Fallback, OutgoingMessage, Policy, Session};
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
-use crate::sys::{BoxFuture, Instant, Timer, now, random_seed};
+use crate::system::{BoxFuture, Instant, Timer, now, random_seed};
 
 /// How many replaced connections may still deliver their output in the background. Further ones are dropped at once.
 const MAX_RELEASED: usize = 4;

@@ -15,7 +15,7 @@ use crate::listeners::{ChannelListener, SocketListener};
 use crate::param_source::ParamSource;
 use crate::session::{ChannelId, PushMessage};
 use crate::state::StateCell;
-use crate::sys::{Instant, now};
+use crate::system::{Instant, now};
 
 /// The assumed memory of a push besides its event and payload, in bytes.
 const OVERHEAD_BYTES: usize = 128;

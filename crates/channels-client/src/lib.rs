@@ -30,7 +30,7 @@
 //! The application's handles (`socket`, `channel`, `presence`) send commands to an `inbox`. Each socket has one
 //! background task, the `driver`, which takes these commands and the messages of the `connection`. It passes both to
 //! the `session`, a state machine without IO, and carries out the actions that the session returns. The `dispatcher`
-//! decodes messages and calls the `listeners`. All that differs in a browser is in `sys`.
+//! decodes messages and calls the `listeners`. All that differs in a browser is in `system`.
 
 /// The examples of the README compile.
 #[cfg(doctest)]
@@ -60,7 +60,7 @@ mod session;
 mod socket;
 mod socket_inner;
 mod state;
-mod sys;
+mod system;
 
 pub use bytes::Bytes;
 pub use channel::Channel;

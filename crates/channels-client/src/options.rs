@@ -11,7 +11,7 @@ use crate::delays::Delays;
 use crate::error::BoxError;
 use crate::param_source::ParamSource;
 use crate::session::FallbackMemory;
-use crate::sys::{MaybeSend, MaybeSync};
+use crate::system::{MaybeSend, MaybeSync};
 
 /// The options of a [`Socket`](crate::Socket). The defaults are those of phoenix.js, plus jitter.
 ///
@@ -69,7 +69,7 @@ pub struct ClientSocketOptions {
     pub(crate) vsn: String,
     pub(crate) serializer: Arc<dyn ClientSerializer>,
     #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
-    pub(crate) dialer: Option<crate::sys::Dialer>,
+    pub(crate) dialer: Option<crate::system::Dialer>,
     pub(crate) seed: Option<u64>,
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::callback::call_async;
 use crate::error::BoxError;
-use crate::sys::{BoxFuture, MaybeSend, MaybeSync, Sendable};
+use crate::system::{BoxFuture, MaybeSend, MaybeSync, Sendable};
 
 type ParamFuture<T> = BoxFuture<'static, Result<T, BoxError>>;
 

@@ -18,7 +18,7 @@ use crate::options::ClientSocketOptions;
 use crate::param_source::ParamSource;
 use crate::socket_inner::SocketInner;
 use crate::state::{ConnectionEnd, SocketState};
-use crate::sys::{self, MaybeSend, MaybeSync, Sendable};
+use crate::system::{self, MaybeSend, MaybeSync, Sendable};
 
 /// A connection to a Phoenix or Wingbeat server that reconnects automatically, with any number of channels. Clones are
 /// handles of the same socket.
@@ -44,7 +44,7 @@ impl Socket {
         let inbox = Arc::new(Inbox::new(options.max_buffered_bytes));
         let (states, state) = watch::channel(SocketState::Connecting);
         let timeout = options.timeout;
-        sys::spawn(Driver::new(address, options, inbox.clone(), states).run())?;
+        system::spawn(Driver::new(address, options, inbox.clone(), states).run())?;
         Ok(Self(Arc::new(SocketInner::new(inbox, timeout, state))))
     }
 
@@ -120,7 +120,7 @@ impl Socket {
     /// The same as [`disconnect`](Self::disconnect), with a close code and reason. A browser sends only 1000 and 3000
     /// to 4999; with another code the client closes without code and reason, and writes an error to the console.
     pub async fn disconnect_with(&self, code: CloseCode, reason: &str) {
-        sys::check_close_code(code);
+        system::check_close_code(code);
         let (done, is_done) = oneshot::channel();
         self.0.inbox.send(Command::Disconnect { code, reason: reason.to_owned(), done });
         // An error means that the task has ended, so there is no connection.

@@ -19,7 +19,7 @@ use self::request::{Answer, PolledMessage, Requester};
 use crate::error::{BoxError, PushError};
 use crate::options::ClientSocketOptions;
 use crate::state::ConnectionEnd;
-use crate::sys::{BoxFuture, sleep};
+use crate::system::{BoxFuture, sleep};
 
 /// The maximum number of messages in one request. Phoenix ignores all messages after the first 100.
 const MAX_BATCH_LINES: usize = 100;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer};
 
 use crate::error::BoxError;
 use crate::options::ClientSocketOptions;
-use crate::sys::{HttpClient, timeout};
+use crate::system::{HttpClient, timeout};
 
 /// The query param with the number of received messages. The application owns the other params, so ours carry the name
 /// of the project.

@@ -11,7 +11,7 @@ pub use self::state::{Entry, Meta, Presences};
 use crate::callback::call;
 use crate::channel::Channel;
 use crate::queue::ReceivedEvent;
-use crate::sys::{MaybeSend, Sendable};
+use crate::system::{MaybeSend, Sendable};
 
 /// Follows who is present in a channel's topic. The server must track presence there.
 ///

@@ -7,7 +7,7 @@ use wingbeat_websocket::CloseCode;
 
 use super::{Action, ConnectionState, Deadline, OutgoingMessage, PendingMessage, Purpose, Session};
 use crate::error::{ChannelError, PushError};
-use crate::sys::Instant;
+use crate::system::Instant;
 
 impl<A> Session<A> {
     /// Connects and stays connected until [`disconnect`](Self::disconnect).

@@ -10,7 +10,7 @@ use wingbeat_phoenix::{Payload, Topic, events};
 use super::{Action, ChannelId, ChannelRecord, Deadline, OutgoingMessage, PendingMessage, Purpose, Retry, Session};
 use crate::error::{ChannelError, PushError};
 use crate::state::ChannelState;
-use crate::sys::Instant;
+use crate::system::Instant;
 
 impl<A> Session<A> {
     /// Adds a channel of the application. It is not joined yet.

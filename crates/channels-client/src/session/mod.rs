@@ -33,7 +33,7 @@ use crate::delays::{Delays, Random};
 use crate::error::{ChannelError, PushError};
 use crate::history::HistoryState;
 use crate::state::{ChannelState, SocketState};
-use crate::sys::Instant;
+use crate::system::Instant;
 
 /// Identifies a channel of the application. Ids are never reused.
 pub(crate) type ChannelId = u64;

@@ -7,7 +7,7 @@ use wingbeat_phoenix::{Incoming, Payload};
 use super::{Action, ChannelId, Deadline, OutgoingMessage, PendingMessage, Purpose, PushMessage, Session, parse_ref};
 use crate::error::PushError;
 use crate::state::ChannelState;
-use crate::sys::Instant;
+use crate::system::Instant;
 
 impl<A> Session<A> {
     /// Sends an event, or queues it until the channel is joined. If it times out in the queue, it is not sent.

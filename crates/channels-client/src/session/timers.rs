@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::sys::Instant;
+use crate::system::Instant;
 
 /// Identifies a deadline, to cancel it.
 pub(super) type Timer = (Instant, u64);
