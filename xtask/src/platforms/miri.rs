@@ -20,7 +20,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
         return Ok(tally);
     }
     for (package, modules) in MODULES {
-        let test = ["miri", "test", "--lib", "--locked", "-p", package, "--"];
+        let test = ["miri", "test", "--quiet", "--lib", "--locked", "-p", package, "--"];
         let mut miri = Toolchain::Rustup("nightly".to_owned()).cargo(workspace, &test);
         // Miri finds only those features of the processor that are enabled here.
         miri.env("RUSTFLAGS", "-C target-feature=+avx2");

@@ -15,7 +15,7 @@ use wingbeat_client::connection::{
 use wingbeat_client::{CloseCode, ConnectError, DialOptions, Message, Received, Step, WebSocketOptions};
 
 use super::dials::{answer, dials, open, open_http2, open_with, read_to_end, status};
-use crate::support::{Log, Peer, read_request};
+use crate::support::{Log, Peer};
 
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello";
 
@@ -53,7 +53,7 @@ async fn cl_gn1_a_unix_socket_is_called_localhost() {
     let (connection, _events) = Connection::open_unix(&path, ConnectionOptions::default());
     let server = async {
         let (mut stream, _) = listener.accept().await.unwrap();
-        let (request, _) = read_request(&mut stream).await;
+        let (request, _) = crate::support::read_request(&mut stream).await;
         tokio::io::AsyncWriteExt::write_all(&mut stream, OK.as_bytes()).await.unwrap();
         request
     };

@@ -6,7 +6,12 @@
 /// Appends `source` to `target`.
 #[cfg(target_arch = "x86_64")]
 pub(super) fn append(target: &mut Vec<u8>, source: &[u8]) {
-    use std::arch::x86_64::{__m128i, _mm_loadu_si128, _mm_sfence, _mm_stream_si128};
+    // Miri has no stores past the caches. The usual store needs the same alignment, and no fence.
+    #[cfg(miri)]
+    use std::arch::x86_64::_mm_store_si128 as _mm_stream_si128;
+    use std::arch::x86_64::{__m128i, _mm_loadu_si128};
+    #[cfg(not(miri))]
+    use std::arch::x86_64::{_mm_sfence, _mm_stream_si128};
 
     const REGISTER: usize = size_of::<__m128i>();
 
@@ -22,6 +27,7 @@ pub(super) fn append(target: &mut Vec<u8>, source: &[u8]) {
     // SAFETY: room for all chunks was reserved, so all were written. The fence orders these writes before later ones
     // for other threads; every x86-64 processor has it.
     unsafe {
+        #[cfg(not(miri))]
         _mm_sfence();
         target.set_len(target.len() + size_of_val(chunks));
     }
@@ -41,7 +47,7 @@ mod tests {
     fn every_length_at_every_alignment() {
         let source: Vec<u8> = (0..200).collect();
         for before in 0..20 {
-            for len in 0..source.len() {
+            for len in (0..source.len()).step_by(if cfg!(miri) { 13 } else { 1 }) {
                 let mut target = source[..before].to_vec();
                 append(&mut target, &source[..len]);
                 assert_eq!(target, [&source[..before], &source[..len]].concat());
