@@ -1,4 +1,4 @@
-// The program and an example, built for Windows and run under wine. `cargo xtask test --all wine` sets the variables.
+// The program and an example, built for Windows and run under wine. `cargo xtask test --all windows` sets the variables.
 
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";

@@ -158,7 +158,12 @@ const BROWSER_STEPS: &[Step] = &[
 
 /// Emulators are slow, so they have the machine to themselves.
 const EMULATORS: Lane = lane(&[
-    Step { name: "wine", about: "only with --all: tests, test suites and the program for Windows", run: wine::check },
+    Step { name: "wine", about: "only with --all: the tests of server and clients for Windows", run: wine::tests },
+    Step {
+        name: "windows",
+        about: "only with --all: the program for Windows, Autobahn, npm's phoenix",
+        run: wine::programs,
+    },
     Step { name: "qemu", about: "only with --all: the tests of protocols and transport for aarch64", run: qemu::check },
     Step { name: "miri", about: "only with --all: the files with unsafe code, under Miri", run: miri::check },
 ]);

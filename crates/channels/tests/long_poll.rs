@@ -699,9 +699,13 @@ fn bodies_and_sessions_have_limits() {
     assert!(poller.post_as("application/x-ndjson", "[1]\n[2]\n[3]").starts_with("HTTP/1.1 400 "));
     let slow = format!("POST {} HTTP/1.1\r\nhost: h\r\ncontent-length: 9\r\n\r\n[", poller.target());
     assert!(http(address, &slow).starts_with("HTTP/1.1 400 "));
+    let begun = Instant::now();
+    while running.connections() > 1 {
+        assert!(begun.elapsed() < Duration::from_secs(10), "the server never notices that the requests have ended");
+        std::thread::yield_now();
+    }
     // There are three connections: two sessions, and the one that sends the request.
     let _second = Poller::open(address, "/raw/longpoll?a=1");
-    let begun = Instant::now();
     loop {
         let third = http(address, &get("/raw/longpoll?a=1", ""));
         if third.starts_with("HTTP/1.1 503 ") {

@@ -27,25 +27,22 @@ const EXCEPTIONS: &[Exception] = &[
     ("the_compiler_names_the_cause", "it needs a compiler for Windows"),
 ];
 
-/// Runs everything, but only with `--all`.
-pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
-    if !workspace.is_thorough {
-        return Ok(Tally::default());
-    }
-    let Some(toolchain) = Toolchain::with_target(workspace, TARGET)? else { return Ok(Tally::default()) };
-    let wine = Wine::install(workspace)?;
+/// Runs the tests of the crates, but only with `--all`.
+pub(crate) fn tests(workspace: &Workspace) -> Result<Tally, Failure> {
+    let Some((toolchain, wine)) = prepare(workspace)? else { return Ok(Tally::default()) };
     let mut test = toolchain.cargo(workspace, &["test", "--target", TARGET]);
     test.env("CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUNNER", wine.launcher("wine", None)?);
-    let mut tally = run_emulated(workspace, test, PACKAGES, EXCEPTIONS)?;
+    run_emulated(workspace, test, PACKAGES, EXCEPTIONS)
+}
 
+/// Tests the program, and the reference app with Autobahn and npm's phoenix, but only with `--all`.
+pub(crate) fn programs(workspace: &Workspace) -> Result<Tally, Failure> {
+    let Some((toolchain, wine)) = prepare(workspace)? else { return Ok(Tally::default()) };
     let mut build = toolchain.cargo(workspace, &["build", "--target", TARGET, "--locked", "--example", "echo"]);
     build.args(["-p", "wingbeat", "-p", "wingbeat-cli", "-p", "wingbeat-conformance"]);
     workspace.run(build.args(["--bin", "wingbeat", "--bin", REFERENCE_APP]))?;
     let built = Toolchain::folder(workspace).join(TARGET).join("debug");
     let app = wine.launcher(REFERENCE_APP, Some(&built.join("reference-app.exe")))?;
-
-    let server = Server::start(&app, workspace.is_verbose)?;
-    tally += Selection::without_compression(format!("ws://{}/echo", server.address)).run(workspace)?;
 
     install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
     let mut node = workspace.command("node");
@@ -53,8 +50,18 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     node.args(["phoenix/phoenix.test.js", "phoenix/phoenix-1.7.test.js", "windows/program.test.js"]);
     node.env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_WINE", wine.launcher("wine", None)?);
     node.env("WINGBEAT_WINDOWS_BUILD", &built).env("WINGBEAT_CONSOLE_EVENT", wine.folder.join("console-event.exe"));
-    tally += Tally::of(&workspace.run(&mut node)?);
+    let mut tally = Tally::of(&workspace.run(&mut node)?);
+
+    let server = Server::start(&app, workspace.is_verbose)?;
+    tally += Selection::without_compression(format!("ws://{}/echo", server.address)).run(workspace)?;
     Ok(tally)
+}
+
+fn prepare(workspace: &Workspace) -> Result<Option<(Toolchain, Wine)>, Failure> {
+    if !workspace.is_thorough {
+        return Ok(None);
+    }
+    Toolchain::with_target(workspace, TARGET)?.map(|toolchain| Ok((toolchain, Wine::install(workspace)?))).transpose()
 }
 
 /// A folder with the files of wine, so that the user's own stay unchanged.
