@@ -199,5 +199,5 @@ fn moments_are_logged_with_what_one_looks_for() {
             && line.starts_with("wingbeat")
             && !IN_OTHER_TESTS.iter().any(|words| line.contains(words))
     };
-    assert_eq!(lines().iter().filter(|line| loud(line)).count(), 0);
+    assert_eq!(lines().into_iter().filter(loud).collect::<Vec<_>>(), []);
 }
