@@ -13,7 +13,7 @@ import { test } from "node:test";
 const { WebSocket } = createRequire(new URL("../phoenix/", import.meta.url))("ws");
 const { WINGBEAT_WINE: wine, WINGBEAT_WINDOWS_BUILD: built, WINGBEAT_CONSOLE_EVENT: consoleEvent } = process.env;
 const program = join(built, "wingbeat.exe");
-const env = { ...process.env, WINGBEAT_SECRET: "a secret of the tests, long enough", WINGBEAT_THREADS: "2" };
+const env = { PATH: process.env.PATH, HOME: process.env.HOME, WINGBEAT_SECRET: "a secret of the tests, long enough", WINGBEAT_THREADS: "2" };
 const EVENTS = { "Ctrl-C": 0, "Ctrl-Break": 1, "a closed console": 2 };
 
 /** The name that wine gives to a path of this machine. */
@@ -58,7 +58,7 @@ test("the terminal client joins the chat over TLS, with lines that end in CRLF",
 
 test("the server has the pages of the chat and of the inspector", async (t) => {
   const server = await serve(t, "--inspect");
-  for (const path of ["/", "/wingbeat.js", "/inspector/"]) {
+  for (const path of ["/", "/wingbeat.js", "/inspector"]) {
     assert.equal((await fetch(`http://${server.address}${path}`)).status, 200, path);
   }
 });
