@@ -9,7 +9,7 @@ use crate::support::{PATIENCE, Peer, TestServer, config, echo, options, probe};
 
 /// Whether a thread passes connections to the workers in turn. Otherwise the kernel chooses by a hash.
 fn takes_turns() -> bool {
-    !cfg!(target_os = "linux") || std::env::var_os("WINGBEAT_TEST_AS_BSD").is_some()
+    !cfg!(target_os = "linux") || std::env::var_os("TEST_WINGBEAT_AS_BSD").is_some()
 }
 
 #[test]

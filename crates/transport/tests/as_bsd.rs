@@ -6,7 +6,7 @@ use std::process::Command;
 /// Runs the tests of a module in a process of their own.
 fn repeat(module: &str) {
     let mut command = Command::new(std::env::current_exe().expect("this program"));
-    let output = command.arg(format!("{module}::")).env("WINGBEAT_TEST_AS_BSD", "1").output().expect("it starts");
+    let output = command.arg(format!("{module}::")).env("TEST_WINGBEAT_AS_BSD", "1").output().expect("it starts");
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && !report.contains("ok. 0 passed"), "{report}");
 }

@@ -26,7 +26,7 @@ pub(crate) fn balances_listeners() -> bool {
 
 /// Whether to use what only Linux has. Tests set the variable to run the code for macOS and the BSDs on Linux.
 fn is_linux() -> bool {
-    let acts_as_bsd = cfg!(feature = "testing") && std::env::var_os("WINGBEAT_TEST_AS_BSD").is_some();
+    let acts_as_bsd = cfg!(feature = "testing") && std::env::var_os("TEST_WINGBEAT_AS_BSD").is_some();
     cfg!(target_os = "linux") && !acts_as_bsd
 }
 
