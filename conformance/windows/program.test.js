@@ -5,6 +5,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
@@ -28,7 +29,7 @@ async function start(t, binary, args, pattern, stream = "stdout") {
   t.after(() => child.stdin.end() && exited);
   for await (const line of createInterface({ input: child[stream] })) {
     const address = line.match(pattern)?.[1];
-    if (address) return { address, exited, send: (event) => child.stdin.write(`${EVENTS[event]}\n`) };
+    if (address) return { address, child, exited, send: (event) => child.stdin.write(`${EVENTS[event]}\n`) };
   }
   assert.fail(`${binary} ended before it listened`);
 }
@@ -63,6 +64,20 @@ test("the server has the pages of the chat and of the inspector", async (t) => {
   }
 });
 
+test("clients that give up before they are accepted do not make the server pause", async (t) => {
+  const server = await serve(t);
+  const log = server.child.stderr.toArray();
+  const giveUp = async () => {
+    const client = connect(Number(server.address.split(":")[1]), "127.0.0.1");
+    await once(client, "connect");
+    client.resetAndDestroy();
+  };
+  await Promise.all(Array.from({ length: 50 }, giveUp));
+  assert.equal((await fetch(`http://${server.address}/`)).status, 200);
+  server.send("Ctrl-C");
+  assert.doesNotMatch((await log).join(""), /cannot accept/);
+});
+
 test("the example echoes, also through the inspector's proxy and under load", async (t) => {
   const echo = await start(t, join(built, "examples/echo.exe"), "", /ws:\/\/(\S+)\/echo/);
   const args = `inspect ws://${echo.address} --json --listen 127.0.0.1:0`;
@@ -76,11 +91,12 @@ test("the example echoes, also through the inspector's proxy and under load", as
   assert.equal(measured.status, 0, measured.stderr);
 });
 
-test("Unix sockets and shared ports are refused with a reason", () => {
+test("errors name their reason: Unix sockets, shared ports, a missing file on a drive", () => {
   for (const [args, reason] of [
     [["serve", "--unix", "a.sock"], "Unix sockets are not supported on Windows"],
     [["connect", "--unix", "a.sock", "ws://localhost/"], "Unix sockets are not supported on this system"],
     [["serve", "--listen", "127.0.0.1:0", "--shared-port"], "processes cannot share a port on Windows"],
+    [["inspect", "Z:\\none.har", "--text"], "(os error 2)"],
   ]) {
     const ended = run(args);
     assert.ok(ended.status > 0 && ended.stderr.includes(reason), ended.stderr);

@@ -132,6 +132,7 @@ impl Driver {
         let now = now();
         match progress {
             Progress::Received => {
+                self.dispatcher.session.note_heard();
                 while let ConnectionState::Open(connection) = &mut self.connection
                     && let Some(received) = connection.take_received()
                 {

@@ -38,7 +38,7 @@ pub struct ClientSocketOptions {
     /// The time from the reply to a heartbeat until the next heartbeat. Default: 30 s.
     pub heartbeat_interval: Duration,
     /// How long the server may take to reply to a heartbeat. After this the client closes the connection and
-    /// reconnects. Default: 30 s.
+    /// reconnects, unless other messages have arrived meanwhile. Default: 30 s.
     pub heartbeat_timeout: Duration,
     /// The delays before reconnecting. Default: [`Delays::reconnect`].
     pub reconnect: Delays,

@@ -454,3 +454,12 @@ impl Settled for wingbeat_channels_client::Socket {
         rtt.unwrap();
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_server_whose_replies_wait_behind_its_events_is_not_left() {
+    let (_server, mut client, _socket) = Server::with_client().await;
+    for _ in 0..5 {
+        client.expect("heartbeat").await;
+        client.send(json!([null, null, "room:1", "queued", {}])).await;
+    }
+}

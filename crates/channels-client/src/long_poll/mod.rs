@@ -23,8 +23,9 @@ use crate::system::{BoxFuture, sleep};
 
 /// The maximum number of messages in one request. Phoenix ignores all messages after the first 100.
 const MAX_BATCH_LINES: usize = 100;
-/// The maximum size of a request body, in bytes, because servers limit it. A single message may be larger.
-const MAX_BATCH_BYTES: usize = 1 << 20;
+/// The maximum size of a request body, in bytes. Servers wait 15 s for a body, so this needs a link of 5 kB a second. A
+/// single message may be larger.
+const MAX_BATCH_BYTES: usize = 64 << 10;
 /// The delays before repeating a failed poll, in milliseconds. Polls are repeated only if the server numbers its
 /// messages: then it can send lost ones again. After the last delay the session ends.
 const RETRY_MILLIS: [u64; 3] = [100, 500, 2000];

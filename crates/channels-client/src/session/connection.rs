@@ -121,12 +121,23 @@ impl<A> Session<A> {
         self.heartbeat = self.timers.set(now, self.policy.heartbeat_interval, Deadline::Heartbeat);
     }
 
+    /// Call this when messages have arrived.
+    pub(crate) fn note_heard(&mut self) {
+        self.has_heard = true;
+    }
+
     pub(super) fn handle_heartbeat_due(&mut self, now: Instant) {
+        self.has_heard = false;
         self.heartbeat = self.timers.set(now, self.policy.heartbeat_timeout, Deadline::HeartbeatOverdue);
         self.send_heartbeat(Purpose::Heartbeat);
     }
 
     pub(super) fn handle_heartbeat_overdue(&mut self, now: Instant) {
+        // On a slow link the reply waits behind other messages. A new heartbeat keeps the server from closing.
+        if self.has_heard {
+            self.messages.retain(|_, message| !matches!(message.purpose, Purpose::Heartbeat));
+            return self.handle_heartbeat_due(now);
+        }
         self.actions.push_back(Action::HangUp(CloseCode::NORMAL, "heartbeat timeout"));
         self.handle_down(CloseCode::ABNORMAL, &ChannelError::HeartbeatTimeout, now);
     }

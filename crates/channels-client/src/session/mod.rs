@@ -117,6 +117,8 @@ pub(crate) struct Session<A> {
     by_long_poll: bool,
     /// When to send the next heartbeat, or when the reply to the last one is overdue.
     heartbeat: Option<Timer>,
+    /// Whether any message has arrived since the last heartbeat was sent.
+    has_heard: bool,
     /// When a new WebSocket must have opened, and then answered; see [`Fallback`].
     trial: Option<Timer>,
     channels: BTreeMap<ChannelId, ChannelRecord<A>>,
@@ -214,6 +216,7 @@ impl<A> Session<A> {
             fallback,
             by_long_poll,
             heartbeat: None,
+            has_heard: false,
             trial: None,
             channels: BTreeMap::new(),
             topics: BTreeMap::new(),

@@ -252,8 +252,10 @@ fn cl_j5_the_client_disconnects_if_a_heartbeat_gets_no_reply() {
     client.receive(r#"[null,"2","phoenix","phx_reply",{"response":{},"status":"ok"}]"#);
     client.advance_clock(30 * SECOND);
     client.expect(&["> 0 3 phoenix heartbeat {}"]);
-    // An event does not count as the reply to the heartbeat.
-    client.receive(r#"[null,null,"room:1","e",{}]"#);
+    // Any message shows that the server is alive, but only until the next heartbeat is overdue.
+    client.session.note_heard();
+    client.advance_clock(30 * SECOND);
+    client.expect(&["> 0 4 phoenix heartbeat {}"]);
     client.advance_clock(30 * SECOND);
     client.expect(&["hang up 1000 heartbeat timeout", "1 errored: the server did not answer a heartbeat"]);
     client.advance_clock(Duration::from_millis(10));

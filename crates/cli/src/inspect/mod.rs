@@ -145,7 +145,8 @@ impl Inspect {
     async fn inspect(self) -> Result<ExitCode, Failure> {
         let is_url = self.what.contains("://");
         let wants_recording = self.replay.replay.is_some() || self.replay.compare.is_some();
-        if !is_url && self.what.contains(':') && !Path::new(&self.what).exists() {
+        let path = Path::new(&self.what);
+        if !is_url && self.what.contains(':') && !path.is_absolute() && !path.exists() {
             let what = &self.what;
             return Err(Failure::input(format!("there is no file {what}; for a server, write ws://{what}")));
         }

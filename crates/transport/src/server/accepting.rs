@@ -27,6 +27,10 @@ const ACCEPTS_PER_BATCH: usize = 256;
 /// How long the worker waits after an accept has failed, for example because no file descriptor is left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
+/// How the systems report that a client has given up before it was accepted.
+const HAS_GIVEN_UP: [ErrorKind; 3] =
+    [ErrorKind::ConnectionAborted, ErrorKind::ConnectionReset, ErrorKind::NotConnected];
+
 /// This token and those after it belong to the listeners, in their order. Smaller tokens belong to connections.
 const FIRST_LISTENER: usize = usize::MAX - 1 - MAX_LISTENERS;
 
@@ -86,8 +90,7 @@ fn accept_some(acceptor: &Acceptor, mut admit: impl FnMut(Socket, Option<SocketA
             Ok((socket, peer)) => admit(socket, peer),
             Err(error) if error.kind() == ErrorKind::WouldBlock => return None,
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            // The client has given up while it waited.
-            Err(error) if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset) => {}
+            Err(error) if HAS_GIVEN_UP.contains(&error.kind()) => {}
             Err(error) => {
                 tracing::warn!(%error, "cannot accept connections; trying again soon");
                 return Some(clock::now() + ACCEPT_PAUSE);
