@@ -17,6 +17,8 @@ pub(crate) struct Assembler {
     is_deflated: bool,
     payload: PayloadBuffer,
     fragments: u32,
+    /// The size that the message may reach; 0 if the current frame is its last.
+    max_bytes: usize,
     /// The incomplete frame; `None` between two fragments.
     frame: Option<PartialFrame>,
 }
@@ -48,7 +50,7 @@ pub(crate) enum Gathered {
 impl Assembler {
     pub(crate) fn new(kind: MessageKind, is_deflated: bool) -> Self {
         let payload = PayloadBuffer::new(kind == MessageKind::Text && !is_deflated);
-        Self { kind, is_deflated, payload, fragments: 0, frame: None }
+        Self { kind, is_deflated, payload, fragments: 0, max_bytes: 0, frame: None }
     }
 
     /// Whether a frame is incomplete: the next byte is payload, not a header.
@@ -65,6 +67,7 @@ impl Assembler {
         if self.payload.len().saturating_add(frame.remaining_bytes()) > limits.max_message_bytes {
             return Err(ProtocolError::MessageTooBig { limit: limits.max_message_bytes });
         }
+        self.max_bytes = if frame.fin { 0 } else { limits.max_message_bytes };
         self.frame = Some(frame);
         Ok(())
     }
@@ -86,8 +89,12 @@ impl Assembler {
         Ok((self.end_piece(), rest))
     }
 
-    /// Grows the buffer to `bytes` in total. `lend` provides the memory for large buffers.
-    fn grow(&mut self, bytes: usize, lend: &mut dyn FnMut(usize) -> Vec<u8>) {
+    /// Grows the buffer to at least `bytes` in total. `lend` provides the memory for large buffers.
+    fn grow(&mut self, mut bytes: usize, lend: &mut dyn FnMut(usize) -> Vec<u8>) {
+        // More fragments follow. Without room for them, each one would copy the whole message.
+        if bytes > self.payload.capacity() {
+            bytes = bytes.max(self.payload.len().saturating_mul(2).min(self.max_bytes));
+        }
         let lent = if bytes < LENT_FROM_BYTES || self.is_deflated { Vec::new() } else { lend(bytes) };
         if lent.len() >= bytes {
             self.payload.move_to(lent);
@@ -151,4 +158,32 @@ impl Assembler {
 /// most 16 times. The larger factor saves most of the copies while a large frame arrives.
 fn trusted_bytes(received: usize, announced: usize) -> usize {
     announced.min(if received < TRUSTED_FROM_BYTES { received } else { 15 * received })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::header::Header;
+    use crate::mask::Mask;
+    use crate::opcode::Opcode;
+
+    #[test]
+    fn many_fragments_cause_few_copies_and_no_memory_beyond_the_limit() {
+        for fragment_bytes in [64, 16 << 10] {
+            let limits = Limits::DEFAULT.with_max_message_bytes(3 << 20).with_max_fragments(u32::MAX);
+            let (opcode, mask) = (Opcode::Continuation, Mask::new([0; 4]));
+            let header = Header { fin: false, is_deflated: false, opcode, mask, payload_bytes: 0, header_bytes: 0 };
+            let mut assembler = Assembler::new(MessageKind::Binary, false);
+            let mut capacities = Vec::new();
+            for _ in 0..limits.max_message_bytes / fragment_bytes {
+                assembler.begin(PartialFrame::new(&header, fragment_bytes), &limits).expect("within the limits");
+                let mut input = alloc::vec![7; fragment_bytes];
+                assembler.take(&mut input, &mut |bytes| alloc::vec![0; bytes]).expect("any bytes are valid");
+                capacities.push(assembler.payload.capacity());
+            }
+            capacities.dedup();
+            assert!(capacities.len() < 20, "{} copies", capacities.len());
+            assert_eq!(capacities.last(), Some(&limits.max_message_bytes));
+        }
+    }
 }
