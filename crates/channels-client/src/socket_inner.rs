@@ -1,4 +1,4 @@
-//! What keeps a socket's task running. The task ends when the last [`SocketInner`] is dropped. Each handle of the
+//! Keeps a socket's task running. The task ends when the last [`SocketInner`] is dropped. Each handle of the
 //! socket and each channel holds one; the task itself must not, or it would never end.
 
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use crate::inbox::Inbox;
 use crate::state::SocketState;
 
-/// What the handles of a socket and its channels share. Dropping the last one ends the socket.
+/// The shared state of a socket's handles and channels. Dropping the last handle ends the socket.
 pub(crate) struct SocketInner {
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) timeout: Duration,

@@ -21,7 +21,7 @@ pub(super) enum Toolchain {
 }
 
 impl Toolchain {
-    /// A compiler for `target`. If there is none, this says that the target is skipped.
+    /// A compiler for `target`. Without one, this prints that the target is skipped.
     pub(super) fn with_target(workspace: &Workspace, target: &str) -> Result<Option<Self>, Failure> {
         let libraries = workspace.output(workspace.command("rustc").args(["--print", "sysroot"]))?;
         let has_target = |root: &Path| root.join("lib/rustlib").join(target).join("lib").exists();
@@ -33,7 +33,7 @@ impl Toolchain {
         Ok(Self::from_conda(workspace, CONDA_VERSION, &library, has_target).or_else(|| missing(target)))
     }
 
-    /// A compiler of `version`, such as `1.89.0`. If there is none, this says that the version is skipped.
+    /// A compiler of `version`, such as `1.89.0`. Without one, this prints that the version is skipped.
     pub(super) fn of_version(workspace: &Workspace, version: &str) -> Option<Self> {
         let install = ["toolchain", "install", version, "--profile", "minimal", "--no-self-update"];
         if succeeds(workspace, "rustup", &["run", version, "rustc", "--version"])

@@ -1,4 +1,4 @@
-//! What a channel tells the server about its place in a history (`docs/guide/protocol.md`, "Missed messages").
+//! The position in a history that a channel sends to the server (`docs/guide/protocol.md`, "Missed messages").
 
 use serde::Serialize;
 use serde_json::value::RawValue;

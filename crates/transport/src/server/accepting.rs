@@ -105,7 +105,7 @@ pub(crate) struct Arrival {
     /// `None` if the connection is closed already.
     stream: Option<(Stream, ConnectionPermit)>,
     listener: u8,
-    /// What the worker reads first; `None` if the connection is refused because of a limit.
+    /// The first phase of the connection; `None` if the connection is refused because of a limit.
     phase: Option<Phase>,
     options: Arc<SocketOptions>,
     handshake_timeout: Duration,

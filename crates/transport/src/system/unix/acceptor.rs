@@ -55,7 +55,7 @@ impl Acceptor {
         (0..count).map(acceptor).collect()
     }
 
-    /// Accepts the next connection. Returns the peer's address, too; on a Unix socket there is none.
+    /// Accepts the next connection. Also returns the peer's address, except on a Unix socket.
     pub(crate) fn accept(&self) -> io::Result<(Socket, Option<SocketAddr>)> {
         match self {
             Self::Tcp(listener) => listener.accept().map(|(stream, peer)| {

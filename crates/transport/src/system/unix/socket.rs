@@ -41,7 +41,7 @@ impl Socket {
         stream.into_std().map(Self::unix)
     }
 
-    /// The TCP stream, or the socket itself if it is none.
+    /// Returns the TCP stream. A Unix socket is returned as the error.
     pub(crate) fn into_tcp(self) -> Result<TcpStream, Self> {
         if self.is_tcp { Ok(self.fd.into()) } else { Err(self) }
     }
