@@ -28,8 +28,8 @@ pub(crate) struct EndpointState<A> {
 /// Cloning is cheap, and a handle does not keep the server running. It can be the state of an axum router.
 ///
 /// Broadcasts never wait. When the call returns, the message is in the inboxes of this node's workers and in the
-/// adapter's queue for other nodes. An error says whom it did not reach (rows A11, P16). All subscribers get the
-/// broadcasts of one thread in order.
+/// adapter's queue for other nodes. An error says whom it did not reach (rows A11, P16). Broadcasts that are made
+/// one after the other, for example under one mutex, reach all subscribers in this order, whichever threads make them.
 #[derive(Clone, Debug)]
 pub struct EndpointHandle(Arc<Inner>);
 

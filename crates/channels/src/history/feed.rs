@@ -97,14 +97,14 @@ impl Feed {
         Message { author, sent_at: now.wall, envelope }
     }
 
-    /// Adds a message to the log of a single node. `publish` gets it in the order of the log.
+    /// Adds a message to the log of a single node. `publish` gets it in the order of the log. Returns its place.
     pub(crate) fn append(
         &self,
         (history, topic, event, payload): (HistoryId, &Topic, &str, Payload),
         except: Option<SubscriberId>,
         now: Moment,
         publish: impl FnOnce(&Broadcast),
-    ) -> Result<(), Full> {
+    ) -> Result<Place, Full> {
         let mut state = self.state();
         if self.is_full() {
             return Err(Full);
@@ -116,12 +116,12 @@ impl Feed {
         self.note_bytes(&state);
         publish(&broadcast);
         self.post(&Item::Message(broadcast));
-        Ok(())
+        Ok(position.place)
     }
 
     /// Drops what waits for a worker that has ended.
     pub(crate) fn discard(&self, worker: usize) {
-        self.take_items(worker);
+        self.take_items(worker, None);
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, LogState> {
@@ -133,8 +133,8 @@ impl Feed {
         (!self.is_shared).then(|| self.queues.get().map_or_else(|| self.state().last(), |queues| queues.start))
     }
 
-    pub(super) fn take_items(&self, worker: usize) -> VecDeque<Item> {
-        self.queues().get(worker).map(|queue| lock(queue).take_items()).unwrap_or_default()
+    pub(super) fn take_items(&self, worker: usize, last: Option<Place>) -> VecDeque<Item> {
+        self.queues().get(worker).map(|queue| lock(queue).take_items(last)).unwrap_or_default()
     }
 
     pub(super) fn is_full(&self) -> bool {

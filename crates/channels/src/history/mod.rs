@@ -45,7 +45,7 @@ pub use options::History;
 pub(crate) use options::limits;
 pub(crate) use outage::{Call, Outage};
 pub(crate) use outbox::{Outbox, SendStep};
-pub(crate) use position::{Author, Position};
+pub(crate) use position::{Author, Place, Position};
 pub(crate) use progress::{Excluded, Members, Progress};
 pub(crate) use reader::{ReadStep, Reader};
 pub(crate) use replay::{Answer, Client, Replay};

@@ -85,9 +85,9 @@ impl Progress {
         self.out_of_step.borrow().is_empty()
     }
 
-    /// Delivers the queue of the worker with this index.
-    pub(crate) fn deliver(&self, feed: &Feed, worker: usize, members: &mut impl Members) {
-        for item in feed.take_items(worker) {
+    /// Delivers the queue of the worker with this index. Messages after `last` stay there.
+    pub(crate) fn deliver(&self, feed: &Feed, (worker, last): (usize, Option<Place>), members: &mut impl Members) {
+        for item in feed.take_items(worker, last) {
             match item {
                 Item::Message(broadcast) => self.deliver_message(&broadcast, feed, members),
                 Item::Empty(position) => {

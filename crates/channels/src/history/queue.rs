@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::position::Position;
+use super::position::{Place, Position};
 use crate::pubsub::Broadcast;
 
 /// The number of items that may wait for one worker, and the size of their messages in bytes. Beyond it, a node stops
@@ -45,9 +45,23 @@ impl Queue {
         self.items.len() >= MAX_ITEMS || self.bytes >= MAX_BYTES
     }
 
-    /// Removes all items.
-    pub(super) fn take_items(&mut self) -> VecDeque<Item> {
-        std::mem::take(self).items
+    /// Removes the items before the first message that comes after `last`; all of them if `last` is `None`.
+    pub(super) fn take_items(&mut self, last: Option<Place>) -> VecDeque<Item> {
+        let is_later = |item: &Item, last| {
+            item.message().and_then(Broadcast::as_logged).is_some_and(|logged| logged.position.place > last)
+        };
+        let Some(count) = last.and_then(|last| self.items.iter().position(|item| is_later(item, last))) else {
+            return std::mem::take(self).items;
+        };
+        let taken: VecDeque<_> = self.items.drain(..count).collect();
+        self.bytes -= taken.iter().filter_map(Item::message).map(Broadcast::len).sum::<usize>();
+        taken
+    }
+}
+
+impl Item {
+    fn message(&self) -> Option<&Broadcast> {
+        if let Self::Message(broadcast) = self { Some(broadcast) } else { None }
     }
 }
 
@@ -68,6 +82,6 @@ mod tests {
         assert!(!queue.is_full());
         queue.push(large);
         assert!(queue.is_full());
-        assert_eq!((queue.take_items().len(), queue.is_full()), (256, false));
+        assert_eq!((queue.take_items(None).len(), queue.is_full()), (256, false));
     }
 }

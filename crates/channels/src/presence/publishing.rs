@@ -47,7 +47,7 @@ impl Service {
 
     fn send(&self, topic: &Topic, event: &str, payload: impl IntoPayload) {
         // Only on this node, because other nodes compute their own diffs (row T17).
-        if let Err(error) = self.pubsub.local_broadcast_in_order(topic, event, payload) {
+        if let Err(error) = self.pubsub.local_broadcast(topic, event, payload, None) {
             tracing::warn!(%topic, event, %error, "a presence event did not reach all subscribers");
         }
     }

@@ -3,12 +3,11 @@
 use std::sync::{Arc, OnceLock};
 
 use wingbeat_phoenix::{Payload, Topic, events};
-use wingbeat_transport::{SendError, Workers};
+use wingbeat_transport::{SendError, Turn, Workers};
 
 use super::broadcast::{Broadcast, BroadcastContext, SubscriberId};
 use super::envelope::Envelope;
 use super::fastlane;
-use super::in_order::InOrder;
 use super::logouts::Disconnects;
 use super::subscription::Subscribers;
 
@@ -32,7 +31,6 @@ pub(crate) struct Local {
     /// Handles surveys of other nodes.
     pub(super) surveys: OnceLock<SurveyInbox>,
     pub(super) disconnects: Disconnects,
-    in_order: InOrder,
 }
 
 /// Takes a survey of another node, or its answer. Must not block.
@@ -50,7 +48,6 @@ impl Local {
             presence: OnceLock::new(),
             surveys: OnceLock::new(),
             disconnects: Disconnects::default(),
-            in_order: InOrder::default(),
         }
     }
 
@@ -72,12 +69,6 @@ impl Local {
         self.deliver_to_workers(broadcast)
     }
 
-    /// As [`deliver`](Self::deliver), but behind all earlier broadcasts of this method, whichever threads made them.
-    pub(super) fn deliver_in_order(&self, broadcast: &Broadcast) -> Result<(), SendError> {
-        self.subscribers.deliver(broadcast);
-        self.workers.get().map_or(Ok(()), |workers| self.in_order.deliver(broadcast, workers))
-    }
-
     /// Delivers several broadcasts, in this order. Each worker gets all of them in one job.
     pub(super) fn deliver_all(&self, broadcasts: Vec<Broadcast>) -> Result<(), SendError> {
         if let [broadcast] = &broadcasts[..] {
@@ -85,9 +76,9 @@ impl Local {
         }
         broadcasts.iter().for_each(|broadcast| self.subscribers.deliver(broadcast));
         let Some(workers) = self.workers.get().filter(|_| !broadcasts.is_empty()) else { return Ok(()) };
-        workers.run_everywhere(move |turn| {
-            broadcasts.iter().for_each(|broadcast| fastlane::deliver(broadcast, turn));
-        })
+        let broadcasts = Arc::new(broadcasts);
+        let deliver = move |turn: &mut Turn| broadcasts.iter().for_each(|broadcast| fastlane::deliver(broadcast, turn));
+        workers.ids().map(|worker| workers.run_in_order(worker, deliver.clone())).fold(Ok(()), Result::and)
     }
 
     /// Tries all workers, and then returns the first error.
@@ -95,7 +86,7 @@ impl Local {
         let Some(workers) = self.workers.get() else { return Ok(()) };
         let post = |worker| {
             let broadcast = broadcast.clone();
-            workers.run(worker, move |turn| fastlane::deliver(&broadcast, turn))
+            workers.run_in_order(worker, move |turn| fastlane::deliver(&broadcast, turn))
         };
         workers.ids().map(post).fold(Ok(()), Result::and)
     }

@@ -7,7 +7,6 @@
 
 use std::sync::atomic::{AtomicIsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::thread::{self, ThreadId};
 use std::time::SystemTime;
 
 use tokio::time::{Instant, sleep_until};
@@ -20,24 +19,17 @@ use super::local::Local;
 use super::log_follower::LogFollower;
 use super::member::Member;
 use super::registry::Registry;
-use crate::history::{Excluded, Feed, HistoryId, Members, Moment, Patterns, Position, Progress, gap};
+use crate::history::{Excluded, Feed, HistoryId, Members, Moment, Patterns, Place, Position, Progress, gap};
 use crate::random::random_bytes;
 
 /// The recent messages of all topics with history, and the workers that deliver them.
 pub(crate) struct Log {
     feed: Feed,
     context: Arc<BroadcastContext>,
-    /// By worker. Set when the endpoint has workers.
-    jobs: OnceLock<Box<[Jobs]>>,
+    /// For each worker, the jobs of [`wake`](Self::wake) that wait. A job is counted after it is posted, so the count
+    /// can be below 0. If it is above 0, a job is sure to start later. Set when the endpoint has workers.
+    jobs: OnceLock<Box<[AtomicIsize]>>,
     follower: Option<Arc<LogFollower>>,
-}
-
-/// The jobs that make one worker deliver its queue.
-#[derive(Default)]
-struct Jobs {
-    /// Counts a job after it is posted, so it can be below 0. If it is above 0, a job is sure to start later.
-    waiting: AtomicIsize,
-    thread: OnceLock<ThreadId>,
 }
 
 /// Counts as waiting until it is dropped, which also happens if its worker ends.
@@ -45,7 +37,7 @@ struct WaitingJob(Arc<Log>, WorkerId);
 
 impl Drop for WaitingJob {
     fn drop(&mut self) {
-        self.0.jobs()[self.1.index()].waiting.fetch_sub(1, Ordering::SeqCst);
+        self.0.jobs()[self.1.index()].fetch_sub(1, Ordering::SeqCst);
     }
 }
 
@@ -65,10 +57,8 @@ impl Log {
 
     /// Sets the workers that deliver. Called once.
     pub(super) fn start(self: &Arc<Self>, workers: &Workers, local: &Arc<Local>) {
-        self.jobs.get_or_init(|| workers.ids().map(|_| Jobs::default()).collect());
+        self.jobs.get_or_init(|| workers.ids().map(|_| AtomicIsize::new(0)).collect());
         self.feed.start(workers.len());
-        // The first job notes the thread of its worker. An error only means that a worker has ended.
-        let _ = self.wake(workers);
         if let Some(follower) = self.follower.clone() {
             follower.follow(self.clone(), workers.clone(), local.subscribers.clone());
         }
@@ -91,8 +81,15 @@ impl Log {
         local: &Local,
     ) -> Result<(), SendError> {
         let publish = |broadcast: &Broadcast| local.subscribers.deliver(broadcast);
-        self.feed.append(message, except, now(), publish).map_err(|_| SendError::Busy)?;
-        local.workers.get().map_or(Ok(()), |workers| self.wake(workers))
+        let place = self.feed.append(message, except, now(), publish).map_err(|_| SendError::Busy)?;
+        let Some(workers) = local.workers.get() else { return Ok(()) };
+        // A job for each message keeps it in order with broadcasts that have no history.
+        let post = |worker| {
+            let log = self.clone();
+            workers.run_in_order(worker, move |turn| log.deliver(Some(place), turn))
+        };
+        // The message is in the log, so it must be delivered even if an inbox is full.
+        workers.ids().map(post).fold(Ok(()), Result::and).or_else(|_| self.wake(workers))
     }
 
     /// All kept messages of `topic`, oldest first.
@@ -118,32 +115,29 @@ impl Log {
     /// Makes all workers deliver their queues. Each thread has at most one such job in the inbox of a worker, so the job
     /// is accepted even if the inbox is full.
     pub(super) fn wake(self: &Arc<Self>, workers: &Workers) -> Result<(), SendError> {
-        let wake = |(worker, jobs): (WorkerId, &Jobs)| {
-            // A worker's own job does not go through its inbox, and must not wait for one there.
-            let is_own = || jobs.thread.get().is_some_and(|thread| *thread == thread::current().id());
-            if jobs.waiting.load(Ordering::SeqCst) > 0 && !is_own() {
+        let wake = |(worker, jobs): (WorkerId, &AtomicIsize)| {
+            if jobs.load(Ordering::SeqCst) > 0 {
                 return Ok(());
             }
             let job = WaitingJob(self.clone(), worker);
             let woken = workers.run_always(worker, move |turn| {
                 let log = job.0.clone();
                 drop(job);
-                log.deliver(turn);
+                log.deliver(None, turn);
             });
-            jobs.waiting.fetch_add(1, Ordering::SeqCst);
+            jobs.fetch_add(1, Ordering::SeqCst);
             woken.inspect_err(|_| self.feed.discard(worker.index()))
         };
         workers.ids().zip(self.jobs()).map(wake).fold(Ok(()), Result::and)
     }
 
-    fn jobs(&self) -> &[Jobs] {
+    fn jobs(&self) -> &[AtomicIsize] {
         self.jobs.get().map_or(&[], |jobs| jobs)
     }
 
-    fn deliver(&self, turn: &mut Turn) {
+    fn deliver(&self, last: Option<Place>, turn: &mut Turn) {
         let (progress, worker) = (turn.local::<Progress>(), turn.worker().index());
-        self.jobs()[worker].thread.get_or_init(|| thread::current().id());
-        progress.deliver(&self.feed, worker, &mut WorkerMembers { context: &self.context, turn });
+        progress.deliver(&self.feed, (worker, last), &mut WorkerMembers { context: &self.context, turn });
     }
 }
 

@@ -1,10 +1,10 @@
 //! PubSub: the members of topics, and how broadcasts reach them.
 //!
-//! Each worker has a registry with its own members of a topic. A broadcast is delivered by every worker: directly on
-//! the worker that sends it, and through the inbox on the others. Each of these queues keeps the order, so the
-//! broadcasts of one sender to a topic arrive in order everywhere. The sender itself fills the queues of task
-//! subscriptions. Broadcasts to topics with [history](crate::Endpoint::with_history) go through a log instead
-//! (`log.rs`), which gives them the same order on all workers and nodes.
+//! Each worker has a registry with its own members of a topic. A broadcast is delivered by every worker: through the
+//! inbox on other workers, and on the sending one right after the callback, but behind its inbox. So broadcasts that are
+//! made one after the other arrive in this order everywhere, whichever threads make them. The sender itself fills the
+//! queues of task subscriptions. Broadcasts to topics with [history](crate::Endpoint::with_history) go through a log
+//! (`log.rs`), which gives even concurrent ones the same order on all workers and nodes.
 //!
 //! An [`Adapter`] carries broadcasts to other nodes as [`Envelope`]s. This node never waits for it, and has no cost
 //! without one. Other nodes get a broadcast even if a worker of this one has failed, but nobody gets a broadcast that
@@ -19,7 +19,6 @@ mod fastlane;
 mod frames;
 mod hub;
 mod hub_log;
-mod in_order;
 mod inbound;
 mod intercept;
 mod local;
@@ -269,19 +268,6 @@ impl PubSub {
         except: Option<SubscriberId>,
     ) -> Result<(), BroadcastError> {
         self.deliver(topic, event, sendable(event, payload)?, except)
-    }
-
-    /// Like [`local_broadcast`](Self::local_broadcast), for presence events. Any thread may publish the next one, and a
-    /// leave must not overtake its join.
-    pub(crate) fn local_broadcast_in_order(
-        &self,
-        topic: &Topic,
-        event: &str,
-        payload: impl IntoPayload,
-    ) -> Result<(), BroadcastError> {
-        let payload = sendable(event, payload)?;
-        self.telemetry().note_broadcast(topic, event, &payload);
-        Ok(self.local.deliver_in_order(&self.local.broadcast(topic.clone(), event, payload, None))?)
     }
 
     /// Like [`local_broadcast`](Self::local_broadcast), but tasks get it only if `wants` returns `true` for their

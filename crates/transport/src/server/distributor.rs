@@ -62,7 +62,7 @@ fn distribute(
         let inbox = workers.next().expect("there is at least one worker");
         // The limit for connections bounds the open ones. A closed one is only counted, if the inbox has room.
         let post = if arrival.is_open() { Inbox::post_always } else { Inbox::post };
-        let _ = post(inbox, Command::Run(Box::new(|turn| arrival.enter(turn))));
+        let _ = post(inbox, Command::RunLater(Box::new(|turn| arrival.enter(turn))));
     };
     while !must_stop.load(Ordering::Acquire) {
         let timeout = acceptors.retry_at.map(|at| at.saturating_duration_since(clock::now()));

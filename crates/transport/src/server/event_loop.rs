@@ -27,7 +27,7 @@ use crate::server::publisher::Publisher;
 use crate::server::shutdown::{Order, Shutdown};
 use crate::server::spin::Spin;
 use crate::system::{Acceptor, Event, Events, Input};
-use crate::worker::inbox::{Command, InTurn, Inbox, InboxReceiver};
+use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::{Activity, Watchdog};
 
@@ -35,8 +35,6 @@ use crate::worker::watchdog::{Activity, Watchdog};
 const EVENTS_PER_BATCH: usize = 1024;
 /// The free space for each read, even if the buffer already holds the largest unfinished request head.
 const MIN_READ_BYTES: usize = 4 << 10;
-/// The number of commands in a batch.
-const COMMANDS_PER_BATCH: usize = 1024;
 /// The number of connections that are written at the end of a batch, before the worker checks for ready sockets again.
 const WRITES_PER_BATCH: usize = 256;
 /// How many times a spinning worker polls before it lets other tasks run.
@@ -51,7 +49,6 @@ pub(crate) struct EventLoop {
     /// The read buffer that all connections share.
     buffer: Vec<u8>,
     inbox: Inbox,
-    receiver: InboxReceiver,
     publisher: Publisher,
     shutdown: Rc<Shutdown>,
 }
@@ -62,12 +59,12 @@ impl EventLoop {
         id: WorkerId,
         handshakes: Handshakes,
         acceptors: Vec<Acceptor>,
-        (receiver, watchdog): (InboxReceiver, Watchdog),
+        ends: (InboxReceiver, Watchdog),
     ) -> io::Result<Self> {
         let server = &handshakes.server;
         let (config, deadlines) = (&server.config, DeadlineQueue::new(clock::now()));
         let state = TurnState::new(id, deadlines, server.observer.clone(), config.redaction.clone());
-        let mut turn = Turn::new(state, server.workers.clone(), watchdog)?;
+        let mut turn = Turn::new(state, server.workers.clone(), ends)?;
         Ok(Self {
             // An unfinished request head is kept before the next input, so both must fit.
             buffer: vec![0; config.read_buffer_bytes.max(config.max_head_bytes + MIN_READ_BYTES)],
@@ -76,7 +73,6 @@ impl EventLoop {
             acceptors: Acceptors::new(acceptors, turn.poller.registry())?,
             turn,
             handshakes,
-            receiver,
             publisher: Publisher::default(),
         })
     }
@@ -85,7 +81,6 @@ impl EventLoop {
     pub(crate) async fn run(mut self) -> io::Result<()> {
         self.turn.poller.start()?;
         let mut events = Events::with_capacity(EVENTS_PER_BATCH);
-        let mut commands = Vec::with_capacity(COMMANDS_PER_BATCH);
         let mut alarm = Box::pin(tokio::time::sleep(Duration::ZERO));
         let mut spin = Spin::new(self.handshakes.server.config.spin.min(MAX_SPIN));
         // Publish once before the first event, so that all metrics exist.
@@ -94,17 +89,17 @@ impl EventLoop {
             events.clear();
             if !self.turn.has_work() {
                 let since = spin.is_on().then(Instant::now);
-                if !self.spin(&spin, &mut events, &mut commands).await? {
-                    self.wait(alarm.as_mut(), &mut commands).await;
+                if !self.spin(&spin, &mut events).await? {
+                    self.wait(alarm.as_mut()).await;
                 }
                 if let Some(since) = since {
                     spin.note(since.elapsed());
                 }
             } else {
                 tokio::task::yield_now().await;
-                self.take_commands(&mut commands);
+                self.take_commands();
             }
-            self.take_batch(&mut events, &mut commands)?;
+            self.take_batch(&mut events)?;
         }
         let _in_turn = InTurn::enter(&self.inbox);
         self.turn.for_each(|cx| cx.end(End::Lose));
@@ -118,7 +113,7 @@ impl EventLoop {
     }
 
     /// Waits for a ready socket, a command or a deadline.
-    async fn wait(&mut self, mut alarm: Pin<&mut Sleep>, commands: &mut Vec<Command>) {
+    async fn wait(&mut self, mut alarm: Pin<&mut Sleep>) {
         let deadlines = [
             self.turn.state.deadlines.next(),
             self.acceptors.retry_at,
@@ -131,7 +126,7 @@ impl EventLoop {
             alarm.as_mut().reset(next);
         }
         poll_fn(|cx| {
-            let has_commands = self.receiver.receiver.poll_recv_many(cx, commands, COMMANDS_PER_BATCH).is_ready();
+            let has_commands = self.turn.inbox.poll_batch(cx);
             let is_ready = self.turn.poller.is_ready(cx);
             let is_time = next.is_some() && alarm.as_mut().poll(cx).is_ready();
             if is_time || has_commands || is_ready { Poll::Ready(()) } else { Poll::Pending }
@@ -140,13 +135,13 @@ impl EventLoop {
     }
 
     /// Polls for ready sockets and commands, for as long as `spin` allows. Returns whether there were any.
-    async fn spin(&mut self, spin: &Spin, events: &mut Events, commands: &mut Vec<Command>) -> io::Result<bool> {
+    async fn spin(&mut self, spin: &Spin, events: &mut Events) -> io::Result<bool> {
         let Some(limit) = spin.limit() else { return Ok(false) };
         let begun = Instant::now();
         while begun.elapsed() < limit {
             for _ in 0..POLLS_PER_YIELD {
                 self.turn.poller.take_now(events)?;
-                if self.take_commands(commands) || !events.is_empty() {
+                if self.take_commands() || !events.is_empty() {
                     return Ok(true);
                 }
             }
@@ -156,21 +151,19 @@ impl EventLoop {
     }
 
     /// Takes the waiting commands. Returns whether there were any.
-    fn take_commands(&mut self, commands: &mut Vec<Command>) -> bool {
-        let cx = &mut Context::from_waker(Waker::noop());
-        self.receiver.receiver.poll_recv_many(cx, commands, COMMANDS_PER_BATCH).is_ready()
+    fn take_commands(&mut self) -> bool {
+        self.turn.inbox.poll_batch(&mut Context::from_waker(Waker::noop()))
     }
 }
 
 /// One batch.
 impl EventLoop {
-    fn take_batch(&mut self, events: &mut Events, commands: &mut Vec<Command>) -> io::Result<()> {
+    fn take_batch(&mut self, events: &mut Events) -> io::Result<()> {
         let _in_turn = InTurn::enter(&self.inbox);
         self.turn.watchdog.begin();
         let begun = clock::now();
         self.turn.state.deadlines.now = self.turn.state.deadlines.tick(begun);
-        self.receiver.settle(commands.len());
-        for command in commands.drain(..) {
+        while let Some(command) = self.turn.inbox.take_of_batch() {
             self.turn.apply(command);
             self.turn.carry_out();
         }

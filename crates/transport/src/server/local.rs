@@ -87,7 +87,7 @@ impl Running {
             let newest = newest.map(|(index, _)| index as u32);
             let _ = sender.send(newest.and_then(|index| Some(turn.connection(index)?.id())));
         };
-        workers.run(worker, newest).map_err(|_| unavailable())?;
+        workers.run(worker, |turn| turn.run_later(newest)).map_err(|_| unavailable())?;
         let connection = opened.await.ok().flatten().ok_or_else(unavailable)?;
         Ok((connection, client))
     }

@@ -50,7 +50,7 @@ fn decide_later(cx: &Context<'_>, mut future: LaterAnswer) {
     let (to, inbox) = (cx.id(), cx.turn.workers.inbox(cx.turn.worker()).clone());
     tokio::spawn(async move {
         let answer = poll_fn(|cx| poll_answer(&mut future, cx)).await;
-        let _ = inbox.post_always(Command::Run(Box::new(move |turn| {
+        let _ = inbox.post_always(Command::RunLater(Box::new(move |turn| {
             if let Some(mut cx) = turn.context_of(to)
                 && cx.connection_ref().phase == Phase::Deciding
             {
@@ -147,7 +147,7 @@ impl Adoption {
             self.open(turn);
             drop(guard);
         };
-        workers.inbox(worker).post_always(Command::Run(Box::new(adopt)))
+        workers.inbox(worker).post_always(Command::RunLater(Box::new(adopt)))
     }
 
     fn open(self, turn: &mut Turn) {

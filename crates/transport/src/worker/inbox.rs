@@ -3,12 +3,15 @@
 //! A command from a callback of the same worker goes to the queue of the current turn. This needs neither a lock nor a
 //! wake-up, and the command is executed at the latest right after the callback. All other commands go to the inbox, a
 //! lock-free queue that wakes the worker once per batch. In both cases, the commands of one thread keep their order.
+//!
+//! So a worker's own commands overtake its inbox. For a job that must not, the worker puts a mark into the inbox, and
+//! catches up to this mark before it runs the job.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::Wake;
+use std::task::{Context, Wake};
 
 use tokio::sync::mpsc;
 use wingbeat_websocket::CloseCode;
@@ -22,6 +25,9 @@ use crate::message::EncodedMessage;
 use crate::observer::stats::Stats;
 use crate::send_error::SendError;
 use crate::worker::turn::Turn;
+
+/// The number of commands in a batch.
+const COMMANDS_PER_BATCH: usize = 1024;
 
 /// No code panics while it holds this lock, so the lock is never poisoned.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -55,6 +61,10 @@ pub(crate) enum Command {
     /// A polled stream is ready.
     Wake(Arc<StreamWaker>),
     Run(Job),
+    /// A job that calls handlers, so it must wait until the current callback has returned.
+    RunLater(Job),
+    /// The worker catches up to here.
+    Mark,
 }
 
 /// Every message between threads is a command, so it must be small.
@@ -98,6 +108,10 @@ thread_local! {
     static HAS_COMMANDS: Cell<bool> = const { Cell::new(false) };
     /// Identifies the inbox of the worker that has its turn on this thread; 0 outside of a turn.
     static CURRENT_INBOX: Cell<usize> = const { Cell::new(0) };
+    /// Whether the worker has taken commands from its inbox that it has not executed yet.
+    static HAS_TAKEN: Cell<bool> = const { Cell::new(false) };
+    /// Whether the worker is catching up with its inbox.
+    static IS_CATCHING_UP: Cell<bool> = const { Cell::new(false) };
 }
 
 /// While this exists, commands from this thread to its own worker go to the queue of the turn.
@@ -173,7 +187,9 @@ struct InboxState {
 
 /// The worker's end of its inbox.
 pub(crate) struct InboxReceiver {
-    pub(crate) receiver: mpsc::UnboundedReceiver<Command>,
+    receiver: mpsc::UnboundedReceiver<Command>,
+    /// The commands of the current batch that are not executed yet, the next one last.
+    taken: Vec<Command>,
     state: Arc<InboxState>,
 }
 
@@ -187,7 +203,7 @@ impl Inbox {
             stats: Mutex::default(),
             refused: Mutex::default(),
         });
-        (Self(state.clone()), InboxReceiver { receiver, state })
+        (Self(state.clone()), InboxReceiver { receiver, taken: Vec::with_capacity(COMMANDS_PER_BATCH), state })
     }
 
     /// The number of commands in the inbox.
@@ -234,6 +250,22 @@ impl Inbox {
         self.post_always(command)
     }
 
+    /// As [`post`](Self::post), but in a turn of the same worker, `job` does not overtake the inbox.
+    fn post_in_order(&self, job: Job) -> Result<(), SendError> {
+        if !self.is_current() {
+            return self.post(Command::Run(job));
+        }
+        // A job from the inbox posts this. Catching up again would nest once for each such job.
+        if IS_CATCHING_UP.get() {
+            return self.post_always(Command::Run(job));
+        }
+        if self.waiting() > 0 || HAS_TAKEN.get() {
+            self.post_always(Command::Mark)?;
+            self.post(Command::Run(Box::new(catch_up)))?;
+        }
+        self.post(Command::Run(job))
+    }
+
     /// As [`post`](Self::post), but also works if the inbox is full. Use it for commands without which a connection
     /// would hang.
     pub(crate) fn post_even_if_full(&self, command: Command) -> Result<(), SendError> {
@@ -250,10 +282,42 @@ impl Inbox {
 }
 
 impl InboxReceiver {
-    /// Counts `taken` commands as no longer waiting.
-    pub(crate) fn settle(&self, taken: usize) {
-        self.state.waiting.fetch_sub(taken, Ordering::Relaxed);
+    /// Takes the commands of the next batch. Returns whether there were any; if not, `cx` is woken for the next one.
+    pub(crate) fn poll_batch(&mut self, cx: &mut Context<'_>) -> bool {
+        debug_assert!(self.taken.is_empty(), "the last batch is executed");
+        if self.receiver.poll_recv_many(cx, &mut self.taken, COMMANDS_PER_BATCH).is_pending() {
+            return false;
+        }
+        self.state.waiting.fetch_sub(self.taken.len(), Ordering::Relaxed);
+        self.taken.reverse();
+        true
     }
+
+    /// Removes the next command of the current batch.
+    #[inline]
+    pub(crate) fn take_of_batch(&mut self) -> Option<Command> {
+        let command = self.taken.pop()?;
+        HAS_TAKEN.set(!self.taken.is_empty());
+        Some(command)
+    }
+
+    /// Removes the next command, even if it is not of the current batch.
+    fn take(&mut self) -> Option<Command> {
+        self.take_of_batch().or_else(|| {
+            let command = self.receiver.try_recv().ok()?;
+            self.state.waiting.fetch_sub(1, Ordering::Relaxed);
+            Some(command)
+        })
+    }
+}
+
+/// Executes the commands in the inbox up to the next mark.
+fn catch_up(turn: &mut Turn) {
+    IS_CATCHING_UP.set(true);
+    while let Some(command) = turn.inbox.take().filter(|command| !matches!(command, Command::Mark)) {
+        turn.apply(command);
+    }
+    IS_CATCHING_UP.set(false);
 }
 
 /// All workers of a server, for any thread. Cloning is cheap.
@@ -310,6 +374,20 @@ impl Workers {
     /// [`SendError::Busy`] if the worker's inbox is full, [`SendError::Closed`] if the worker has ended.
     pub fn run(&self, worker: WorkerId, job: impl FnOnce(&mut Turn) + Send + 'static) -> Result<(), SendError> {
         self.inbox(worker).post(Command::Run(Box::new(job)))
+    }
+
+    /// As [`run`](Self::run), but `job` runs after everything that any thread has sent to `worker` before. With `run`,
+    /// a job from the worker's own callback overtakes its inbox. Here the worker first executes its inbox, so those jobs
+    /// may run before the callback has returned: as soon as it sends something.
+    ///
+    /// # Errors
+    /// As [`run`](Self::run).
+    pub fn run_in_order(
+        &self,
+        worker: WorkerId,
+        job: impl FnOnce(&mut Turn) + Send + 'static,
+    ) -> Result<(), SendError> {
+        self.inbox(worker).post_in_order(Box::new(job))
     }
 
     /// As [`run`](Self::run), but also works if the worker's inbox is full. Use it only for jobs that must not be lost

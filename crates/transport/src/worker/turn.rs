@@ -28,7 +28,7 @@ use crate::output::policy::{Policy, Shedding};
 use crate::send_error::SendError;
 use crate::stream::Stream;
 use crate::system::Poller;
-use crate::worker::inbox::{Command, StreamWaker, Workers};
+use crate::worker::inbox::{Command, InboxReceiver, StreamWaker, Workers};
 use crate::worker::watchdog::Watchdog;
 
 /// If the cork is larger than this, the output of all connections is written, even in the middle of a turn.
@@ -45,6 +45,7 @@ pub struct Turn {
     pub(crate) state: TurnState,
     pub(crate) poller: Poller,
     pub(crate) workers: Workers,
+    pub(crate) inbox: InboxReceiver,
     /// Publish metrics of the application when the worker publishes its statistics.
     pub(crate) publish_listeners: Vec<Box<dyn FnMut()>>,
     pub(crate) watchdog: Watchdog,
@@ -228,12 +229,17 @@ impl Turn {
 
 /// Methods for the worker itself.
 impl Turn {
-    pub(crate) fn new(state: TurnState, workers: Workers, watchdog: Watchdog) -> std::io::Result<Self> {
+    pub(crate) fn new(
+        state: TurnState,
+        workers: Workers,
+        (inbox, watchdog): (InboxReceiver, Watchdog),
+    ) -> std::io::Result<Self> {
         Ok(Self {
             slots: Slab::new(),
             state,
             poller: Poller::new()?,
             workers,
+            inbox,
             publish_listeners: Vec::new(),
             watchdog,
             tasks: 0,

@@ -134,7 +134,7 @@ impl Node {
             progress.handle_timeout(&self.feed, &mut members, world.now);
             *timer = progress.take_timer();
         } else {
-            progress.deliver(&self.feed, index, &mut members);
+            progress.deliver(&self.feed, (index, None), &mut members);
         }
     }
 
