@@ -10,7 +10,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use tokio::time::timeout;
+use wingbeat_transport::timeout;
 
 /// Returns the future's value, or `None` if it panicked. The panic hook has already printed the message. The caller
 /// pins the future: one that is passed by value is stored twice, and would make every activation larger by its size.

@@ -63,6 +63,7 @@ mod system;
 mod websocket;
 mod worker;
 
+pub use crate::clock::timeout;
 pub use crate::closed::{Cause, Closed};
 pub use crate::config::Config;
 pub use crate::context::Context;

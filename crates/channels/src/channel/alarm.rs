@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
-use wingbeat_transport::{ConnectionHandle, SendError};
+use wingbeat_transport::{ConnectionHandle, SendError, timeout};
 
 use super::command::ChannelCommand;
 
@@ -50,7 +50,11 @@ impl Alarm {
         let due = Arc::new(Instant::now().checked_add(after));
         let fired = FiredAlarm { instance, kind, alive: Arc::downgrade(&due) };
         let task = tokio::spawn(async move {
-            sleep(after).await;
+            match kind {
+                // After a pause of the process, the client's message may wait in its socket.
+                AlarmKind::Silence => drop(timeout(after, std::future::pending::<()>()).await),
+                AlarmKind::Expiry => sleep(after).await,
+            }
             while let Err(SendError::Busy) = connection.info(ChannelCommand::HandleAlarm(fired.clone())) {
                 sleep(RETRY).await;
             }

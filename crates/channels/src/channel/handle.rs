@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
-use tokio::time::timeout;
 use wingbeat_phoenix::{EncodeError, Name, Outgoing, RefBuf, Serializer, Topic};
+use wingbeat_transport::timeout;
 use wingbeat_transport::{ConnectionHandle, SendError, Turn, Workers};
 
 use super::command::ChannelCommand;

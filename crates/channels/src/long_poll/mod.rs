@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{Method, StatusCode, Uri};
-use wingbeat_transport::{HttpAnswer, HttpMount, OpenError, Request, RequestBody, refuse};
+use wingbeat_transport::{HttpAnswer, HttpMount, OpenError, Request, RequestBody, refuse, timeout};
 
 use self::answer::{Messages, Polled, Response, Status};
 use self::batch::FrameError;
@@ -161,7 +161,7 @@ impl<O: Opener> Polling<O> {
     /// them.
     async fn accept(&self, request: &Request, params: Params) -> Result<SessionId, http::Response<Bytes>> {
         request.workers.check_limits(request).map_err(not_opened)?;
-        let opening = tokio::time::timeout(self.options.window, self.opener.open(request, params));
+        let opening = timeout(self.options.window, self.opener.open(request, params));
         let too_slow = |_| refuse(StatusCode::SERVICE_UNAVAILABLE, "the request was not decided in time");
         let opened = opening.await.map_err(too_slow)??;
         self.sessions.open(request, opened, self.options.position_interval()).map_err(not_opened)

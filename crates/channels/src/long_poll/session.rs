@@ -14,8 +14,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::sync::MutexGuard as AsyncMutexGuard;
-use tokio::time::timeout;
-use wingbeat_transport::{MemoryClient, Message, OwnedMessage, SendError};
+use wingbeat_transport::{MemoryClient, Message, OwnedMessage, SendError, timeout};
 
 use super::answer::Status;
 use super::batch::Frame;

@@ -47,6 +47,13 @@ impl DeadlineQueue {
         self.now.saturating_add(ticks(time)).min(NEVER - 1)
     }
 
+    /// Moves all ticks later, so that `time` does not count towards any deadline.
+    pub(crate) fn skip(&mut self, time: Duration) {
+        if !time.is_zero() {
+            self.start += time;
+        }
+    }
+
     pub(crate) fn insert(&mut self, at: Tick, index: u32) {
         self.by_tick.entry(at).or_default().push(index);
     }

@@ -23,11 +23,7 @@ pub(crate) enum Silence {
     /// Check again at this tick.
     Until(Tick),
     /// The last Ping was not answered within `timeout`.
-    TooLong {
-        /// The socket was not read again since the timeout. The answer may be there, so read first.
-        must_read_again: bool,
-        timeout: Tick,
-    },
+    TooLong { timeout: Tick },
 }
 
 /// The state of the server's Pings on one connection.
@@ -43,8 +39,6 @@ pub(crate) struct KeepAliveState {
     pings: u32,
     pub(crate) rtt: Option<Duration>,
     when_busy: bool,
-    /// The socket was read again after the timeout of the last Ping.
-    was_read_again: bool,
 }
 
 impl KeepAliveState {
@@ -59,7 +53,6 @@ impl KeepAliveState {
             pings: 0,
             rtt: None,
             when_busy: keep_alive.when_busy,
-            was_read_again: false,
         }
     }
 
@@ -76,10 +69,7 @@ impl KeepAliveState {
     /// Decides what to do about a peer that has sent nothing since `heard`.
     pub(crate) fn judge(&mut self, heard: Tick, now: Tick) -> Silence {
         match self.ping_timeout_at(heard) {
-            Some(at) if at <= now => {
-                let must_read_again = !std::mem::replace(&mut self.was_read_again, true);
-                Silence::TooLong { must_read_again, timeout: self.timeout }
-            }
+            Some(at) if at <= now => Silence::TooLong { timeout: self.timeout },
             Some(at) => Silence::Until(at),
             // The worker was busy for so long that it has not sent a Ping.
             None => {
@@ -105,7 +95,7 @@ impl KeepAliveState {
             return false;
         }
         self.ping_at = now.saturating_add(self.interval);
-        (self.last_ping_at, self.was_read_again) = (Some(now), false);
+        self.last_ping_at = Some(now);
         true
     }
 

@@ -64,6 +64,12 @@ impl ConnectionMut<'_> {
         }
     }
 
+    /// Whether the entry for `tick` in the deadline queue is current, and a timeout of the connection is over.
+    pub(crate) fn is_timing_out(&self, tick: Tick) -> bool {
+        let message_by = self.connection.rare.as_ref().and_then(|rare| rare.message_by).unwrap_or(NEVER);
+        self.connection.scheduled == tick && self.connection.deadline.min(message_by) <= self.turn.deadlines.now
+    }
+
     /// Call this when the deadline queue returns the connection for `tick`. Returns whether the connection's deadline
     /// is over, or `None` if the entry is outdated.
     pub(crate) fn take_due(&mut self, tick: Tick) -> Option<bool> {
@@ -126,8 +132,8 @@ impl ConnectionMut<'_> {
         let now = self.turn.deadlines.now;
         let (heard, idle_ticks) = (self.connection.heard(), self.connection.idle_ticks);
         let keep_alive = self.connection.keep_alive_mut()?;
-        let (must_read_again, timeout) = match keep_alive.judge(heard, now) {
-            Silence::TooLong { must_read_again, timeout } => (must_read_again, timeout),
+        let timeout = match keep_alive.judge(heard, now) {
+            Silence::TooLong { timeout } => timeout,
             Silence::Until(at) => {
                 self.ping_if_due();
                 self.set_deadline(at);
@@ -136,13 +142,6 @@ impl ConnectionMut<'_> {
         };
         if self.connection.is_kept_waiting() || self.takes_output(timeout) {
             self.set_deadline(now.saturating_add(idle_ticks));
-            return None;
-        }
-        if must_read_again && self.connection.receives_messages() {
-            // The answer may have arrived, but not been read yet.
-            self.connection.readable = true;
-            self.turn.unread.push(self.index);
-            self.set_deadline(now + 1);
             return None;
         }
         // The peer will not answer the Close.

@@ -11,11 +11,12 @@ use bytes::Bytes;
 use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::http::config::Http2Config;
 use crate::http::permit::HttpPermit;
+use crate::http::timer::{Timer, sleep};
 use crate::http::upgrade::{self, Placement};
 use crate::http::{Http, HttpService, log_end, stopped};
 use crate::mount::request::Source;
@@ -74,7 +75,7 @@ impl<S> Http<S> {
 fn builder(config: Http2Config, max_head_bytes: usize) -> hyper::server::conn::http2::Builder<TokioExecutor> {
     let mut builder = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
     builder
-        .timer(TokioTimer::new())
+        .timer(Timer)
         .max_concurrent_streams(config.max_concurrent_streams)
         .initial_stream_window_size(config.stream_window_bytes)
         .initial_connection_window_size(config.connection_window_bytes())
@@ -99,7 +100,7 @@ impl StreamCounts {
     async fn idle(&self, timeout: Duration) {
         loop {
             let begun = self.begun.load(Ordering::Relaxed);
-            tokio::time::sleep(timeout).await;
+            sleep(timeout).await;
             if self.open.load(Ordering::Relaxed) == 0 && self.begun.load(Ordering::Relaxed) == begun {
                 return;
             }

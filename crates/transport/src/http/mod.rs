@@ -8,6 +8,7 @@ pub(crate) mod http2;
 pub(crate) mod mounted;
 pub(crate) mod permit;
 pub(crate) mod rewound;
+pub(crate) mod timer;
 pub(crate) mod upgrade;
 
 use std::convert::Infallible;
@@ -18,7 +19,7 @@ use bytes::Bytes;
 use http_body_util::{Either, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 use tower_service::Service;
 
@@ -26,6 +27,7 @@ use crate::connection::quota::QuotaExceeded;
 use crate::http::config::PREFACE;
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::Rewound;
+use crate::http::timer::Timer;
 use crate::http::upgrade::Placement;
 use crate::id::WorkerId;
 use crate::mount::refusal::refuse;
@@ -109,7 +111,7 @@ impl<S> Http<S> {
         });
         let io = TokioIo::new(Rewound::new(early, stream));
         let mut builder = hyper::server::conn::http1::Builder::new();
-        builder.timer(TokioTimer::new()).half_close(half_close);
+        builder.timer(Timer).half_close(half_close);
         let connection = builder.serve_connection(io, answer).with_upgrades();
         let mut connection = std::pin::pin!(connection);
         tokio::select! {

@@ -114,7 +114,7 @@ where
     let (peer_addr, counted_for) = (request.peer_addr, request.counted_for);
     let within = server.config.handshake_timeout;
     let request_head = server.note_request(&request);
-    let decision = tokio::time::timeout(within, decide(ask(&mount, request, &server.config.redaction)));
+    let decision = crate::clock::timeout(within, decide(ask(&mount, request, &server.config.redaction)));
     let respond = |response: http::Response<Bytes>| {
         server.note_refusal(request_head.as_deref(), &response);
         response.map(ResponseBody::new)

@@ -15,8 +15,8 @@ use http_body::{Frame, SizeHint};
 use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use tokio::runtime::Handle;
-use tokio::time::timeout;
 
+use crate::clock::timeout;
 use crate::mount::Request;
 
 /// How long the rest of an unread body is discarded, and how long it may pause meanwhile.

@@ -17,12 +17,13 @@ use tokio::time::Sleep;
 use crate::clock;
 use crate::config::MAX_SPIN;
 use crate::connection::Phase;
-use crate::connection::deadlines::DeadlineQueue;
+use crate::connection::deadlines::{DeadlineQueue, Tick};
 use crate::connection::timers::End;
 use crate::connection::turn_state::TurnState;
 use crate::id::WorkerId;
 use crate::server::accepting::{Acceptors, is_listener};
 use crate::server::handshake::{self, Handshakes};
+use crate::server::pauses::Pauses;
 use crate::server::publisher::Publisher;
 use crate::server::shutdown::{Order, Shutdown};
 use crate::server::spin::Spin;
@@ -51,6 +52,8 @@ pub(crate) struct EventLoop {
     inbox: Inbox,
     publisher: Publisher,
     shutdown: Rc<Shutdown>,
+    /// `None` for the worker of a test, whose clock jumps.
+    pub(crate) pauses: Option<Pauses>,
 }
 
 /// Waiting for something to do.
@@ -74,6 +77,7 @@ impl EventLoop {
             turn,
             handshakes,
             publisher: Publisher::default(),
+            pauses: Some(Pauses::new(clock::now())),
         })
     }
 
@@ -120,7 +124,11 @@ impl EventLoop {
             self.shutdown.next(),
             self.publisher.next(&self.turn),
         ];
-        let next = deadlines.into_iter().flatten().min().map(tokio::time::Instant::from_std);
+        let next = deadlines.into_iter().flatten().min();
+        if let Some(pauses) = &mut self.pauses {
+            pauses.note_sleep(next);
+        }
+        let next = next.map(tokio::time::Instant::from_std);
         // Resetting the timer costs more than this comparison.
         if let Some(next) = next.filter(|next| *next != alarm.deadline()) {
             alarm.as_mut().reset(next);
@@ -162,6 +170,9 @@ impl EventLoop {
         let _in_turn = InTurn::enter(&self.inbox);
         self.turn.watchdog.begin();
         let begun = clock::now();
+        if let Some(pauses) = &self.pauses {
+            self.turn.state.deadlines.skip(pauses.begin_batch(begun));
+        }
         self.turn.state.deadlines.now = self.turn.state.deadlines.tick(begun);
         while let Some(command) = self.turn.inbox.take_of_batch() {
             self.turn.apply(command);
@@ -179,7 +190,11 @@ impl EventLoop {
         self.turn.watchdog.note(Activity::Other, 0);
         self.turn.flush(WRITES_PER_BATCH);
         self.turn.carry_out();
-        let spent = clock::now().saturating_duration_since(begun);
+        let ended = clock::now();
+        if let Some(pauses) = &mut self.pauses {
+            self.turn.state.deadlines.skip(pauses.end_batch(begun, ended));
+        }
+        let spent = ended.saturating_duration_since(begun);
         if spent > SLOW_BATCH {
             self.note_slow_batch(spent);
         }
@@ -318,6 +333,7 @@ impl EventLoop {
     fn handle_deadlines(&mut self) {
         while let Some((tick, indices)) = self.turn.state.deadlines.take_due() {
             for index in indices {
+                self.read_before_timeout(index, tick);
                 let Some(mut connection) = self.turn.connection(index) else { continue };
                 let Some(is_over) = connection.take_due(tick) else { continue };
                 if is_over && matches!(connection.phase, Phase::Preamble | Phase::Head | Phase::Deciding) {
@@ -336,6 +352,18 @@ impl EventLoop {
             }
         }
         self.turn.carry_out();
+    }
+
+    /// Reads a connection that is about to time out. Its input may have arrived without an event so far, or the event may
+    /// wait behind those of a full batch.
+    fn read_before_timeout(&mut self, index: u32, tick: Tick) {
+        if let Some(mut connection) = self.turn.connection(index)
+            && connection.is_timing_out(tick)
+            && connection.may_read()
+        {
+            connection.readable = true;
+            self.take_turn(index);
+        }
     }
 
     /// Closes connections if the server shuts down.

@@ -46,7 +46,9 @@ impl Server {
         };
         let handshakes = Handshakes { server: server.clone(), serve_http: Box::new(|_, _, _, _| {}) };
         let worker = EventLoop::new(id, handshakes, Vec::new(), (receiver, Watchdog::default()));
-        let run = worker.map_err(Error::Worker)?.run();
+        let mut worker = worker.map_err(Error::Worker)?;
+        worker.pauses = None;
+        let run = worker.run();
         let run = async move {
             let _done = done;
             run.await

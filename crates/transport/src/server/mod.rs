@@ -9,6 +9,7 @@ pub(crate) mod listener;
 #[cfg(feature = "testing")]
 pub(crate) mod local;
 pub(crate) mod opening;
+pub(crate) mod pauses;
 pub(crate) mod publisher;
 pub(crate) mod reports;
 pub(crate) mod running;

@@ -1,0 +1,73 @@
+//! Finds the times in which a worker did not run: its process was stopped, its virtual machine was moved, or a callback
+//! blocked it. They must not count towards the deadlines of connections, because peers cannot answer what the server
+//! has not sent, and the server has not read what they have sent.
+
+use std::time::{Duration, Instant};
+
+use crate::clock::MAX_RESPITE;
+
+/// A busy worker may be this late, or take this long for a batch. Only more is a pause.
+const MAX_DELAY: Duration = Duration::from_millis(200);
+
+/// When a worker should run. Its methods return how much of the time since the last call must not count.
+#[derive(Clone, Copy)]
+pub(crate) struct Pauses {
+    /// The end of the last batch.
+    ended: Instant,
+    /// When the next batch should begin at the latest; `None` if the worker sleeps until something happens.
+    expected: Option<Instant>,
+}
+
+impl Pauses {
+    pub(crate) fn new(now: Instant) -> Self {
+        Self { ended: now, expected: None }
+    }
+
+    /// The worker sleeps until `alarm`, or until something happens.
+    pub(crate) fn note_sleep(&mut self, alarm: Option<Instant>) {
+        self.expected = alarm.map(|alarm| alarm.max(self.ended));
+    }
+
+    /// A batch begins. After a pause, the deadline that the worker has slept for is a little while away again.
+    pub(crate) fn begin_batch(&self, now: Instant) -> Duration {
+        let late = self.expected.map_or(Duration::ZERO, |expected| now.saturating_duration_since(expected));
+        if late <= MAX_DELAY {
+            return Duration::ZERO;
+        }
+        // Without sleep in between, some time counts, so that deadlines come even if the worker is always late.
+        (late + late.min(MAX_RESPITE)).min(now.saturating_duration_since(self.ended) - MAX_DELAY)
+    }
+
+    /// A batch that began at `begun` has ended.
+    pub(crate) fn end_batch(&mut self, begun: Instant, now: Instant) -> Duration {
+        *self = Self { ended: now, expected: Some(now) };
+        now.saturating_duration_since(begun).saturating_sub(MAX_DELAY)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_time_beyond_a_small_delay_is_skipped() {
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        for (alarm, woken, skipped) in [
+            (Some(60_000), 10, 0),
+            (Some(60_000), 60_200, 0),
+            (Some(60_000), 60_300, 600),
+            (Some(60_000), 100_000, 41_000),
+            (Some(100), 5_000, 4_800),
+            (None, 100_000, 0),
+        ] {
+            let mut pauses = Pauses::new(start);
+            pauses.note_sleep(alarm.map(at));
+            assert_eq!(pauses.begin_batch(at(woken)).as_millis(), skipped, "alarm at {alarm:?}, woken at {woken}");
+        }
+        let mut pauses = Pauses::new(start);
+        assert_eq!(pauses.end_batch(start, at(200)), Duration::ZERO);
+        assert_eq!(pauses.end_batch(at(200), at(5_000)).as_millis(), 4_600, "a pause in a batch");
+        assert_eq!(pauses.begin_batch(at(6_000)).as_millis(), 800, "a pause between two batches");
+    }
+}
