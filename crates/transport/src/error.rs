@@ -44,6 +44,9 @@ pub enum Error {
         /// What is wrong with it.
         why: &'static str,
     },
+    /// The operating system refuses a handler for Ctrl-C or SIGTERM.
+    #[error("cannot catch signals: {0}")]
+    Signals(#[source] io::Error),
 }
 
 /// `main` prints the error that it returns with `Debug`. So these types print a sentence that includes the causes.

@@ -105,6 +105,7 @@ pub use crate::stream::memory_limits::MemoryLimits;
 pub use crate::system::{Signal, Signals};
 pub use crate::websocket::{Incoming, WebSocket};
 pub use crate::worker::inbox::Workers;
+pub use crate::worker::task_guard::TaskGuard;
 pub use crate::worker::turn::Turn;
 pub use ::http::StatusCode;
 pub use wingbeat_websocket::deflate::{Compression, DeflateBudget, DeflateConfig, DeflateParams};

@@ -196,8 +196,8 @@ where
         (self.messages, self.closed) = (Some(sender), Some(closed_sender));
         let subprotocol = cx.subprotocol().map(Box::from);
         let handle = cx.handle();
+        let guard = TaskGuard::new(&handle.inbox);
         let serving = serve(WebSocket { handle, messages, closed, stage: Stage::Open(None), subprotocol });
-        let guard = TaskGuard::new(cx.turn());
         // An `async` block would have room for the application's future twice: as a capture, and while it is awaited.
         tokio::spawn(serving.map(|()| drop(guard)));
     }

@@ -1,16 +1,19 @@
 //! Runs a callback that has to wait as a task, with its time limits. The multiplexer gets exactly one report about each
 //! task, however it ends: without it, the topic would stay busy forever.
 
+use std::collections::VecDeque;
+use std::future::{pending, ready};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
-use wingbeat_transport::ConnectionHandle;
+use wingbeat_phoenix::MessageBuf;
+use wingbeat_transport::{ConnectionHandle, timeout};
 
 use super::actor::{Activation, Done};
 use super::command::ChannelCommand;
+use super::grace::Grace;
 use crate::callback::{discard, poll_once};
 use crate::reason::Reason;
 
@@ -31,8 +34,19 @@ pub(crate) struct Finished {
     /// `None` if the task was dropped before it ended.
     done: Option<Done>,
     /// Receives the reason if the callback has to end. The reason may come after the callback has ended.
-    cancelled: oneshot::Receiver<Reason>,
-    grace: Duration,
+    cancelled: oneshot::Receiver<Cancel>,
+    /// Its guard makes a shutdown wait until the report is handled.
+    grace: Grace,
+}
+
+/// Why a channel has to end, and the client's events that it should handle before.
+struct Cancel {
+    reason: Reason,
+    events: VecDeque<MessageBuf>,
+}
+
+impl Cancel {
+    const CLOSED: Self = Self { reason: Reason::Closed, events: VecDeque::new() };
 }
 
 impl Finished {
@@ -44,9 +58,11 @@ impl Finished {
 /// If the connection is closed, nobody takes the channel out of the report, so it is terminated here.
 impl Drop for Finished {
     fn drop(&mut self) {
-        if let Some(actor) = self.done.take().and_then(Done::into_actor) {
-            let reason = self.cancelled.try_recv().unwrap_or(Reason::Closed);
-            detach(actor.terminate(reason), self.grace);
+        let Some(done) = self.done.take().filter(|done| !matches!(done, Done::Terminated)) else { return };
+        let (cancel, grace) = (self.cancelled.try_recv().unwrap_or(Cancel::CLOSED), self.grace.clone());
+        let mut ending = Box::pin(async move { end(Box::pin(ready(done)), cancel, &grace).await });
+        if poll_once(&mut ending).is_pending() {
+            self.grace.guard.clone().spawn(ending);
         }
     }
 }
@@ -69,34 +85,25 @@ impl Drop for Report {
 
 /// A waiting callback that runs as a task. Dropping this ends the callback in the same way as a closed connection.
 pub(crate) struct Task {
-    cancel: Option<oneshot::Sender<Reason>>,
+    cancel: Option<oneshot::Sender<Cancel>>,
     is_dismissed: Arc<AtomicBool>,
 }
 
-/// The time limits of a waiting callback.
-#[derive(Clone, Copy)]
-pub(crate) struct TimeLimits {
-    /// From the start; `None` for no limit.
-    pub(crate) limit: Option<Duration>,
-    /// From when it is told to end.
-    pub(crate) grace: Duration,
-}
-
 impl Task {
-    /// Continues `activation` as a task that reports to `connection`.
+    /// Continues `activation` as a task that reports to the channel's connection. It may take `limit` from now on.
     pub(crate) fn spawn(
         activation: Activation,
-        instance: u32,
-        connection: ConnectionHandle,
-        limits: TimeLimits,
+        (connection, instance): (ConnectionHandle, u32),
+        limit: Option<Duration>,
+        grace: Grace,
     ) -> Self {
         let (cancel, cancelled) = oneshot::channel();
-        let finished = Finished { instance, done: None, cancelled, grace: limits.grace };
-        let mut report = Report { connection, finished: Some(finished) };
+        let guard = grace.guard.clone();
+        let mut report = Report { connection, finished: Some(Finished { instance, done: None, cancelled, grace }) };
         let is_dismissed = Arc::<AtomicBool>::default();
-        tokio::spawn(IS_DISMISSED.scope(is_dismissed.clone(), async move {
+        guard.spawn(IS_DISMISSED.scope(is_dismissed.clone(), async move {
             if let Some(finished) = &mut report.finished {
-                finished.done = Some(run(activation, &mut finished.cancelled, limits).await);
+                finished.done = Some(run(activation, &mut finished.cancelled, limit, &finished.grace).await);
             }
         }));
         Self { cancel: Some(cancel), is_dismissed }
@@ -110,47 +117,47 @@ impl Task {
     /// Tells the callback to end within its grace period, then terminates the channel with `reason`. The task then
     /// reports `Terminated`.
     pub(crate) fn cancel(&mut self, reason: Reason) {
+        self.cancel_after(VecDeque::new(), reason);
+    }
+
+    /// As [`cancel`](Self::cancel), but the channel also handles `events` within its grace period.
+    pub(crate) fn cancel_after(&mut self, events: VecDeque<MessageBuf>, reason: Reason) {
         if let Some(cancel) = self.cancel.take() {
-            let _ = cancel.send(reason);
+            let _ = cancel.send(Cancel { reason, events });
         }
     }
 }
 
-async fn run(mut activation: Activation, cancelled: &mut oneshot::Receiver<Reason>, limits: TimeLimits) -> Done {
-    let limit = async {
-        match limits.limit {
-            Some(limit) => sleep(limit).await,
-            None => std::future::pending().await,
-        }
+async fn run(
+    mut activation: Activation,
+    cancelled: &mut oneshot::Receiver<Cancel>,
+    limit: Option<Duration>,
+    grace: &Grace,
+) -> Done {
+    let too_late = async {
+        let Some(limit) = limit else { return pending().await };
+        let _ = timeout(limit, pending::<()>()).await;
+        limit
     };
-    let reason = tokio::select! {
+    let cancel = tokio::select! {
         biased;
         done = &mut activation => return done,
-        reason = cancelled => reason.unwrap_or(Reason::Closed),
-        () = limit => {
+        cancel = cancelled => cancel.unwrap_or(Cancel::CLOSED),
+        limit = too_late => {
+            grace.log_cancelled(limit);
             discard(activation);
             return Done::JoinTimedOut;
         }
     };
-    if let Some(actor) = run_within(activation, limits.grace).await.and_then(Done::into_actor) {
-        // `terminate` knows the reason, so it may push its last words.
-        IS_DISMISSED.scope(Arc::default(), run_within(actor.terminate(reason), limits.grace)).await;
-    }
+    // Few callbacks get here, so the others need no room for this future.
+    Box::pin(end(activation, cancel, grace)).await;
     Done::Terminated
 }
 
-/// Lets a callback run for at most `grace`, then drops it at its `await`.
-pub(crate) async fn run_within(mut activation: Activation, grace: Duration) -> Option<Done> {
-    let done = timeout(grace, &mut activation).await.ok();
-    discard(activation);
-    done
-}
-
-/// Runs the last callback of a channel, without waiting for it. Returns whether it still runs.
-pub(crate) fn detach(mut terminate: Activation, grace: Duration) -> bool {
-    let is_running = poll_once(&mut terminate).is_pending();
-    if is_running && let Ok(runtime) = tokio::runtime::Handle::try_current() {
-        runtime.spawn(run_within(terminate, grace));
+/// Lets the channel finish its work, and terminates it.
+async fn end(activation: Activation, Cancel { reason, events }: Cancel, grace: &Grace) {
+    if let Some(actor) = grace.run_with(activation, events).await.and_then(Done::into_actor) {
+        // `terminate` knows the reason, so it may push its last words.
+        IS_DISMISSED.scope(Arc::default(), grace.run(actor.terminate(reason))).await;
     }
-    is_running
 }

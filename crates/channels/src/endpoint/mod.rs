@@ -15,7 +15,7 @@ use wingbeat_phoenix::TopicPattern;
 #[cfg(feature = "testing")]
 use wingbeat_transport::LocalWorker;
 pub use wingbeat_transport::Running;
-use wingbeat_transport::{Accept, HttpService, Mounted, Request, Server, SocketOptions};
+use wingbeat_transport::{Accept, Drain, HttpService, Mounted, Request, Server, SocketOptions};
 
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
@@ -289,14 +289,10 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// ```no_run
     /// # async fn example<S: wingbeat_channels::Socket<State = ()>>() -> Result<(), Box<dyn std::error::Error>> {
     /// # use wingbeat_channels::{Config, Endpoint};
-    /// # use wingbeat_transport::CloseCode;
-    /// # use std::time::Duration;
+    /// # use wingbeat_transport::Drain;
     /// let (sockets, running) = Endpoint::new(Config::from_env()?).socket::<S>("/socket").router()?;
     /// let app = axum::Router::new().merge(sockets);
-    /// let stopped = async {
-    ///     // .. when it is time:
-    ///     running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::from_secs(10)).await;
-    /// };
+    /// let stopped = running.drain_at_signal(Drain::default())?;
     /// let listener = tokio::net::TcpListener::bind("127.0.0.1:4000").await?;
     /// axum::serve(listener, app).with_graceful_shutdown(stopped).await?;
     /// # Ok(())
@@ -343,7 +339,29 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         Ok(())
     }
 
-    /// Serves until the process ends. To get the address or to shut down, use [`start`](Self::start).
+    /// Serves until Ctrl-C or SIGTERM. Then it [drains](Running::drain) for up to 30 s, which lets callbacks and
+    /// [tasks](EndpointHandle::spawn) finish, and [flushes](EndpointHandle::flush). A second signal ends the drain at
+    /// once. To get the address or to choose the time, use [`start`](Self::start) and [`Running::drain_at_signal`].
+    ///
+    /// # Errors
+    /// As [`start`](Self::start), or the operating system refuses a handler for the signals.
+    pub async fn serve_until_signal<S, B>(self, app: S) -> Result<(), Error>
+    where
+        S: HttpService<B>,
+        B: http_body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
+    {
+        let handle = self.handle();
+        let running = self.start(app)?;
+        let address = running.local_addr();
+        let drained = running.drain_at_signal(Drain::default())?;
+        tracing::info!(%address, "listening");
+        drained.await;
+        handle.flush().await;
+        Ok(())
+    }
+
+    /// Serves until the process ends. A signal ends it in the middle of its callbacks, so prefer
+    /// [`serve_until_signal`](Self::serve_until_signal).
     ///
     /// # Errors
     /// As [`start`](Self::start).

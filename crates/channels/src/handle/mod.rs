@@ -2,11 +2,13 @@
 //! an adapter to other nodes stops only when the last one is dropped.
 
 mod listing;
+mod tasks;
 
 use std::sync::Arc;
 
 use listing::Listing;
 pub use listing::{ChannelStatus, ListedChannel, ListedSocket};
+use tasks::Tasks;
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::{ConnectionId, Workers};
 
@@ -39,13 +41,14 @@ struct Inner {
     presence: Arc<Service>,
     tokens: Tokens,
     listing: Listing,
+    tasks: Tasks,
 }
 
 impl EndpointHandle {
     pub(crate) fn new(tokens: Tokens, telemetry: Telemetry) -> Self {
         let pubsub = Arc::new(PubSub::new(Arc::new(telemetry)));
         let presence = Arc::new(Service::new(pubsub.clone()));
-        Self(Arc::new(Inner { pubsub, presence, tokens, listing: Listing::default() }))
+        Self(Arc::new(Inner { pubsub, presence, tokens, listing: Listing::default(), tasks: Tasks::default() }))
     }
 
     pub(crate) fn telemetry(&self) -> &Arc<Telemetry> {
@@ -75,6 +78,15 @@ impl EndpointHandle {
         self.pubsub().workers()
     }
 
+    /// Starts a task that a [drain](crate::Running::drain) or shutdown waits for, such as a write to a database. If
+    /// their time is over first, the task is cancelled at its `await`, and a warning counts it.
+    ///
+    /// The task runs on the caller's tokio runtime, or on a worker if the caller has none. Before the endpoint has
+    /// started, it waits for that. A task that loops must end at [`Workers::closed`], or each drain takes its whole time.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.0.tasks.spawn(task, self.pubsub());
+    }
+
     /// Statistics of the endpoint's sockets and channels.
     pub fn stats(&self) -> ChannelStats {
         self.telemetry().stats()
@@ -88,6 +100,8 @@ impl EndpointHandle {
     /// nodes.
     pub(crate) fn serve_from(&self, workers: &Workers) {
         self.pubsub().start(workers);
+        self.0.tasks.start(workers);
+        self.0.presence.flush_at_shutdown(workers);
         self.0.presence.follow();
         self.0.pubsub.answer_surveys();
         #[cfg(feature = "metrics")]

@@ -84,7 +84,7 @@ impl<S: Socket> OpenSocket<S> {
             Poll::Pending => {
                 let instance = join.instance;
                 let activity = Activity::Handling(join, message_ref.map(Ref::to_buf));
-                let mut busy = self.continue_as_task(instance, activity, activation, None);
+                let mut busy = self.continue_as_task((&self.slots[index].topic, instance), activity, activation, None);
                 busy.callback_bytes = message.map_or(0, |(_, bytes)| bytes);
                 self.slots[index].stage = Stage::Busy(busy);
             }

@@ -123,8 +123,9 @@ impl<S: Socket> OpenSocket<S> {
         self.hide_if_dismissed(&self.slots[index].topic, join.instance, &reason);
         let limit = Some(self.client.mounted.options.shutdown_grace);
         let ending = Ending { reason, error_to: Some(join.join_ref) };
+        let channel = (&self.slots[index].topic, join.instance);
         self.slots[index].stage =
-            Stage::Busy(self.continue_as_task(join.instance, Activity::Ending(ending), terminating, limit));
+            Stage::Busy(self.continue_as_task(channel, Activity::Ending(ending), terminating, limit));
     }
 
     /// Sends `phx_error` and frees the topic.
@@ -149,8 +150,9 @@ impl<S: Socket> OpenSocket<S> {
                 _ => Reason::Duplicate,
             };
             let limit = Some(self.client.mounted.options.shutdown_grace);
+            let channel = (&self.slots[index].topic, instance);
             self.slots[index].stage =
-                Stage::Busy(self.continue_as_task(instance, activity, actor.terminate(reason), limit));
+                Stage::Busy(self.continue_as_task(channel, activity, actor.terminate(reason), limit));
             return;
         }
         match activity {

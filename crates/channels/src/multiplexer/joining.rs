@@ -11,7 +11,7 @@ use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Activity, Busy, JoinRef, Joining, Stage};
 use crate::callback::poll_once;
-use crate::channel::{Activation, Actor, Done, JoinRequest, Task, TimeLimits, detach, run_within};
+use crate::channel::{Activation, Actor, Done, Grace, JoinRequest, Task};
 use crate::history::Progress;
 use crate::pubsub::{Member, MemberId, Registry};
 use crate::reason::Reason;
@@ -92,7 +92,7 @@ impl<S: Socket> OpenSocket<S> {
             Poll::Ready(done) => self.settle_join(topic, joining, done, cx),
             Poll::Pending => {
                 let limit = Some(self.client.mounted.options.join_timeout);
-                let mut busy = self.continue_as_task(instance, Activity::Joining(joining), activation, limit);
+                let mut busy = self.continue_as_task((&topic, instance), Activity::Joining(joining), activation, limit);
                 busy.callback_bytes = message.len();
                 self.slots.push(topic, Stage::Busy(busy));
             }
@@ -111,14 +111,29 @@ impl<S: Socket> OpenSocket<S> {
     /// Continues a waiting callback as a task.
     pub(super) fn continue_as_task(
         &self,
-        instance: u32,
+        (topic, instance): (&Topic, u32),
         activity: Activity,
         activation: Activation,
         limit: Option<std::time::Duration>,
     ) -> Box<Busy> {
-        let limits = TimeLimits { limit, grace: self.client.mounted.options.shutdown_grace };
-        let task = Task::spawn(activation, instance, self.client.connection.clone(), limits);
+        let task = Task::spawn(activation, (self.client.connection.clone(), instance), limit, self.grace(topic));
         Box::new(Busy { instance, activity, task, mailbox: Mailbox::default(), callback_bytes: 0 })
+    }
+
+    /// The grace period of a channel whose callback waits. A shutdown waits while it exists.
+    fn grace(&self, topic: &Topic) -> Grace {
+        let workers = self.client.endpoint().handle.workers().expect("a channel runs on a worker");
+        let guard = workers.task_guard(self.client.connection.id().worker());
+        Grace { period: self.client.mounted.options.shutdown_grace, topic: topic.clone(), guard }
+    }
+
+    /// Runs the last callback of a channel, without waiting for it. Returns whether it still runs.
+    pub(super) fn detach(&self, topic: &Topic, mut terminating: Activation) -> bool {
+        let is_running = poll_once(&mut terminating).is_pending();
+        if is_running {
+            self.grace(topic).detach(terminating, ());
+        }
+        is_running
     }
 
     /// Handles the result of `join`. The reply is sent first, then the channel becomes a member, so that no broadcast
@@ -150,7 +165,7 @@ impl<S: Socket> OpenSocket<S> {
             let _ = self.try_send(&answer("error", Refusal::reason("join crashed").payload()), cx);
             if let Some(actor) = actor.take() {
                 self.client.tally().joins_crashed.increment();
-                detach(actor.terminate(Reason::Crashed), self.client.mounted.options.shutdown_grace);
+                self.detach(&topic, actor.terminate(Reason::Crashed));
             }
         }
         if let Some(actor) = actor {
@@ -187,7 +202,8 @@ impl<S: Socket> OpenSocket<S> {
         }
         let activity = Activity::Replacing { old: join.join_ref, join: message.to_buf() };
         let limit = Some(self.client.mounted.options.shutdown_grace);
-        self.slots[index].stage = Stage::Busy(self.continue_as_task(join.instance, activity, terminating, limit));
+        let busy = self.continue_as_task((&self.slots[index].topic, join.instance), activity, terminating, limit);
+        self.slots[index].stage = Stage::Busy(busy);
     }
 
     /// Handles a second join while a callback waits. The callback may continue for the grace period. Messages that
@@ -235,11 +251,7 @@ impl<S: Socket> OpenSocket<S> {
         if poll_once(&mut terminating).is_pending() {
             self.hide_if_dismissed(&slot.topic, join.instance, &reason);
             let token = self.rare().ending.get_or_insert_default().clone();
-            let grace = self.client.mounted.options.shutdown_grace;
-            tokio::spawn(async move {
-                run_within(terminating, grace).await;
-                drop(token);
-            });
+            self.grace(&slot.topic).detach(terminating, token);
         }
     }
 

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use wingbeat_phoenix::{Message, MessageBuf, Topic, events};
+use wingbeat_phoenix::{Message, MessageBuf, Ref, Topic, events};
 
 use crate::channel::{FiredAlarm, Info};
 use crate::pubsub::Intercepted;
@@ -113,6 +113,19 @@ impl Mailbox {
             }
         }
         joins
+    }
+
+    /// Removes all items. Returns the client's messages before its next join or leave whose `join_ref` is current.
+    pub(super) fn take_events(&mut self, is_current: impl Fn(&Ref<'_>) -> bool) -> VecDeque<MessageBuf> {
+        let messages = std::mem::take(self).items.into_iter().filter_map(|item| match item {
+            MailboxItem::Message(message) => Some(message),
+            MailboxItem::Notification(..) => None,
+        });
+        messages
+            .take_while(|message| !is(message, events::JOIN))
+            .filter(|message| is_current(&message.to_message("").join_ref))
+            .take_while(|message| !is(message, events::LEAVE))
+            .collect()
     }
 
     /// Adds an item without checking the limits.

@@ -33,7 +33,7 @@ use std::time::Instant;
 
 use admission::Admission;
 use mailbox::Notification;
-use open_socket::OpenSocket;
+use open_socket::{OpenSocket, Queued};
 use wingbeat_phoenix::DecodeError;
 use wingbeat_transport::{self as transport, Closed, Handler};
 use wingbeat_websocket::CloseCode;
@@ -216,7 +216,7 @@ impl<S: Socket> Multiplexer<S> {
         let Phase::Open(open) = &mut self.phase else { return };
         cx.close(code, reason);
         open.count_dropped(cx);
-        open.end(&Reason::Closed, cx);
+        open.end(&Reason::Closed, Queued::Drop, cx);
         self.phase = Phase::Closed(Some(open.client.telemetry().clone()));
     }
 }

@@ -2,6 +2,7 @@
 //! callback, and ends all channels when the connection ends. There may be millions of idle clients, so state that few
 //! of them need belongs in [`RareState`].
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use wingbeat_phoenix::{EncodeError, Message, Outgoing, Payload, Ref, Topic, events};
@@ -12,7 +13,6 @@ use super::AcceptedClient;
 use super::joining::is_too_long;
 use super::mailbox::{Mailbox, MailboxItem};
 use super::slots::{Activity, Slots, Stage};
-use crate::channel::detach;
 use crate::limits::{Bucket, Buckets, CountedConnection};
 use crate::pubsub::{Dismissals, Lane, Member, MemberId, MemberIndex, Registry, SOCKET};
 use crate::reason::Reason;
@@ -47,6 +47,15 @@ pub(super) struct RareState {
 
 /// There may be millions of idle clients, so the size matters.
 const _: () = assert!(size_of::<Option<MemberIndex>>() == 4);
+
+/// What becomes of the events that wait in mailboxes when the connection ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Queued {
+    /// The channels handle them before they terminate, as in Phoenix.
+    Handle,
+    /// The client was logged out, or has broken a rule.
+    Drop,
+}
 
 impl<S: Socket> OpenSocket<S> {
     pub(super) fn new(accepted: AcceptedClient<S>, cx: &mut transport::Context<'_>) -> Self {
@@ -156,18 +165,19 @@ impl<S: Socket> OpenSocket<S> {
             (_, true) => Reason::Inactive,
             _ => Reason::Closed,
         };
-        self.end(&reason, cx);
+        let has_misbehaved = matches!(closed.cause, Cause::Protocol | Cause::Encoding | Cause::TooBig);
+        let queued = if has_misbehaved || self.client.is_logged_out() { Queued::Drop } else { Queued::Handle };
+        self.end(&reason, queued, cx);
     }
 
     /// Ends every channel, because the connection is closed or about to be.
-    pub(super) fn end(&mut self, reason: &Reason, cx: &mut transport::Context<'_>) {
+    pub(super) fn end(&mut self, reason: &Reason, queued: Queued, cx: &mut transport::Context<'_>) {
         let registry = cx.turn().local::<Registry>();
         cx.turn().local::<Dismissals>().forget(self.client.connection.id());
         let id = self.client.id.as_deref().map(Topic::from);
         if let (Some(id), Some(member_index)) = (id, self.member_index.take()) {
             registry.unsubscribe(&id, member_index);
         }
-        let grace = self.client.mounted.options.shutdown_grace;
         for slot in self.slots.drain() {
             match slot.stage {
                 Stage::Raw(join, raw) => {
@@ -177,7 +187,7 @@ impl<S: Socket> OpenSocket<S> {
                 }
                 Stage::Idle(join, actor) => {
                     self.leave_topic(&slot.topic, &join, cx);
-                    if detach(actor.terminate(reason.clone()), grace) {
+                    if self.detach(&slot.topic, actor.terminate(reason.clone())) {
                         self.hide_if_dismissed(&slot.topic, join.instance, reason);
                     }
                 }
@@ -186,7 +196,8 @@ impl<S: Socket> OpenSocket<S> {
                         self.leave_topic(&slot.topic, join, cx);
                     }
                     self.hide_if_dismissed(&slot.topic, busy.instance, reason);
-                    busy.task.cancel(reason.clone());
+                    let events = if queued == Queued::Handle { busy.take_events() } else { VecDeque::new() };
+                    busy.task.cancel_after(events, reason.clone());
                 }
                 Stage::Vacant => {}
             }

@@ -3,6 +3,7 @@
 //! Whoever [takes](Slots::take) a stage out of its slot must put one back or remove the slot. A slot that stays vacant
 //! ignores all further messages of its topic, joins included.
 
+use std::collections::VecDeque;
 use std::ops::{Index, IndexMut};
 
 use wingbeat_phoenix::{MessageBuf, Ref, RefBuf, Topic};
@@ -91,6 +92,18 @@ pub(super) struct Busy {
     pub(super) mailbox: Mailbox,
     /// The size of the client's message that the callback handles, in bytes.
     pub(super) callback_bytes: usize,
+}
+
+impl Busy {
+    /// Empties the mailbox, and returns the client's events for this channel.
+    pub(super) fn take_events(&mut self) -> VecDeque<MessageBuf> {
+        match &self.activity {
+            Activity::Joining(Joining { join_ref, .. }) | Activity::Handling(ActiveJoin { join_ref, .. }, _) => {
+                self.mailbox.take_events(|given| given.is_null() || join_ref.is_given(given))
+            }
+            Activity::Ending(_) | Activity::Replacing { .. } => VecDeque::new(),
+        }
+    }
 }
 
 /// The purpose of the task, and the data for the step after it.

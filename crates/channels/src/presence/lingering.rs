@@ -51,6 +51,11 @@ impl Lingering {
         kept.into_iter().map(|(_, owner)| owner)
     }
 
+    /// All presences, with their owners.
+    pub(super) fn into_all(self) -> impl Iterator<Item = (Key, u64)> {
+        self.by_key.into_iter().flat_map(|(key, kept)| kept.into_iter().map(move |(_, owner)| (key.clone(), owner)))
+    }
+
     /// Removes one presence that has ended at `now`.
     pub(super) fn take_due(&mut self, now: Instant) -> Option<(Key, u64)> {
         self.next().filter(|next| *next <= now)?;

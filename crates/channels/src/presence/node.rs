@@ -5,6 +5,7 @@
 //! Without an adapter there is no task, and no data is kept for other nodes. Messages may be dropped at any time,
 //! because later heartbeats show what is missing.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -197,7 +198,8 @@ impl Node {
             if too_long > 0 {
                 tracing::error!(too_long, "presences are too long for the adapter: other nodes do not see them");
             }
-            if !diff.is_empty() {
+            // A shutdown waits for the trackers, so other nodes must not keep them busy.
+            if !diff.is_empty() && !service.is_ending.load(Ordering::Relaxed) {
                 topics = shard.handle_diff(diff, service.moment());
             }
             messages

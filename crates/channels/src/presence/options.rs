@@ -226,6 +226,10 @@ impl Rules {
         found.map_or(&self.default, |(_, rule)| rule).clone()
     }
 
+    pub(crate) fn has_consumers(&self) -> bool {
+        !self.declared.read().unwrap_or_else(PoisonError::into_inner).consumers.is_empty()
+    }
+
     /// The trackers of `topic`. Does not allocate if there are none.
     pub(crate) fn consumers(&self, topic: &str) -> Vec<Arc<Consumer>> {
         let declared = self.declared.read().unwrap_or_else(PoisonError::into_inner);

@@ -7,9 +7,11 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use tokio::time::Instant;
 use wingbeat_phoenix::{IntoPayload, Topic};
+use wingbeat_transport::Workers;
 
 use super::consumer::Consumer;
 use super::options::{PresenceMode, Rule};
@@ -43,6 +45,24 @@ impl Service {
     /// task.
     pub(super) fn publish(self: &Arc<Self>, index: usize, topic: Topic, call_site: CallSite) {
         Publisher { service: self.clone(), index, topic, is_done: false }.run(call_site);
+    }
+
+    /// Makes a shutdown wait until the trackers have got the last diffs. After the last connection, no window or
+    /// lingering delays them.
+    pub(crate) fn flush_at_shutdown(self: &Arc<Self>, workers: &Workers) {
+        if !self.rules.has_consumers() {
+            return;
+        }
+        let (service, workers) = (Arc::downgrade(self), workers.clone());
+        self.spawn_guarded(0, async move {
+            workers.closed().await;
+            let Some(service) = service.upgrade() else { return };
+            service.is_ending.store(true, Ordering::Relaxed);
+            for index in 0..service.shard_count() {
+                let topics = service.lock(index).stop_waiting(service.moment());
+                topics.iter().for_each(|topic| service.publish_now(index, topic, CallSite::Worker));
+            }
+        });
     }
 
     fn send(&self, topic: &Topic, event: &str, payload: impl IntoPayload) {
@@ -86,7 +106,7 @@ impl Publisher {
     /// Continues as a task on a worker.
     fn go_on(self, publishing: impl Future<Output = ()> + Send + 'static) {
         let (service, index) = (self.service.clone(), self.index);
-        service.spawn(index, async move {
+        service.spawn_guarded(index, async move {
             publishing.await;
             self.run(CallSite::Worker);
         });
@@ -124,7 +144,7 @@ fn notify_trackers(
 ) {
     for consumer in consumers.iter().filter(|_| !diff.is_empty()) {
         if let Some(task) = consumer.notify(diff, presences, rule.options.callback_timeout) {
-            service.spawn(index, task);
+            service.spawn_guarded(index, task);
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::fmt;
 use std::hash::{BuildHasher as _, RandomState};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use wingbeat_phoenix::{IntoPayload, Topic};
-use wingbeat_transport::{Turn, WorkerId};
+use wingbeat_transport::{TaskGuard, Turn, WorkerId};
 
 use super::clock::Replica;
 use super::delta::Key;
@@ -57,6 +57,8 @@ pub(crate) struct Service {
     pub(super) alive: watch::Sender<()>,
     /// The number of shards that do not have the presences of other nodes yet; `None` before the start.
     pub(super) greeting_shards: watch::Sender<Option<usize>>,
+    /// A shutdown has closed all connections, and waits for the trackers.
+    pub(super) is_ending: AtomicBool,
 }
 
 impl Service {
@@ -72,6 +74,7 @@ impl Service {
             replication: OnceLock::new(),
             alive: watch::Sender::new(()),
             greeting_shards: watch::Sender::new(None),
+            is_ending: AtomicBool::new(false),
         }
     }
 
@@ -111,7 +114,8 @@ impl Service {
     }
 
     pub(super) fn moment(&self) -> Moment<'_> {
-        Moment { now: Instant::now(), rules: &self.rules, can_wait: self.pubsub.workers().is_some() }
+        let can_wait = self.pubsub.workers().is_some() && !self.is_ending.load(Ordering::Relaxed);
+        Moment { now: Instant::now(), rules: &self.rules, can_wait }
     }
 
     /// Changes presences of one topic, and publishes the change now or later.
@@ -150,7 +154,12 @@ impl Service {
     fn publish_later(self: &Arc<Self>, index: usize, topic: &Topic, worker: WorkerId) {
         let later = {
             let (service, topic) = (self.clone(), topic.clone());
-            move |turn: &mut Turn| turn.run_later(move |_| service.publish_now(index, &topic, CallSite::Worker))
+            let guard = self.pubsub.workers().map(|workers| workers.task_guard(worker));
+            let publish = move |_: &mut Turn| {
+                service.publish_now(index, &topic, CallSite::Worker);
+                drop(guard);
+            };
+            move |turn: &mut Turn| turn.run_later(publish)
         };
         // There is one such job for a topic at most, so it need not count towards the limit of the worker's inbox.
         if self.pubsub.workers().is_none_or(|workers| workers.run_always(worker, later).is_err()) {
@@ -272,6 +281,15 @@ impl Service {
     /// topic or tracker, so they do not count towards the limit of the worker's inbox. Before there are workers, the
     /// task runs on the caller's runtime; without one it is dropped.
     pub(super) fn spawn(&self, index: usize, task: impl Future<Output = ()> + Send + 'static) {
+        self.start_task(index, task, |task, _| drop(tokio::spawn(task)));
+    }
+
+    /// As [`spawn`](Self::spawn), for a task that ends by itself. A shutdown waits for it.
+    pub(super) fn spawn_guarded(&self, index: usize, task: impl Future<Output = ()> + Send + 'static) {
+        self.start_task(index, task, |task, guard| guard.spawn(task));
+    }
+
+    fn start_task<F: Future<Output = ()> + Send + 'static>(&self, index: usize, task: F, spawn: fn(F, TaskGuard)) {
         let Some(workers) = self.pubsub.workers() else {
             if let Ok(runtime) = Handle::try_current() {
                 runtime.spawn(task);
@@ -279,8 +297,9 @@ impl Service {
             return;
         };
         let Some(worker) = workers.ids().nth(index % workers.len().max(1)) else { return };
+        let guard = workers.task_guard(worker);
         // A worker that has ended drops the task.
-        let _ = workers.run_always(worker, move |_| drop(tokio::spawn(task)));
+        let _ = workers.run_always(worker, move |_| spawn(task, guard));
     }
 }
 

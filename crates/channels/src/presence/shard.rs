@@ -210,6 +210,20 @@ impl Shard {
         }
     }
 
+    /// Ends the windows and the lingering presences of all topics with trackers. Returns these topics.
+    pub(super) fn stop_waiting(&mut self, moment: Moment<'_>) -> Vec<Topic> {
+        let tracked = self.active_topics.iter().filter(|(_, active)| !active.consumers.is_empty());
+        let topics: Vec<_> = tracked.map(|(topic, _)| topic.clone()).collect();
+        for topic in &topics {
+            let active = self.active_topic(topic, moment);
+            active.quiet_until = moment.now;
+            for (key, owner) in std::mem::take(&mut active.lingering).into_all() {
+                self.untrack(topic, owner, &key, false, moment);
+            }
+        }
+        topics
+    }
+
     /// All presences of a topic.
     pub(super) fn list(&mut self, topic: &Topic, moment: Moment<'_>) -> Presences {
         // An empty topic gets no entry. If it has one, its window must know of the list.

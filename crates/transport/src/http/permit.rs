@@ -5,19 +5,23 @@ use std::net::IpAddr;
 use crate::connection::quota::{ConnectionPermit, ConnectionQuota, QuotaExceeded};
 use crate::send_error::SendError;
 use crate::worker::inbox::{Command, Inbox};
+use crate::worker::task_guard::TaskGuard;
 use crate::worker::turn::Turn;
 
 /// Counts a connection that hyper serves. The worker does not end before this is dropped.
 pub(crate) struct HttpPermit {
     permit: Option<ConnectionPermit>,
     inbox: Inbox,
+    /// Keeps the other workers running, too: a request may broadcast.
+    _guard: TaskGuard,
 }
 
 impl HttpPermit {
     /// For a connection that the worker passes to hyper.
     pub(crate) fn new(permit: ConnectionPermit, turn: &mut Turn) -> Self {
         turn.state.stats.http_connections += 1;
-        Self { permit: Some(permit), inbox: turn.workers.inbox(turn.worker()).clone() }
+        let inbox = turn.workers.inbox(turn.worker()).clone();
+        Self { permit: Some(permit), _guard: TaskGuard::new(&inbox), inbox }
     }
 
     /// For a connection that a worker will take over. The worker does not end before that.
@@ -26,7 +30,7 @@ impl HttpPermit {
     /// The worker has ended.
     pub(crate) fn announce(inbox: Inbox) -> Result<Self, SendError> {
         inbox.post_always(Command::Run(Box::new(|turn| turn.state.stats.http_connections += 1)))?;
-        Ok(Self { permit: None, inbox })
+        Ok(Self { permit: None, _guard: TaskGuard::new(&inbox), inbox })
     }
 
     /// Takes out the permit for the WebSocket that the connection becomes, and counts it for `counted_for`. The worker

@@ -20,7 +20,8 @@ pub struct Drain {
     /// The average time between two batches. Default: 100 ms. Each time is random, from 0.5 to 1.5 times this value.
     pub interval: Duration,
     /// How long the whole drain may take. Default: 30 s. After half of this time, the server closes all remaining
-    /// connections at once. At the end, it drops those that have not closed.
+    /// connections at once. After three quarters, it ends the handlers of peers that have not answered. At the end, it
+    /// drops the connections that are left, cancels unfinished [tasks](crate::TaskGuard), and logs their number.
     pub within: Duration,
 }
 
@@ -68,7 +69,7 @@ pub struct DrainRound {
     pub worker: WorkerId,
     /// The number of connections in the batch.
     pub count: usize,
-    /// The number of connections that the worker had in this group at the beginning.
+    /// The number of connections that the worker had in this group at the beginning, or has closed so far if that is more.
     pub total: usize,
     /// The number of the batch, from 1.
     pub index: usize,

@@ -29,6 +29,7 @@ use crate::server::shutdown::{Order, Shutdown};
 use crate::server::spin::Spin;
 use crate::system::{Acceptor, Event, Events, Input};
 use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
+use crate::worker::task_guard::unfinished_tasks;
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::{Activity, Watchdog};
 
@@ -81,7 +82,7 @@ impl EventLoop {
         })
     }
 
-    /// Runs until the server shuts down, and the last connection has ended or the shutdown's time is over.
+    /// Runs until the server shuts down, and the last connection and task have ended or the shutdown's time is over.
     pub(crate) async fn run(mut self) -> io::Result<()> {
         self.turn.poller.start()?;
         let mut events = Events::with_capacity(EVENTS_PER_BATCH);
@@ -89,7 +90,7 @@ impl EventLoop {
         let mut spin = Spin::new(self.handshakes.server.config.spin.min(MAX_SPIN));
         // Publish once before the first event, so that all metrics exist.
         self.publisher.publish(&mut self.turn);
-        while !self.shutdown.is_done(|| self.is_empty()) {
+        while !self.shutdown.is_done(&self.turn) {
             events.clear();
             if !self.turn.has_work() {
                 let since = spin.is_on().then(Instant::now);
@@ -109,11 +110,16 @@ impl EventLoop {
         self.turn.for_each(|cx| cx.end(End::Lose));
         self.turn.carry_out();
         self.publisher.publish(&mut self.turn);
+        let cancelled = unfinished_tasks(std::slice::from_ref(&self.inbox));
+        if cancelled > 0 {
+            let worker = self.turn.worker().index();
+            tracing::warn!(
+                worker,
+                cancelled,
+                "the time for the shutdown is over: cancelling unfinished callbacks, tasks and HTTP requests"
+            );
+        }
         Ok(())
-    }
-
-    fn is_empty(&self) -> bool {
-        self.turn.slots.is_empty() && self.turn.state.stats.http_connections == 0 && self.turn.tasks == 0
     }
 
     /// Waits for a ready socket, a command or a deadline.
@@ -161,6 +167,13 @@ impl EventLoop {
     /// Takes the waiting commands. Returns whether there were any.
     fn take_commands(&mut self) -> bool {
         self.turn.inbox.poll_batch(&mut Context::from_waker(Waker::noop()))
+    }
+}
+
+/// A worker that has failed must not keep the others from ending.
+impl Drop for EventLoop {
+    fn drop(&mut self) {
+        self.shutdown.note_closed(&self.turn.workers);
     }
 }
 

@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, watch};
 use wingbeat_websocket::CloseCode;
 
 use crate::clock;
+use crate::error::Error;
 use crate::observer::stats::Stats;
 use crate::options::drain::Drain;
 use crate::server::distributor::Distributor;
@@ -18,6 +19,7 @@ use crate::server::listener::{Listener, Place};
 use crate::server::shutdown::Order;
 use crate::server::state::ServerState;
 use crate::server::tls::TlsError;
+use crate::system::{Signal, Signals};
 use crate::worker::inbox::Workers;
 
 /// An address that a server listens on. It is displayed as `127.0.0.1:4000` or `unix:/run/wingbeat/http.sock`.
@@ -103,8 +105,8 @@ impl Running {
         self.server.quota.taken()
     }
 
-    /// Stops accepting, closes all connections with `code` and `reason`, and waits for at most `within` until they have
-    /// ended. Then it drops the remaining ones. If you drop the future after it was polled, the server still shuts
+    /// Stops accepting, closes all connections with `code` and `reason`, and waits for at most `within` until they and
+    /// all [tasks](crate::TaskGuard) have ended. Then it drops the rest. If you drop the future after it was polled, the server still shuts
     /// down.
     pub async fn shutdown(mut self, code: CloseCode, reason: &str, within: Duration) {
         let by = clock::now() + within;
@@ -113,7 +115,7 @@ impl Running {
     }
 
     /// Stops accepting, closes the connections in batches with the code in `drain`, waits until the peers have
-    /// answered, and ends the workers. Messages that were sent before a Close are written before it. Requests that a
+    /// answered and all [tasks](crate::TaskGuard) have finished, and ends the workers. Messages that were sent before a Close are written before it. Requests that a
     /// mount has not decided yet are answered with 503; requests that hyper serves are completed. Connections without a
     /// request are dropped last.
     ///
@@ -129,6 +131,40 @@ impl Running {
         let listening = Arc::new(AtomicUsize::new(self.workers().len()));
         self.order(&Order::Drain { drain, listening, by });
         self.wait().await;
+    }
+
+    /// Catches Ctrl-C and SIGTERM ([`Signal`]) from now on. The returned future waits for one of them, and then
+    /// [drains](Self::drain) the server. A second signal ends the drain at once.
+    ///
+    /// ```no_run
+    /// use wingbeat_transport::{Config, Drain, Error, Server, not_found};
+    ///
+    /// # async fn serve() -> Result<(), Error> {
+    /// let running = Server::new(Config::default()).start(not_found())?;
+    /// running.drain_at_signal(Drain::default())?.await;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The operating system refuses a handler for the signals.
+    ///
+    /// # Panics
+    /// On Unix, outside of a tokio runtime with IO.
+    pub fn drain_at_signal(mut self, drain: Drain) -> Result<impl Future<Output = ()> + Send, Error> {
+        let mut signals = Signals::new([Signal::Interrupt, Signal::Terminate]).map_err(Error::Signals)?;
+        Ok(async move {
+            tokio::select! {
+                _ = signals.recv() => {}
+                () = self.wait() => return,
+            }
+            tracing::info!(connections = self.connections(), "shutting down: closing all connections");
+            let (code, reason) = (drain.code, drain.reason.clone());
+            tokio::select! {
+                () = self.drain(drain) => {}
+                _ = signals.recv() => self.shutdown(code, &reason, Duration::ZERO).await,
+            }
+        })
     }
 
     /// Waits until all workers have ended. They end only when the server is drained, or after a system error.

@@ -1,6 +1,8 @@
 //! Shuts down a worker: it stops accepting, closes its connections, either all at once or in batches, and then ends.
+//!
+//! All workers end together, when no task is left, because a task of one worker may need the others.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -24,8 +26,8 @@ use crate::worker::turn::Turn;
 
 /// How long a drain waits at most for the requests of connections that were accepted last.
 const MAX_HEAD_TIME: Duration = Duration::from_secs(1);
-/// How often a worker checks whether all workers have stopped accepting.
-const LISTENING_INTERVAL: Duration = Duration::from_millis(5);
+/// How often a worker checks whether all workers have stopped accepting, or have finished.
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// How often a worker checks for connections that have opened late, after it has closed all others.
 const LATE_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -55,6 +57,8 @@ pub(crate) struct Shutdown {
     /// An order that the worker has not taken yet.
     order: RefCell<Option<Order>>,
     progress: RefCell<Option<Progress>>,
+    /// The other workers know that this one has no open connection.
+    has_closed: Cell<bool>,
 }
 
 struct Progress {
@@ -62,6 +66,11 @@ struct Progress {
     reason: Box<str>,
     /// When the worker drops all remaining connections.
     by: Instant,
+    /// When the worker stops waiting for peers to answer its Close, so that their handlers have time for their last
+    /// tasks. `None` after that.
+    finish_at: Option<Instant>,
+    /// When the worker last looked at the shutdown.
+    checked_at: Instant,
     /// From when on the worker also drops connections that have not sent a request.
     drop_without_request_at: Instant,
     /// Each group closes its connections at its own pace. Empty if all connections are closed at once.
@@ -84,8 +93,9 @@ struct DrainGroup {
     cursor: u32,
     /// The last batch reached the end of the slab, so all connections of the group are closed.
     is_idle: bool,
-    /// The number of connections at the beginning, and of batches so far.
+    /// The number of connections, of those closed so far, and of batches so far.
     total: usize,
+    closed: usize,
     round: usize,
 }
 
@@ -99,28 +109,47 @@ impl Shutdown {
     /// When there is something to do next.
     pub(crate) fn next(&self) -> Option<Instant> {
         let progress = self.progress.borrow();
-        progress.as_ref().map(|progress| progress.groups.iter().map(|group| group.next).fold(progress.by, Instant::min))
+        let progress = progress.as_ref()?;
+        let check_at = self.has_closed.get().then(|| progress.checked_at + CHECK_INTERVAL);
+        progress
+            .groups
+            .iter()
+            .map(|group| group.next)
+            .chain(progress.finish_at)
+            .chain(check_at)
+            .chain([progress.by])
+            .min()
     }
 
-    /// Whether the worker can end: the server shuts down, and no connection is left or the time is over.
-    pub(crate) fn is_done(&self, is_empty: impl Fn() -> bool) -> bool {
-        self.progress.borrow().as_ref().is_some_and(|progress| is_empty() || clock::now() >= progress.by)
+    /// Whether the worker can end: the server shuts down, and nothing is left to wait for or the time is over.
+    pub(crate) fn is_done(&self, turn: &Turn) -> bool {
+        let is_empty = || turn.slots.is_empty() && turn.state.stats.http_connections == 0;
+        let progress = self.progress.borrow();
+        progress
+            .as_ref()
+            .is_some_and(|progress| is_empty() && turn.workers.are_finished() || clock::now() >= progress.by)
+    }
+
+    /// Tells the other workers that this one has no open connection, unless they know it.
+    pub(crate) fn note_closed(&self, workers: &Workers) {
+        if !self.has_closed.replace(true) {
+            workers.note_closed();
+        }
     }
 
     /// Starts to close the connections. The worker must have stopped accepting before.
     pub(crate) fn begin(&self, order: Order, turn: &mut Turn) {
         let now = clock::now();
-        let progress = match order {
-            Order::Stop { code, reason, by } => {
-                Progress { code, reason, by, drop_without_request_at: by, groups: Vec::new() }
-            }
+        let (code, reason, by, drop_without_request_at, groups) = match order {
+            Order::Stop { code, reason, by } => (code, reason, by, by, Vec::new()),
             Order::Drain { drain, listening, by } => {
                 listening.fetch_sub(1, Ordering::Relaxed);
-                let drop_without_request_at = now + MAX_HEAD_TIME.min(drain.within / 4);
                 let groups = groups(turn, &drain, &listening, now);
-                Progress { code: drain.code, reason: drain.reason.into(), by, drop_without_request_at, groups }
+                (drain.code, drain.reason.into(), by, now + MAX_HEAD_TIME.min(drain.within / 4), groups)
             }
         };
+        let finish_at = Some(now + by.saturating_duration_since(now) / 4 * 3);
+        let progress = Progress { code, reason, by, finish_at, checked_at: now, drop_without_request_at, groups };
         turn.for_each(
             |mut cx| {
                 if progress.groups.is_empty() { progress.send_away(&mut cx) } else { refuse_undecided(&mut cx) }
@@ -146,6 +175,13 @@ impl Shutdown {
         if may_drop_without_request && !groups.is_empty() && groups.iter().all(|group| group.is_idle) {
             drop_without_request(turn);
         }
+        if progress.finish_at.take_if(|at| *at <= now).is_some() {
+            finish_unanswered(turn);
+        }
+        if turn.slots.is_empty() || progress.finish_at.is_none() {
+            self.note_closed(&turn.workers);
+        }
+        progress.checked_at = now;
         *self.progress.borrow_mut() = Some(progress);
     }
 
@@ -162,7 +198,7 @@ impl Progress {
         let group = &mut self.groups[index];
         let closes_all = group.close_all_at <= now;
         if !closes_all && group.listening.load(Ordering::Relaxed) > 0 {
-            group.next = now + LISTENING_INTERVAL;
+            group.next = now + CHECK_INTERVAL;
             return;
         }
         let (from, most) = (group.cursor, if closes_all { usize::MAX } else { group.plan.batch });
@@ -206,6 +242,15 @@ fn refuse_undecided(cx: &mut Context<'_>) {
     if cx.connection_ref().phase == Phase::Deciding {
         respond(cx, refuse(StatusCode::SERVICE_UNAVAILABLE, "the server is going down"));
     }
+}
+
+/// Ends the handlers of connections whose peers have not answered the Close. Their output is still written.
+fn finish_unanswered(turn: &mut Turn) {
+    turn.for_each(|cx| {
+        if cx.connection_ref().phase == Phase::Closing {
+            cx.end(End::Finish);
+        }
+    });
 }
 
 /// Drops connections that have not sent a complete request.
@@ -256,7 +301,18 @@ fn plan(drainer: &dyn Drainer, asked: &Drain) -> Drain {
 impl DrainGroup {
     fn new(drainer: Option<Arc<dyn Drainer>>, plan: Drain, listening: Arc<AtomicUsize>, now: Instant) -> Self {
         let close_all_at = now + plan.within / 2;
-        Self { drainer, plan, listening, next: now, close_all_at, cursor: 0, is_idle: false, total: 0, round: 0 }
+        Self {
+            drainer,
+            plan,
+            listening,
+            next: now,
+            close_all_at,
+            cursor: 0,
+            is_idle: false,
+            total: 0,
+            closed: 0,
+            round: 0,
+        }
     }
 
     /// Whether `connection` is one of the group.
@@ -281,6 +337,9 @@ impl DrainGroup {
 
     fn report_batch(&mut self, worker: WorkerId, count: usize) {
         self.round += 1;
+        self.closed += count;
+        // Connections that were still opening at the beginning are not in the total.
+        self.total = self.total.max(self.closed);
         let Some(drainer) = &self.drainer else { return };
         let (total, index, interval) = (self.total, self.round, self.plan.interval);
         let rounds = total.div_ceil(self.plan.batch).max(index);

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Wake};
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use wingbeat_websocket::CloseCode;
 
 use crate::connection::RoomNotifier;
@@ -24,6 +24,7 @@ use crate::id::{ConnectionId, WorkerId};
 use crate::message::EncodedMessage;
 use crate::observer::stats::Stats;
 use crate::send_error::SendError;
+use crate::worker::task_guard::{TaskCounts, TaskGuard, unfinished_tasks};
 use crate::worker::turn::Turn;
 
 /// The number of commands in a batch.
@@ -179,6 +180,7 @@ struct InboxState {
     sender: mpsc::UnboundedSender<Command>,
     waiting: AtomicUsize,
     max_waiting: usize,
+    tasks: TaskCounts,
     /// The statistics that the worker has published.
     stats: Mutex<Stats>,
     /// Handshakes that were refused outside of the worker, by HTTP status.
@@ -200,6 +202,7 @@ impl Inbox {
             sender,
             waiting: AtomicUsize::new(0),
             max_waiting,
+            tasks: TaskCounts::default(),
             stats: Mutex::default(),
             refused: Mutex::default(),
         });
@@ -209,6 +212,15 @@ impl Inbox {
     /// The number of commands in the inbox.
     pub(crate) fn waiting(&self) -> usize {
         self.0.waiting.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn tasks(&self) -> &TaskCounts {
+        &self.0.tasks
+    }
+
+    /// Whether the worker has ended.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.0.sender.is_closed()
     }
 
     pub(crate) fn publish(&self, stats: &Stats) {
@@ -325,11 +337,13 @@ fn catch_up(turn: &mut Turn) {
 pub struct Workers {
     inboxes: Arc<[Inbox]>,
     quota: Arc<ConnectionQuota>,
+    /// The number of workers that have not closed all their connections for a shutdown.
+    serving: watch::Sender<usize>,
 }
 
 impl Workers {
     pub(crate) fn new(inboxes: Vec<Inbox>, quota: ConnectionQuota) -> Self {
-        Self { inboxes: inboxes.into(), quota: Arc::new(quota) }
+        Self { serving: watch::Sender::new(inboxes.len()), inboxes: inboxes.into(), quota: Arc::new(quota) }
     }
 
     /// Counts the connections of all workers.
@@ -365,6 +379,29 @@ impl Workers {
     #[must_use]
     pub fn handle(&self, id: ConnectionId) -> ConnectionHandle {
         ConnectionHandle { id, inbox: self.inbox(id.worker).clone() }
+    }
+
+    /// Returns a guard for a task of `worker`. All workers keep running until no guard is left, or the time of the
+    /// drain or shutdown is over.
+    pub fn task_guard(&self, worker: WorkerId) -> TaskGuard {
+        TaskGuard::new(self.inbox(worker))
+    }
+
+    /// Waits until a drain or shutdown has ended all WebSockets. A task that has a [guard](Self::task_guard) and no end
+    /// of its own should do its last work then. Cancel-safe.
+    pub async fn closed(&self) {
+        // This cannot fail: `self` keeps the sender.
+        let _ = self.serving.subscribe().wait_for(|serving| *serving == 0).await;
+    }
+
+    /// Each worker calls this once, when it has closed all its connections for a shutdown.
+    pub(crate) fn note_closed(&self) {
+        self.serving.send_modify(|serving| *serving -= 1);
+    }
+
+    /// Whether all workers have closed their connections, and all tasks have finished.
+    pub(crate) fn are_finished(&self) -> bool {
+        *self.serving.borrow() == 0 && unfinished_tasks(&self.inboxes) == 0
     }
 
     /// Runs `job` on the thread of `worker`: right after the current callback if this is called in that worker, else

@@ -49,8 +49,6 @@ pub struct Turn {
     /// Publish metrics of the application when the worker publishes its statistics.
     pub(crate) publish_listeners: Vec<Box<dyn FnMut()>>,
     pub(crate) watchdog: Watchdog,
-    /// The number of tasks that belong to connections and have not ended.
-    pub(crate) tasks: usize,
     /// Commands that wait until the current callback has returned.
     pub(crate) deferred_commands: VecDeque<Command>,
     /// The generation of the newest connection.
@@ -242,7 +240,6 @@ impl Turn {
             inbox,
             publish_listeners: Vec::new(),
             watchdog,
-            tasks: 0,
             deferred_commands: VecDeque::new(),
             generation: 0,
             locals: Vec::new(),

@@ -1,0 +1,45 @@
+//! Starts the tasks of the application that a shutdown waits for.
+
+use std::fmt;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use wingbeat_transport::Workers;
+
+use crate::pubsub::{BoxFuture, PubSub};
+
+/// The tasks that wait for the start of the endpoint, because only workers can count them.
+#[derive(Default)]
+pub(super) struct Tasks(Mutex<Vec<BoxFuture<'static, ()>>>);
+
+impl Tasks {
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static, pubsub: &PubSub) {
+        if let Some(workers) = pubsub.workers() {
+            return spawn(task, workers);
+        }
+        self.early().push(Box::pin(task));
+        // The endpoint may have started meanwhile.
+        if let Some(workers) = pubsub.workers() {
+            self.start(workers);
+        }
+    }
+
+    pub(super) fn start(&self, workers: &Workers) {
+        let early = std::mem::take(&mut *self.early());
+        early.into_iter().for_each(|task| spawn(task, workers));
+    }
+
+    fn early(&self) -> MutexGuard<'_, Vec<BoxFuture<'static, ()>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn spawn(task: impl Future<Output = ()> + Send + 'static, workers: &Workers) {
+    let worker = workers.ids().next().expect("there is at least one worker");
+    workers.task_guard(worker).spawn(task);
+}
+
+impl fmt::Debug for Tasks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tasks").finish_non_exhaustive()
+    }
+}
