@@ -60,7 +60,8 @@ enum Command {
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    system::allow_many_connections();
+    // If this fails, the default stays, and the server warns when it gets near it.
+    let _ = wingbeat::transport::raise_open_files_limit();
     let outcome = match cli.command.unwrap_or(Command::Serve(cli.serve)) {
         Command::Serve(serve) => serve.run().map(|()| ExitCode::SUCCESS),
         Command::Connect(connect) => connect.run(),

@@ -102,7 +102,7 @@ pub use crate::server::running::{ListenAddress, Running};
 pub use crate::server::tls::{TlsConfig, TlsError};
 pub use crate::stream::memory::{MemoryClient, MemoryStream, memory};
 pub use crate::stream::memory_limits::MemoryLimits;
-pub use crate::system::{Signal, Signals};
+pub use crate::system::{Signal, Signals, raise_open_files_limit};
 pub use crate::websocket::{Incoming, WebSocket};
 pub use crate::worker::inbox::Workers;
 pub use crate::worker::task_guard::TaskGuard;

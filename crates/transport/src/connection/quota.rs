@@ -6,12 +6,9 @@ use std::hash::BuildHasher;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
 
-use crate::clock;
+use crate::observer::throttle::LogThrottle;
 
-/// The time between two log lines.
-const LOG_EVERY: Duration = Duration::from_secs(1);
 /// The number of maps for addresses. With several, workers seldom wait for each other's lock.
 const SHARDS: usize = 16;
 
@@ -24,8 +21,7 @@ pub(crate) struct ConnectionQuota {
     /// The group of all connections whose address is not counted.
     uncounted: Arc<Group>,
     addresses: Option<Arc<Addresses>>,
-    /// When the last refusal was logged, and how many were not logged since.
-    log: Arc<Mutex<(Option<Instant>, u64)>>,
+    log: Arc<LogThrottle>,
 }
 
 /// Why no connection may be added.
@@ -142,15 +138,9 @@ impl ConnectionQuota {
     /// Names the limit in the log, at most once a second.
     #[cold]
     fn log_refusal(&self, limit: &'static str) {
-        let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
-        let now = clock::now();
-        if log.0.is_some_and(|last| now < last + LOG_EVERY) {
-            log.1 += 1;
-            return;
+        if let Some(unsaid) = self.log.admit() {
+            tracing::warn!(limit, unsaid, "a client exceeded a limit");
         }
-        let (_, unsaid) = std::mem::replace(&mut *log, (Some(now), 0));
-        drop(log);
-        tracing::warn!(limit, unsaid, "a client exceeded a limit");
     }
 }
 

@@ -20,6 +20,7 @@ use crate::http::timer::{Timer, sleep};
 use crate::http::upgrade::{self, Placement};
 use crate::http::{Http, HttpService, log_end, stopped};
 use crate::mount::request::Source;
+use crate::server::descriptors::RESERVE_TIME;
 
 impl<S> Http<S> {
     /// Serves a connection that begins with the HTTP/2 preface, until it ends or is idle, or the server stops.
@@ -34,7 +35,7 @@ impl<S> Http<S> {
     {
         let Self { service, server, worker, mut stop } = self;
         let (config, max_head_bytes) = (server.config.http2, server.config.max_head_bytes);
-        let counts = Arc::new(StreamCounts::default());
+        let (counts, is_in_reserve) = (Arc::new(StreamCounts::default()), source.is_in_reserve);
         let stream_counts = counts.clone();
         let answer = service_fn(move |request: http::Request<Incoming>| {
             let (mut service, server, source) = (service.clone(), server.clone(), source.clone());
@@ -65,6 +66,7 @@ impl<S> Http<S> {
             result = connection.as_mut() => return log_end(result),
             () = stopped(&mut stop) => {}
             () = counts.idle(config.idle_timeout) => {}
+            () = sleep(RESERVE_TIME), if is_in_reserve => {}
         }
         connection.as_mut().graceful_shutdown();
         log_end(connection.await);

@@ -90,7 +90,7 @@ impl<S> Http<S> {
         }
         let permit = Arc::new(std::sync::Mutex::new(Some(permit)));
         let Self { service, server, worker, mut stop } = self;
-        let half_close = server.config.half_close;
+        let (half_close, is_in_reserve) = (server.config.half_close, source.is_in_reserve);
         let answer = service_fn(move |request: http::Request<Incoming>| {
             let (mut service, server, permit, source) =
                 (service.clone(), server.clone(), permit.clone(), source.clone());
@@ -111,7 +111,7 @@ impl<S> Http<S> {
         });
         let io = TokioIo::new(Rewound::new(early, stream));
         let mut builder = hyper::server::conn::http1::Builder::new();
-        builder.timer(Timer).half_close(half_close);
+        builder.timer(Timer).half_close(half_close).keep_alive(!is_in_reserve);
         let connection = builder.serve_connection(io, answer).with_upgrades();
         let mut connection = std::pin::pin!(connection);
         tokio::select! {

@@ -61,7 +61,7 @@ impl Server {
             // These workers get only open WebSockets, and never pass them to hyper.
             Box::new(|_, _, _, _| {})
         })?;
-        let source = Source { peer_addr: None, scheme: Scheme::HTTP, listener: None };
+        let source = Source { peer_addr: None, scheme: Scheme::HTTP, listener: None, is_in_reserve: false };
         let server = running.server.clone();
         Ok((Mounted { server, paths, next: Arc::default(), stopped, source }, running))
     }

@@ -79,7 +79,7 @@ fn mount_request(
     server: &ServerState,
     mut head: http::request::Parts,
     path_params: PathParams,
-    Source { peer_addr, scheme, listener }: Source,
+    Source { peer_addr, scheme, listener, .. }: Source,
 ) -> Request {
     join_cookies(&mut head);
     let workers = server.workers.clone();
@@ -100,6 +100,12 @@ pub(crate) async fn answer<B>(
 where
     B: http_body::Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
 {
+    if source.is_in_reserve {
+        let request = mount_request(&server, request.into_parts().0, path_params, source);
+        let refusal = server.descriptors.refusal();
+        server.note_refusal(server.note_request(&request).as_deref(), &refusal);
+        return refusal.map(ResponseBody::new);
+    }
     let mount = match route {
         Route::Socket(mount) => mount,
         Route::Http(mount) => {

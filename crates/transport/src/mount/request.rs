@@ -14,6 +14,8 @@ pub(crate) struct Source {
     pub(crate) scheme: Scheme,
     /// The index of the server's listener; `None` if another server has received the request.
     pub(crate) listener: Option<u8>,
+    /// The connection has one of the last file descriptors, so it must not stay.
+    pub(crate) is_in_reserve: bool,
 }
 
 impl Request {

@@ -4,6 +4,7 @@
 pub(crate) mod metrics;
 pub(crate) mod redaction;
 pub(crate) mod stats;
+pub(crate) mod throttle;
 pub(crate) mod watch;
 
 use std::net::SocketAddr;

@@ -3,6 +3,7 @@
 //! smuggled second request.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::StatusCode;
@@ -18,6 +19,7 @@ use crate::mount::proxy_protocol;
 use crate::mount::refusal::{TOO_MANY, refuse};
 use crate::mount::request::Source;
 use crate::mount::{Request, Route};
+use crate::server::descriptors::Supply;
 use crate::server::opening::{handle_answer, respond};
 use crate::server::state::ServerState;
 use crate::stream::Stream;
@@ -26,6 +28,9 @@ use crate::worker::watchdog::Activity;
 /// The response to a client with too many connections, before its request is read.
 pub(crate) const TOO_MANY_HEAD: &[u8] =
     b"HTTP/1.1 429 Too Many Requests\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+
+/// How long a refused client may keep a file descriptor of the reserve.
+const REFUSED_IN_RESERVE: Duration = Duration::from_millis(100);
 
 /// Serves a connection with hyper, beginning with the bytes that were already read.
 pub(crate) type ServeHttp = Box<dyn Fn(Stream, Bytes, Source, HttpPermit) + Send>;
@@ -117,9 +122,19 @@ impl Handshakes {
             }
         }
         connection.note_request(&request);
+        if self.is_in_reserve(&connection.stream) {
+            respond(&mut cx, self.server.descriptors.refusal());
+            let deadline = cx.turn.state.deadlines.after(REFUSED_IN_RESERVE);
+            cx.connection().set_deadline(deadline);
+            return Some(used);
+        }
         cx.turn.watchdog.note(Activity::Request, cx.index);
         handle_answer(&mut cx, ask(mount, request, &self.server.config.redaction));
         Some(used)
+    }
+
+    fn is_in_reserve(&self, stream: &Stream) -> bool {
+        self.server.descriptors.supply(stream.descriptor()) > Supply::Ample
     }
 
     /// Passes the connection to hyper, with the bytes read so far.
@@ -133,6 +148,7 @@ impl Handshakes {
             peer_addr: connection.peer_addr(),
             scheme: scheme(connection.stream.is_encrypted()),
             listener: Some(connection.listener),
+            is_in_reserve: self.is_in_reserve(&connection.stream),
         };
         cx.turn.state.stats.http_connections_opened += 1;
         let permit = HttpPermit::new(connection.permit, cx.turn);

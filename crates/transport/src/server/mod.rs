@@ -2,6 +2,7 @@
 
 pub(crate) mod accepting;
 pub(crate) mod binding;
+pub(crate) mod descriptors;
 pub(crate) mod distributor;
 pub(crate) mod event_loop;
 pub(crate) mod handshake;
@@ -37,6 +38,7 @@ use crate::mount::{Mount, Request, Route, Routes};
 use crate::observer::Observer;
 use crate::options::SocketOptions;
 use crate::server::binding::bind;
+use crate::server::descriptors::Descriptors;
 use crate::server::distributor::Distributor;
 use crate::server::event_loop::EventLoop;
 use crate::server::handshake::{Handshakes, ServeHttp};
@@ -229,6 +231,7 @@ impl Server {
             workers: Workers::new(inboxes, quota.clone()),
             quota,
             turned_away: ConnectionQuota::new(MAX_TURNED_AWAY, None, false),
+            descriptors: Descriptors::new(),
             listeners,
             observer: self.observer,
             config,

@@ -9,6 +9,7 @@ use crate::connection::quota::ConnectionQuota;
 use crate::mount::{Request, Routes};
 use crate::observer::Observer;
 use crate::options::SocketOptions;
+use crate::server::descriptors::Descriptors;
 use crate::server::listener::Listener;
 use crate::worker::inbox::Workers;
 
@@ -23,6 +24,7 @@ pub(crate) struct ServerState {
     pub(crate) quota: ConnectionQuota,
     /// Counts connections that were refused because of `quota`, and that their clients have not closed yet.
     pub(crate) turned_away: ConnectionQuota,
+    pub(crate) descriptors: Descriptors,
     pub(crate) observer: Option<Arc<dyn Observer>>,
 }
 

@@ -109,6 +109,15 @@ impl Stream {
         }
     }
 
+    /// The number of the socket's file descriptor, if it has one.
+    pub(crate) fn descriptor(&self) -> Option<u64> {
+        match self {
+            Self::Plain(socket) => socket.descriptor(),
+            Self::Tls(stream) => stream.socket.descriptor(),
+            Self::Polled(_) => None,
+        }
+    }
+
     /// The progress of the delivery to the peer, if the operating system reports it.
     pub(crate) fn delivery(&self) -> Option<Delivery> {
         match self {

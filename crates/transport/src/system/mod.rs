@@ -7,6 +7,7 @@
 //! | knows what a peer has received | `sock_diag`, else the send queue | the send queue | no |
 
 mod input;
+mod open_files;
 mod signals;
 #[cfg_attr(unix, path = "unix/mod.rs")]
 #[cfg_attr(windows, path = "windows/mod.rs")]
@@ -18,9 +19,10 @@ compile_error!("the server needs Unix or Windows; in a browser, depend only on `
 use std::time::Duration;
 
 pub(crate) use self::input::Input;
+pub use self::open_files::raise_open_files_limit;
 pub use self::signals::{Signal, Signals};
 pub(crate) use self::this::{
-    Acceptor, Events, LocalStream, Poller, Readiness, Socket, balances_listeners, prepare_listener,
+    Acceptor, Events, LocalStream, Poller, Readiness, Socket, balances_listeners, open_files_limit, prepare_listener,
 };
 
 /// The number of connections that may wait to be accepted, per listening socket.

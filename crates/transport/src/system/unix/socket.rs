@@ -75,6 +75,11 @@ impl Socket {
         let _ = SockRef::from(self).shutdown(Shutdown::Write);
     }
 
+    /// The number of the file descriptor.
+    pub(crate) fn descriptor(&self) -> Option<u64> {
+        std::os::fd::AsRawFd::as_raw_fd(&self.fd).try_into().ok()
+    }
+
     pub(crate) fn peer_addr(&self) -> Option<SocketAddr> {
         SockRef::from(self).peer_addr().ok()?.as_socket()
     }

@@ -21,6 +21,10 @@ pub(crate) fn balances_listeners() -> bool {
     false
 }
 
+pub(crate) fn open_files_limit() -> u64 {
+    u64::MAX
+}
+
 /// Sets the options of a TCP listener before it is bound. SO_REUSEADDR stays off: here it would let a second server
 /// take a port that is in use, and a restart does not need it.
 pub(crate) fn prepare_listener(socket: &socket2::Socket, address: SocketAddr, is_shared: bool) -> io::Result<()> {

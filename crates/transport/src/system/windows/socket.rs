@@ -106,6 +106,11 @@ impl Socket {
         let _ = self.socket().and_then(|socket| socket.shutdown(Shutdown::Write));
     }
 
+    /// Sockets are no file descriptors here.
+    pub(crate) fn descriptor(&self) -> Option<u64> {
+        None
+    }
+
     pub(crate) fn peer_addr(&self) -> Option<SocketAddr> {
         self.socket().ok()?.peer_addr().ok()?.as_socket()
     }

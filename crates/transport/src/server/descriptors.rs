@@ -1,0 +1,115 @@
+//! Keeps the last file descriptors of the process from clients that would stay. The process needs them to reach its
+//! broker, to read files, and to answer short HTTP requests, such as a readiness check.
+//!
+//! Unix gives each new socket the lowest free number. So the number of a socket shows how many are left at most,
+//! whoever uses the others.
+
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderValue, StatusCode, header};
+
+use crate::mount::refusal::refuse;
+use crate::observer::throttle::LogThrottle;
+use crate::system;
+
+/// The reserve is an eighth of the limit, but at most this number of descriptors.
+const MAX_RESERVE: u64 = 128;
+
+/// How long a connection in the reserve may take for its request.
+pub(crate) const RESERVE_TIME: Duration = Duration::from_secs(1);
+
+/// How many descriptors were left when a connection was accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Supply {
+    /// More than the reserve.
+    Ample,
+    /// The connection is in the reserve. It may make a short HTTP request, but not for a mount.
+    Reserve,
+    /// Half of the reserve is used, so further connections should wait a little.
+    Scarce,
+    /// The last quarter of the reserve is not for connections.
+    Exhausted,
+}
+
+/// The limit of the process, as it was at the last accept.
+#[derive(Debug)]
+pub(crate) struct Descriptors {
+    limit: AtomicU64,
+    log: LogThrottle,
+}
+
+impl Descriptors {
+    pub(crate) fn new() -> Self {
+        Self { limit: AtomicU64::new(system::open_files_limit()), log: LogThrottle::default() }
+    }
+
+    /// Reads the limit again, because the application or an operator may have changed it.
+    pub(crate) fn refresh(&self) {
+        let limit = system::open_files_limit();
+        if limit != self.limit.load(Ordering::Relaxed) {
+            self.limit.store(limit, Ordering::Relaxed);
+        }
+    }
+
+    /// The supply at the time when the socket with this number was accepted.
+    pub(crate) fn supply(&self, descriptor: Option<u64>) -> Supply {
+        descriptor.map_or(Supply::Ample, |descriptor| supply(descriptor, self.limit.load(Ordering::Relaxed)))
+    }
+
+    /// The response to a request for a mount on a connection in the reserve.
+    pub(crate) fn refusal(&self) -> http::Response<Bytes> {
+        self.warn(None);
+        let mut response = refuse(StatusCode::SERVICE_UNAVAILABLE, "there is no room for another connection");
+        response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("5"));
+        response
+    }
+
+    /// Logs that a client was refused, or that an accept has failed with `error`; at most once a second.
+    #[cold]
+    pub(crate) fn warn(&self, error: Option<&io::Error>) {
+        let Some(unsaid) = self.log.admit() else { return };
+        let limit = self.limit.load(Ordering::Relaxed);
+        match error {
+            None => tracing::warn!(limit, unsaid, "refusing clients: too many open files; raise `ulimit -n`"),
+            Some(error) => {
+                tracing::warn!(%error, limit, unsaid, "cannot accept connections; if too many files are open, raise `ulimit -n`")
+            }
+        }
+    }
+}
+
+fn supply(descriptor: u64, limit: u64) -> Supply {
+    let reserve = MAX_RESERVE.min(limit / 8);
+    match limit.saturating_sub(descriptor + 1) {
+        left if left >= reserve => Supply::Ample,
+        left if left >= reserve / 2 => Supply::Reserve,
+        left if left >= reserve / 4 => Supply::Scarce,
+        _ => Supply::Exhausted,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reserve_is_an_eighth_of_the_limit_and_at_most_128() {
+        for (descriptor, limit, expected) in [
+            (895, 1024, Supply::Ample),
+            (896, 1024, Supply::Reserve),
+            (960, 1024, Supply::Scarce),
+            (992, 1024, Supply::Exhausted),
+            (2000, 1024, Supply::Exhausted),
+            (223, 256, Supply::Ample),
+            (224, 256, Supply::Reserve),
+            (99_871, 100_000, Supply::Ample),
+            (99_872, 100_000, Supply::Reserve),
+            (1 << 31, u64::MAX, Supply::Ample),
+        ] {
+            assert_eq!(supply(descriptor, limit), expected, "{descriptor} of {limit}");
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! The limit of the process for open files, which also limits its connections.
+
+use std::io;
+
+/// Raises the limit of this process for open files (`ulimit -n`) as far as the system allows, and returns the new
+/// limit. Call it at the start of `main`: each connection takes a file descriptor, and the usual limit is 1,024 on Linux
+/// and 256 on macOS. On Windows, which has no such limit, this does nothing.
+///
+/// # Errors
+/// The operating system refuses. The old limit stays.
+pub fn raise_open_files_limit() -> io::Result<u64> {
+    rlimit::increase_nofile_limit(u64::MAX)
+}
