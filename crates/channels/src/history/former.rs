@@ -121,10 +121,10 @@ mod tests {
         let (behind, mut entries) = (&mut node(), log(1, &[1]));
         behind.1.start(1);
         read(behind, &entries);
-        behind.1.take_items(0);
+        behind.1.take_items(0, None);
         entries.push(LogEntry { offset: 2, entry });
         read(behind, &entries);
-        assert!(matches!(behind.1.take_items(0).pop_front(), Some(Item::Gap(_))));
+        assert!(matches!(behind.1.take_items(0, None).pop_front(), Some(Item::Gap(_))));
         assert!(behind.0.take_losses().is_empty(), "a notice is no message of another release");
     }
 }

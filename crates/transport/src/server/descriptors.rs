@@ -75,7 +75,7 @@ impl Descriptors {
         match error {
             None => tracing::warn!(limit, unsaid, "refusing clients: too many open files; raise `ulimit -n`"),
             Some(error) => {
-                tracing::warn!(%error, limit, unsaid, "cannot accept connections; if too many files are open, raise `ulimit -n`")
+                tracing::warn!(%error, limit, unsaid, "cannot accept connections; if too many files are open, raise `ulimit -n`");
             }
         }
     }
