@@ -30,6 +30,8 @@ use crate::serializers::SerializerId;
 use crate::socket::{ConnectInfo, MountOptions, Mounted, Routes, SessionHook, Socket, Transport};
 use crate::telemetry::{Connecting, ObservedLimit, Verdict, note_request};
 use refused::Refused;
+#[cfg(feature = "testing")]
+pub(crate) use subprotocols::offer_token;
 use subprotocols::{Agreed, agree, forget_tokens, take_header_token};
 
 /// A socket that is mounted at a path.

@@ -63,6 +63,12 @@ fn take_token(headers: &mut HeaderMap) -> Result<Option<String>, StatusCode> {
     Ok(Some(token))
 }
 
+/// The subprotocols that a client with `token` offers.
+#[cfg(feature = "testing")]
+pub(crate) fn offer_token(token: &str) -> String {
+    format!("{PHOENIX}, {TOKEN_PREFIX}{}", base64::engine::general_purpose::STANDARD_NO_PAD.encode(token))
+}
+
 fn is_token(offered: &str) -> bool {
     offered.starts_with(TOKEN_PREFIX)
 }

@@ -14,6 +14,7 @@ use wingbeat_transport::MemoryLimits;
 
 use super::endpoint::TestEndpoint;
 use super::socket::TestSocket;
+use crate::mount::offer_token;
 use crate::refusal::Refusal;
 
 /// How many bytes of a client may wait for the worker, which runs only while the test awaits something.
@@ -28,6 +29,7 @@ pub struct Connecting {
     query: String,
     request: http::request::Builder,
     peer_addr: Option<SocketAddr>,
+    has_heartbeats: bool,
 }
 
 impl Connecting {
@@ -40,7 +42,14 @@ impl Connecting {
             .header("sec-websocket-version", "13")
             .header("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ==");
         let peer_addr = Some(SocketAddr::from(([127, 0, 0, 1], 40_000)));
-        Self { endpoint, path: path.to_owned(), query: "vsn=2.0.0".to_owned(), request, peer_addr }
+        Self {
+            endpoint,
+            path: path.to_owned(),
+            query: "vsn=2.0.0".to_owned(),
+            request,
+            peer_addr,
+            has_heartbeats: false,
+        }
     }
 
     /// Adds parameters. They must serialize to a map. Its values become strings, and the keys of nested maps get
@@ -76,22 +85,42 @@ impl Connecting {
         Self { peer_addr: Some(peer_addr), ..self }
     }
 
+    /// Sends `token` as the option `authToken` of npm `phoenix` does. [`Socket::connect`](crate::Socket::connect) gets it
+    /// if the mount has [`with_auth_token`](crate::MountOptions::with_auth_token).
+    pub fn auth_token(self, token: &str) -> Self {
+        self.header("sec-websocket-protocol", &offer_token(token))
+    }
+
+    /// Sends a heartbeat every 30 s, as real clients do. Without this, the client is silent, and the server closes its
+    /// connection after the idle timeout of 60 s.
+    pub fn heartbeats(self) -> Self {
+        Self { has_heartbeats: true, ..self }
+    }
+
     async fn connect(self) -> Result<TestSocket, Refused> {
-        let Self { endpoint, path, query, request, peer_addr } = self;
+        let Self { endpoint, path, query, request, peer_addr, has_heartbeats } = self;
         let request = request.uri(format!("{path}?{query}")).body(());
         let (head, ()) = request.unwrap_or_else(|error| panic!("this is no request: {error}")).into_parts();
         let kit = endpoint.0;
-        kit.recorder.state().refusal = None;
+        kit.recorder.take_refusal();
         let limits =
             MemoryLimits::default().with_max_waiting(usize::MAX, usize::MAX).with_max_unread_bytes(MAX_UNREAD_BYTES);
         let connected = kit.run(async { kit.running.read().await.connect(head, peer_addr, limits).await }).await;
-        match connected {
-            Ok((connection, client)) => Ok(TestSocket::new(Rc::clone(&kit), connection, client)),
-            Err(response) => {
-                let refusal = kit.recorder.state().refusal.take();
-                Err(Refused { refusal, status: response.status(), body: response.into_body() })
-            }
+        let (refusal, is_limited) = kit.recorder.take_refusal();
+        let (connection, client) = match connected {
+            Ok((connection, client)) => (connection, Rc::new(client)),
+            Err(response) => return Err(Refused { refusal, status: response.status(), body: response.into_body() }),
+        };
+        // A mount with `with_told_refusals` opens the connection only to close it.
+        if let Some(close) = client.closed().filter(|_| refusal.is_some() || is_limited)
+            && let Some(status) = close.code().value().checked_sub(4000).and_then(|status| status.try_into().ok())
+        {
+            return Err(Refused { refusal, status, body: Bytes::copy_from_slice(close.reason().as_bytes()) });
         }
+        if has_heartbeats {
+            kit.heartbeats.add(&client);
+        }
+        Ok(TestSocket::new(kit, connection, client))
     }
 }
 
@@ -141,9 +170,10 @@ fn push_encoded(text: &str, query: &mut String) {
 pub struct Refused {
     /// What [`Socket::connect`](crate::Socket::connect) returned; `None` if it did not run, or panicked.
     pub refusal: Option<Refusal>,
-    /// The status that the client sees.
+    /// The status that the client sees. With [told refusals](crate::MountOptions::with_told_refusals), the close code is
+    /// 4000 plus this.
     pub status: StatusCode,
-    /// The body of the response.
+    /// The body of the response, or the close reason of a told refusal.
     pub body: Bytes,
 }
 

@@ -14,6 +14,7 @@ use wingbeat_phoenix::Topic;
 use wingbeat_transport::{Drain, LocalWorker, Running};
 
 use super::connecting::{Connecting, Refused};
+use super::heartbeats::Heartbeats;
 use super::recorder::{Recorder, Waiters};
 use super::socket::TestSocket;
 use crate::endpoint::{Endpoint, SocketPaths};
@@ -33,6 +34,7 @@ pub(super) struct Kit {
     pub(super) running: RwLock<Running>,
     pub(super) handle: EndpointHandle,
     pub(super) recorder: Arc<Recorder>,
+    pub(super) heartbeats: Heartbeats,
     waiters: Arc<Waiters>,
     sockets: SocketPaths,
 }
@@ -52,7 +54,7 @@ impl TestEndpoint {
             Err(error) => panic!("the endpoint cannot start: {error}"),
         };
         let (worker, running) = (RefCell::new(Some(worker)), RwLock::new(running));
-        Self(Rc::new(Kit { worker, running, handle, recorder, waiters, sockets }))
+        Self(Rc::new(Kit { worker, running, handle, recorder, heartbeats: Heartbeats::default(), waiters, sockets }))
     }
 
     /// The endpoint's handle, for broadcasts, disconnects and tokens.
@@ -92,7 +94,8 @@ impl TestEndpoint {
         self.0.run(future).await
     }
 
-    /// Drains the endpoint, as at the end of the process: channels terminate, and clients are closed with 1012.
+    /// Drains the endpoint, as at the end of the process: clients are closed with 1012, and channels terminate. Callbacks
+    /// and tasks that have not finished within the drain's time are cancelled.
     pub async fn drain(&self, drain: Drain) {
         self.run(async { self.0.running.write().await.drain(drain).await }).await;
     }
@@ -118,7 +121,9 @@ impl Kit {
         let mut worker = self.worker.borrow_mut();
         let Some(working) = &mut *worker else { return };
         let waker = Waker::from(self.waiters.clone());
-        if let Poll::Ready(ended) = Pin::new(working).poll(&mut task::Context::from_waker(&waker)) {
+        let cx = &mut task::Context::from_waker(&waker);
+        self.heartbeats.send_due(cx);
+        if let Poll::Ready(ended) = Pin::new(working).poll(cx) {
             *worker = None;
             if let Err(error) = ended {
                 panic!("the worker failed: {error}");

@@ -50,6 +50,7 @@ mod connecting;
 mod endpoint;
 mod expect;
 mod frame;
+mod heartbeats;
 mod macros;
 mod presence;
 mod recorder;

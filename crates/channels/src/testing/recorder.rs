@@ -9,7 +9,7 @@ use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::ConnectionId;
 
 use crate::refusal::Refusal;
-use crate::telemetry::{ObservedConnect, ObservedJoin, ObservedTerminate, Observer, Verdict};
+use crate::telemetry::{ObservedConnect, ObservedJoin, ObservedLimit, ObservedTerminate, Observer, Verdict};
 
 /// All tasks that wait in this test. The worker wakes all of them, whichever task has polled it last.
 #[derive(Debug, Default)]
@@ -46,7 +46,9 @@ pub(super) struct State {
     /// Joins that no client has taken from here yet. Raw channels are not included, because their end is not reported.
     pub(super) joined: Vec<(ConnectionId, Topic)>,
     pub(super) terminated: Vec<(ConnectionId, Topic)>,
-    pub(super) refusal: Option<Refusal>,
+    refusal: Option<Refusal>,
+    /// Whether a client has exceeded a limit before it was connected.
+    is_limited: bool,
     /// Set while the test itself broadcasts, because that is not recorded.
     pub(super) is_paused: bool,
 }
@@ -62,6 +64,12 @@ impl Recorder {
         Self { state: Mutex::default(), waiters }
     }
 
+    /// The refusal of `connect` since the last call, and whether a client has exceeded a limit before it was connected.
+    pub(super) fn take_refusal(&self) -> (Option<Refusal>, bool) {
+        let mut state = self.state();
+        (state.refusal.take(), std::mem::take(&mut state.is_limited))
+    }
+
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -72,6 +80,10 @@ impl Observer for Recorder {
         if let Verdict::Refused(refusal) = connect.result {
             self.state().refusal = Some(refusal.clone());
         }
+    }
+
+    fn handle_limit(&self, limit: &ObservedLimit<'_>) {
+        self.state().is_limited |= limit.connection.is_none();
     }
 
     fn handle_join(&self, join: &ObservedJoin<'_>) {

@@ -14,6 +14,7 @@ use wingbeat_transport::{CloseCode, ConnectionId, MemoryClient};
 use super::channel::{MessageRef, TestChannel};
 use super::endpoint::{Kit, TestEndpoint};
 use super::frame::{self, Frame};
+use super::heartbeats;
 use crate::payload::payload_or_panic;
 
 /// How long [`TestSocket::close`] waits for the channels to end.
@@ -28,7 +29,7 @@ pub struct TestSocket(pub(super) Rc<Client>);
 pub(super) struct Client {
     pub(super) kit: Rc<Kit>,
     connection: ConnectionId,
-    client: MemoryClient,
+    client: Rc<MemoryClient>,
     refs: Cell<u64>,
     /// Received messages that no assertion has taken yet.
     mailbox: RefCell<VecDeque<Frame>>,
@@ -37,7 +38,7 @@ pub(super) struct Client {
 }
 
 impl TestSocket {
-    pub(super) fn new(kit: Rc<Kit>, connection: ConnectionId, client: MemoryClient) -> Self {
+    pub(super) fn new(kit: Rc<Kit>, connection: ConnectionId, client: Rc<MemoryClient>) -> Self {
         Self(Rc::new(Client {
             kit,
             connection,
@@ -193,7 +194,10 @@ impl Client {
     pub(super) fn receive(&self, cx: &mut task::Context<'_>) -> Open {
         loop {
             match self.client.poll_recv(cx) {
-                Poll::Ready(Some(message)) => self.mailbox.borrow_mut().push_back(Frame::read(&message)),
+                Poll::Ready(Some(message)) => {
+                    let frame = Some(Frame::read(&message)).filter(|frame| !heartbeats::is_reply(frame));
+                    self.mailbox.borrow_mut().extend(frame);
+                }
                 Poll::Ready(None) => return Open::No,
                 Poll::Pending => return Open::Yes,
             }
@@ -222,6 +226,11 @@ impl Client {
 
     pub(super) fn describe_end(&self) -> String {
         match self.client.closed() {
+            Some(frame) if frame.code() == CloseCode::PROTOCOL_ERROR => {
+                "the connection is closed with 1002, as after the idle timeout; to keep it open, connect with \
+                 `connecting().heartbeats()`"
+                    .to_owned()
+            }
             Some(frame) => format!("the connection is closed with {}", frame.code().value()),
             None => "the connection is open".to_owned(),
         }
