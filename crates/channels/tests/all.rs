@@ -19,12 +19,18 @@ mod history;
 mod intercept;
 #[cfg(feature = "testing")]
 mod kit;
+#[cfg(feature = "testing")]
+mod kit_connecting;
+#[cfg(feature = "testing")]
+mod last_work;
 mod limits;
 mod long_poll;
 mod mistakes;
 mod model;
 #[cfg(feature = "axum")]
 mod mounted;
+#[cfg(feature = "axum")]
+mod one_order;
 mod ordering;
 mod panics;
 #[cfg(feature = "testing")]

@@ -14,14 +14,15 @@
 
 use wingbeat_channels::{Config, Endpoint, History, not_found};
 use wingbeat_supabase::{Grants, Keys, Supabase, policy_fn};
+use wingbeat_transport::Drain;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let keys = Keys::new().with_secret(std::env::var("SUPABASE_JWT_SECRET")?)?;
     let policy = policy_fn(|claims, _| if claims.role() == "authenticated" { Grants::ALL } else { Grants::NONE });
     let supabase = Supabase::new(keys).with_policy(policy).with_replay("chat:*", History::new());
-    let mut running = supabase.mount(Endpoint::new(Config::from_env()?)).start(not_found())?;
+    let running = supabase.mount(Endpoint::new(Config::from_env()?)).start(not_found())?;
     println!("listening on {}", running.local_addr());
-    running.wait().await;
+    running.drain_at_signal(Drain::default())?.await;
     Ok(())
 }

@@ -5,14 +5,12 @@
 //! axum accepts connections, routes requests and applies its layers. When a request opens a WebSocket, its connection
 //! moves from axum to a worker thread of Wingbeat.
 
-use std::time::Duration;
-
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use wingbeat::Running;
 use wingbeat::prelude::*;
-use wingbeat::transport::{self, CloseCode, Handler, Message, SocketOptions};
+use wingbeat::transport::{self, Drain, Handler, Message, SocketOptions};
 
 /// Anybody may connect and join any room.
 struct GuestSocket;
@@ -75,12 +73,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     wingbeat::log::init();
     let (application, running) = application()?;
     let listener = tokio::net::TcpListener::bind("127.0.0.1:4000").await?;
-    // Ctrl-C closes all WebSockets with 1012, after which clients reconnect, and no new ones open. axum stops only
-    // after that: over HTTP/2 it would wait for the WebSockets of its connections.
-    let stopped = async {
-        let _ = tokio::signal::ctrl_c().await;
-        running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::from_secs(10)).await;
-    };
+    // Ctrl-C or SIGTERM closes all WebSockets with 1012, after which clients reconnect, and waits for their callbacks.
+    // axum stops only after that: over HTTP/2 it would wait for the WebSockets of its connections.
+    let stopped = running.drain_at_signal(Drain::default())?;
     axum::serve(listener, application).with_graceful_shutdown(stopped).await?;
     Ok(())
 }

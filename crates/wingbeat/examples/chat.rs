@@ -80,7 +80,7 @@ async fn main() -> Result<(), Error> {
         .route("/token/{id}", post(token))
         .route("/kick/{id}", post(kick))
         .with_state(wingbeat.handle());
-    wingbeat.serve(app).await
+    wingbeat.serve_until_signal(app).await
 }
 
 /// Returns a token for any character. This is only an example: a real application must authenticate the user first.

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 
 use wingbeat::transport::{
-    Config, Context, Error, Handler, Message, Running, Server, SocketOptions, WebSocket, not_found,
+    Config, Context, Drain, Error, Handler, Message, Running, Server, SocketOptions, WebSocket, not_found,
 };
 
 /// The echo as a handler. It is called with each message, which it borrows.
@@ -38,8 +38,8 @@ pub(crate) fn start(listen: SocketAddr) -> Result<Running, Error> {
 #[tokio::main]
 async fn main() -> Result<(), Error> {
     wingbeat::log::init();
-    let mut running = start(SocketAddr::from(([127, 0, 0, 1], 4000)))?;
+    let running = start(SocketAddr::from(([127, 0, 0, 1], 4000)))?;
     println!("ws://{}/echo and /loop", running.local_addr());
-    running.wait().await;
+    running.drain_at_signal(Drain::default())?.await;
     Ok(())
 }

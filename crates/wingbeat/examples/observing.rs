@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use wingbeat::transport::{
-    Closed, Config, ConnectionId, Context, Exchange, Frame, Handler, Message, Observer, Redaction, Server,
+    Closed, Config, ConnectionId, Context, Drain, Exchange, Frame, Handler, Message, Observer, Redaction, Server,
     SocketOptions, not_found,
 };
 
@@ -42,7 +42,8 @@ impl Observer for Printer {
     }
 }
 
-fn main() -> Result<(), wingbeat::transport::Error> {
+#[tokio::main]
+async fn main() -> Result<(), wingbeat::transport::Error> {
     wingbeat::log::init();
     // Tokens and passwords in requests are masked. Here, `?invitation=..` is a secret too, and a client that offers the
     // subprotocol `chat.v2` gives none away.
@@ -50,8 +51,13 @@ fn main() -> Result<(), wingbeat::transport::Error> {
     let server = Server::new(Config::default().with_redaction(redaction)).with_observer(Arc::new(Printer));
     let running = server.handler("/echo", SocketOptions::default(), |_| Ok(Echo)).start(not_found())?;
     println!("listening on {}", running.local_addr());
-    loop {
-        std::thread::sleep(Duration::from_secs(60));
-        println!("{:#?}", running.stats());
-    }
+    let workers = running.workers().clone();
+    tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(Duration::from_secs(60)).await;
+            println!("{:#?}", workers.stats());
+        }
+    });
+    running.drain_at_signal(Drain::default())?.await;
+    Ok(())
 }

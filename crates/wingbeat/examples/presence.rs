@@ -96,5 +96,5 @@ async fn main() -> Result<(), Error> {
         .route("/", get(async || "rooms with people in them: connect to /socket"))
         .route("/rooms/{room}/count", get(count))
         .with_state(wingbeat.handle());
-    wingbeat.serve(app).await
+    wingbeat.serve_until_signal(app).await
 }

@@ -6,8 +6,8 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 
 use wingbeat::transport::{
-    Closed, Config, ConnectionId, Context, EncodedMessage, Error, Handler, Message, Running, Server, SocketOptions,
-    StatusCode, not_found, refuse,
+    Closed, Config, ConnectionId, Context, Drain, EncodedMessage, Error, Handler, Message, Running, Server,
+    SocketOptions, StatusCode, not_found, refuse,
 };
 
 /// The rooms of one worker, with those of its connections that are in them. Only the worker's thread uses this value,
@@ -82,8 +82,8 @@ pub(crate) fn start(listen: SocketAddr) -> Result<Running, Error> {
 #[tokio::main]
 async fn main() -> Result<(), Error> {
     wingbeat::log::init();
-    let mut running = start(SocketAddr::from(([127, 0, 0, 1], 4000)))?;
+    let running = start(SocketAddr::from(([127, 0, 0, 1], 4000)))?;
     println!("ws://{}/rooms/lobby?name=ann", running.local_addr());
-    running.wait().await;
+    running.drain_at_signal(Drain::default())?.await;
     Ok(())
 }

@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 
 use wingbeat::transport::{
-    Config, Context, Error, Fragment, Handler, Limits, Message, MessageKind, Running, Server, SocketOptions,
+    Config, Context, Drain, Error, Fragment, Handler, Limits, Message, MessageKind, Running, Server, SocketOptions,
     StatusCode, WebSocket, not_found, refuse,
 };
 
@@ -60,8 +60,8 @@ pub(crate) fn start(listen: SocketAddr) -> Result<Running, Error> {
 #[tokio::main]
 async fn main() -> Result<(), Error> {
     wingbeat::log::init();
-    let mut running = start(SocketAddr::from(([127, 0, 0, 1], 4000)))?;
+    let running = start(SocketAddr::from(([127, 0, 0, 1], 4000)))?;
     println!("ws://{}/up and /down/100", running.local_addr());
-    running.wait().await;
+    running.drain_at_signal(Drain::default())?.await;
     Ok(())
 }

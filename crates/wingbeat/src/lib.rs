@@ -62,7 +62,7 @@
 //!     wingbeat::log::init(); // warnings are shown on standard error
 //!     let wingbeat = Endpoint::new(Config::from_env()?).socket::<CharacterSocket>("/socket");
 //!     let _handle = wingbeat.handle(); // broadcast, disconnect, list from HTTP routes and jobs
-//!     wingbeat.serve(not_found()).await // or an axum router
+//!     wingbeat.serve_until_signal(not_found()).await // or an axum router
 //! }
 //! ```
 //!

@@ -1,6 +1,8 @@
 //! All tests of this folder, in one program, so that their dependencies are linked only once.
 
 #[cfg(all(feature = "axum", feature = "log"))]
+mod client;
+#[cfg(all(feature = "axum", feature = "log"))]
 mod example_axum;
 #[cfg(feature = "log")]
 mod examples;
@@ -8,3 +10,5 @@ mod examples;
 mod gossip;
 #[cfg(feature = "client")]
 mod old_names;
+#[cfg(all(unix, feature = "axum", feature = "log"))]
+mod process;

@@ -45,7 +45,9 @@ use crate::socket::Socket;
 /// connection of its worker**: use `tokio::task::spawn_blocking` for blocking calls.
 ///
 /// When the connection ends, a waiting callback gets
-/// [`MountOptions::shutdown_grace`](crate::MountOptions) (5 s), then it is dropped at its `await`.
+/// [`MountOptions::shutdown_grace`](crate::MountOptions) (5 s), then it is dropped at its `await`, with a warning. The
+/// client's events in the queue are still handled if they can begin within that time. Then `terminate` gets the same
+/// time. A drain waits for all of this.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a channel",
     note = "a channel has a `Socket` type, an `In` type (a serde enum tagged `event`/`payload`, or `RawEvent`), `join` and `handle_in`"

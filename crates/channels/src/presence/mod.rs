@@ -138,7 +138,7 @@ pub trait Tracker: Send + 'static {
     /// Handles a diff. `presences` has all presences that the topic has now. Only one call runs at a time, even for
     /// different topics. Diffs that come meanwhile are merged for the next calls, one per topic; a presence that joined
     /// and left meanwhile is in none of them. Neither clients nor other trackers wait for this. After
-    /// [`PresenceOptions::callback_timeout`] it is dropped at its `await`.
+    /// [`PresenceOptions::callback_timeout`] it is dropped at its `await`. A drain waits for the last diffs.
     fn handle_diff(&mut self, diff: &PresenceDiff, presences: &Presences) -> impl Future<Output = ()> + Send;
 }
 

@@ -88,7 +88,7 @@ pub struct MountOptions {
     /// How long `join` may take. Default: 30 s. Beyond it, the client gets the error `join timeout`.
     pub join_timeout: Duration,
     /// How long a waiting callback may continue when its channel has to end. Default: 5 s. Then it is dropped at its
-    /// `await`.
+    /// `await`, with a warning.
     pub shutdown_grace: Duration,
     /// How messages are compressed if the client offers it (row C32). Default: `None`, no compression. A broadcast is
     /// compressed once for all clients that get it.

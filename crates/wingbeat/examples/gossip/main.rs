@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use wingbeat::client::callback::{Options, start};
+use wingbeat::transport::{Drain, Signal, Signals};
 
 use crate::client::{ChannelMessage, Command, Credentials, Game, GossipSocket, Player, Players, Tell};
 use crate::server::network::Registered;
@@ -51,6 +52,7 @@ impl Game for Tavern {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     wingbeat::log::init();
+    let mut signals = Signals::new([Signal::Interrupt, Signal::Terminate])?;
     let games =
         ["Tavern", "Castle"].map(|name| Registered::new(name, &format!("{name}-id"), &format!("{name}-secret")));
     let mut server = server::start(SocketAddr::from(([127, 0, 0, 1], 4110)), games.to_vec())?;
@@ -77,7 +79,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     castle.info(Command::SignOut { name: cid })?;
     tokio::select! {
         () = server.running.wait() => {}
-        _ = tokio::signal::ctrl_c() => server.restart(Duration::from_secs(30)),
+        _ = signals.recv() => server.restart(Duration::from_secs(30)),
     }
+    server.running.drain(Drain::default()).await;
     Ok(())
 }

@@ -1,0 +1,193 @@
+//! An application whose callbacks wait, and the process that runs it. Each test starts its own program again, and runs
+//! the application there instead of the test.
+
+use std::io::{BufRead, BufReader};
+use std::net::SocketAddr;
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
+
+use axum::routing::get;
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::time::sleep;
+use wingbeat::Drain;
+use wingbeat::channels::LongPollOptions;
+use wingbeat::channels::presence::{PresenceDiff, Presences, Tracker};
+use wingbeat::prelude::*;
+
+/// The idle timeout at `/short`, and the timeout of the channel `quiet`.
+pub(super) const SHORT: Duration = Duration::from_millis(1500);
+
+const IS_SERVER: &str = "TEST_RUNS_THE_APPLICATION";
+
+struct User;
+
+impl Socket for User {
+    type State = ();
+
+    fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<Writer>("room:*");
+        routes.channel::<Quiet>("quiet");
+    }
+
+    async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
+        Ok(Self)
+    }
+}
+
+async fn write(row: &str, ms: u64) {
+    sleep(Duration::from_millis(ms)).await;
+    eprintln!("wrote {row}");
+}
+
+struct Writer;
+
+impl Channel for Writer {
+    type Socket = User;
+    type In = RawEvent;
+
+    async fn join(topic: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        cx.track(topic.subtopic(), json!({})).map_err(Refusal::reason)?;
+        Ok(Self.into())
+    }
+
+    /// Waits until the last connection has gone, which is the worst case.
+    async fn handle_in(&mut self, RawEvent { event, .. }: RawEvent, cx: &mut Context<Self>) -> Outcome {
+        if event == "hang" {
+            std::future::pending::<()>().await;
+        }
+        cx.endpoint().workers().expect("they run").closed().await;
+        write(&event, 500).await;
+        cx.broadcast("written", json!({}));
+        Outcome::NoReply
+    }
+
+    async fn terminate(&mut self, _: Reason, cx: &mut Context<Self>) {
+        write("terminate", 50).await;
+        cx.endpoint().spawn(write("task", 50));
+    }
+}
+
+struct Leaves;
+
+impl Tracker for Leaves {
+    async fn handle_diff(&mut self, diff: &PresenceDiff, _: &Presences) {
+        for _ in diff.leaves().iter() {
+            tokio::task::yield_now().await;
+            eprintln!("wrote leave");
+        }
+    }
+}
+
+struct Quiet;
+
+impl Channel for Quiet {
+    type Socket = User;
+    type In = RawEvent;
+
+    async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        Ok(Self.into())
+    }
+
+    async fn handle_in(&mut self, _: RawEvent, cx: &mut Context<Self>) -> Outcome {
+        cx.set_timeout(SHORT);
+        Outcome::ok(json!({}))
+    }
+
+    async fn handle_timeout(&mut self, _: &mut Context<Self>) -> Outcome {
+        Outcome::stop(Reason::Normal)
+    }
+}
+
+/// How the application runs.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Setup {
+    Alone,
+    InAxum,
+    /// Alone, with this limit for open files.
+    Files(u64),
+}
+
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+async fn serve(setup: Setup) -> Result<(), Box<dyn std::error::Error>> {
+    wingbeat::log::init();
+    match setup {
+        Setup::Files(limit) => rlimit::Resource::NOFILE.set(limit, limit)?,
+        _ => {
+            // The usual soft limit is too low for the tests.
+            rlimit::Resource::NOFILE.set(256, rlimit::Resource::NOFILE.get_hard()?)?;
+            wingbeat::transport::raise_open_files_limit()?;
+        }
+    }
+    let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(4);
+    let polling = LongPollOptions::new().with_window(SHORT * 2 / 3);
+    let endpoint = Endpoint::new(config.with_secret_key_base("a secret of more than twenty bytes"))
+        .socket::<User>("/socket")
+        .socket_with::<User>("/short", MountOptions::new().with_timeout(Some(SHORT)).with_longpoll(polling))
+        .tracker("room:*", Leaves);
+    let open_files = async || (0..4).for_each(|_| drop(std::fs::File::open("/").expect("a descriptor is left")));
+    let app = axum::Router::new().route("/ready", get(open_files));
+    if setup != Setup::InAxum {
+        return Ok(endpoint.serve_until_signal(app).await?);
+    }
+    let (sockets, running) = endpoint.router()?;
+    let stopped = running.drain_at_signal(Drain::default())?;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    eprintln!("listening address={}", listener.local_addr()?);
+    Ok(axum::serve(listener, app.merge(sockets)).with_graceful_shutdown(stopped).await?)
+}
+
+/// The process of the application. Dropping it kills the process.
+pub(super) struct Server {
+    child: Child,
+    lines: Receiver<String>,
+    pub(super) address: SocketAddr,
+}
+
+impl Server {
+    /// Call this first in a test. In the new process, it serves and does not return.
+    pub(super) fn start(setup: Setup) -> Self {
+        if std::env::var_os(IS_SERVER).is_some() {
+            serve(setup).expect("the application runs");
+            std::process::exit(0);
+        }
+        wingbeat::transport::raise_open_files_limit().expect("the limit may be raised");
+        let test = std::thread::current().name().expect("the thread has the name of its test").to_owned();
+        let mut command = Command::new(std::env::current_exe().expect("this program"));
+        command.args(["--exact", &test, "--nocapture"]).env(IS_SERVER, "1").env("RUST_LOG", "info");
+        let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it starts");
+        let ((line, lines), log) = (channel(), BufReader::new(child.stderr.take().expect("it is piped")));
+        std::thread::spawn(move || log.lines().map_while(Result::ok).try_for_each(|text| line.send(text)));
+        let mut server = Self { child, lines, address: ([127, 0, 0, 1], 0).into() };
+        let listening = server.wait_for("listening address=");
+        server.address = listening.rsplit('=').next().and_then(|text| text.parse().ok()).expect(&listening);
+        server
+    }
+
+    pub(super) fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).expect("it runs");
+    }
+
+    /// Skips the log up to a line with `text`.
+    pub(super) fn wait_for(&self, text: &str) -> String {
+        self.lines().find(|line| line.contains(text)).unwrap_or_else(|| panic!("the log has no {text:?}"))
+    }
+
+    /// Waits until the process has ended without an error, and returns the rest of its log.
+    pub(super) fn into_log(mut self) -> Vec<String> {
+        let log: Vec<_> = self.lines().collect();
+        assert!(self.child.wait().expect("it has ended").success(), "{log:#?}");
+        log
+    }
+
+    fn lines(&self) -> impl Iterator<Item = String> {
+        std::iter::from_fn(|| self.lines.recv_timeout(Duration::from_secs(60)).ok())
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
