@@ -1,5 +1,6 @@
 //! Delivers broadcasts and messages of other nodes on this node.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use wingbeat_phoenix::{Payload, Topic, events};
@@ -31,6 +32,8 @@ pub(crate) struct Local {
     /// Handles surveys of other nodes.
     pub(super) surveys: OnceLock<SurveyInbox>,
     pub(super) disconnects: Disconnects,
+    /// Counts the broadcasts without history, from the first one with history on: the log must not overtake them.
+    pub(super) plain_broadcasts: OnceLock<AtomicU64>,
 }
 
 /// Takes a survey of another node, or its answer. Must not block.
@@ -48,6 +51,7 @@ impl Local {
             presence: OnceLock::new(),
             surveys: OnceLock::new(),
             disconnects: Disconnects::default(),
+            plain_broadcasts: OnceLock::new(),
         }
     }
 
@@ -88,7 +92,12 @@ impl Local {
             let broadcast = broadcast.clone();
             workers.run_in_order(worker, move |turn| fastlane::deliver(&broadcast, turn))
         };
-        workers.ids().map(post).fold(Ok(()), Result::and)
+        let posted = workers.ids().map(post).fold(Ok(()), Result::and);
+        // Only now, so that a job of the log that has the new count is behind this broadcast.
+        if let Some(count) = self.plain_broadcasts.get() {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+        posted
     }
 
     /// Handles a presence message of another node.

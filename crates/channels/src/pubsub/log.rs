@@ -5,7 +5,7 @@
 //! broadcast still comes before its reply. With an adapter, the log of the cluster determines the order: this node
 //! delivers its messages when it reads them from there, see [`log_follower`](super::log_follower).
 
-use std::sync::atomic::{AtomicIsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
@@ -17,28 +17,19 @@ use super::broadcast::{Broadcast, BroadcastContext, SubscriberId};
 use super::fastlane;
 use super::local::Local;
 use super::log_follower::LogFollower;
+use super::log_job::{Batch, Job, Jobs};
 use super::member::Member;
 use super::registry::Registry;
-use crate::history::{Excluded, Feed, HistoryId, Members, Moment, Patterns, Place, Position, Progress, gap};
+use crate::history::{Excluded, Feed, HistoryId, Members, Moment, Patterns, Position, Progress, gap};
 use crate::random::random_bytes;
 
 /// The recent messages of all topics with history, and the workers that deliver them.
 pub(crate) struct Log {
     feed: Feed,
     context: Arc<BroadcastContext>,
-    /// For each worker, the jobs of [`wake`](Self::wake) that wait. A job is counted after it is posted, so the count
-    /// can be below 0. If it is above 0, a job is sure to start later. Set when the endpoint has workers.
-    jobs: OnceLock<Box<[AtomicIsize]>>,
+    /// By worker. Set when the endpoint has workers.
+    jobs: OnceLock<Box<[Jobs]>>,
     follower: Option<Arc<LogFollower>>,
-}
-
-/// Counts as waiting until it is dropped, which also happens if its worker ends.
-struct WaitingJob(Arc<Log>, WorkerId);
-
-impl Drop for WaitingJob {
-    fn drop(&mut self) {
-        self.0.jobs()[self.1.index()].fetch_sub(1, Ordering::SeqCst);
-    }
 }
 
 /// The time now. Tests can pause it.
@@ -57,8 +48,10 @@ impl Log {
 
     /// Sets the workers that deliver. Called once.
     pub(super) fn start(self: &Arc<Self>, workers: &Workers, local: &Arc<Local>) {
-        self.jobs.get_or_init(|| workers.ids().map(|_| AtomicIsize::new(0)).collect());
+        self.jobs.get_or_init(|| workers.ids().map(|_| Jobs::default()).collect());
         self.feed.start(workers.len());
+        // The first job notes the thread of its worker. An error only means that a worker has ended.
+        let _ = self.wake(workers);
         if let Some(follower) = self.follower.clone() {
             follower.follow(self.clone(), workers.clone(), local.subscribers.clone());
         }
@@ -82,14 +75,9 @@ impl Log {
     ) -> Result<(), SendError> {
         let publish = |broadcast: &Broadcast| local.subscribers.deliver(broadcast);
         let place = self.feed.append(message, except, now(), publish).map_err(|_| SendError::Busy)?;
-        let Some(workers) = local.workers.get() else { return Ok(()) };
-        // A job for each message keeps it in order with broadcasts that have no history.
-        let post = |worker| {
-            let log = self.clone();
-            workers.run_in_order(worker, move |turn| log.deliver(Some(place), turn))
-        };
-        // The message is in the log, so it must be delivered even if an inbox is full.
-        workers.ids().map(post).fold(Ok(()), Result::and).or_else(|_| self.wake(workers))
+        let plain_broadcasts = local.plain_broadcasts.get_or_init(AtomicU64::default).load(Ordering::Relaxed);
+        let batch = Batch { plain_broadcasts, last: Some(place) };
+        local.workers.get().map_or(Ok(()), |workers| self.post(batch, workers))
     }
 
     /// All kept messages of `topic`, oldest first.
@@ -112,31 +100,35 @@ impl Log {
         });
     }
 
-    /// Makes all workers deliver their queues. Each thread has at most one such job in the inbox of a worker, so the job
-    /// is accepted even if the inbox is full.
+    /// Makes all workers deliver their whole queues.
     pub(super) fn wake(self: &Arc<Self>, workers: &Workers) -> Result<(), SendError> {
-        let wake = |(worker, jobs): (WorkerId, &AtomicIsize)| {
-            if jobs.load(Ordering::SeqCst) > 0 {
-                return Ok(());
-            }
-            let job = WaitingJob(self.clone(), worker);
-            let woken = workers.run_always(worker, move |turn| {
-                let log = job.0.clone();
-                drop(job);
-                log.deliver(None, turn);
-            });
-            jobs.fetch_add(1, Ordering::SeqCst);
-            woken.inspect_err(|_| self.feed.discard(worker.index()))
-        };
-        workers.ids().zip(self.jobs()).map(wake).fold(Ok(()), Result::and)
+        // No batch of `append` has this number, so none shares the job.
+        self.post(Batch { plain_broadcasts: u64::MAX, last: None }, workers)
     }
 
-    fn jobs(&self) -> &[AtomicIsize] {
+    /// Makes all workers deliver `batch`, even if an inbox is full: the messages are in the log, and the limit of its
+    /// queues also limits the jobs.
+    fn post(self: &Arc<Self>, batch: Batch, workers: &Workers) -> Result<(), SendError> {
+        let deliver = |job: &Job| {
+            let (log, job) = (self.clone(), job.clone());
+            move |turn: &mut Turn| log.deliver(job, turn)
+        };
+        let post = |(worker, jobs): (WorkerId, &Jobs)| {
+            let post = |job: &Job| {
+                workers.run_in_order(worker, deliver(job)).or_else(|_| workers.run_always(worker, deliver(job)))
+            };
+            jobs.add(batch, post).inspect_err(|_| self.feed.discard(worker.index()))
+        };
+        workers.ids().zip(self.jobs()).map(post).fold(Ok(()), Result::and)
+    }
+
+    fn jobs(&self) -> &[Jobs] {
         self.jobs.get().map_or(&[], |jobs| jobs)
     }
 
-    fn deliver(&self, last: Option<Place>, turn: &mut Turn) {
+    fn deliver(&self, job: Job, turn: &mut Turn) {
         let (progress, worker) = (turn.local::<Progress>(), turn.worker().index());
+        let last = self.jobs()[worker].begin(job);
         progress.deliver(&self.feed, (worker, last), &mut WorkerMembers { context: &self.context, turn });
     }
 }

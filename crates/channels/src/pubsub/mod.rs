@@ -24,6 +24,7 @@ mod intercept;
 mod local;
 mod log;
 mod log_follower;
+mod log_job;
 mod logouts;
 mod member;
 mod presence;
