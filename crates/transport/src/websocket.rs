@@ -196,7 +196,7 @@ where
         (self.messages, self.closed) = (Some(sender), Some(closed_sender));
         let subprotocol = cx.subprotocol().map(Box::from);
         let handle = cx.handle();
-        let guard = TaskGuard::new(&handle.inbox);
+        let guard = TaskGuard::new(handle.inbox.tasks());
         let serving = serve(WebSocket { handle, messages, closed, stage: Stage::Open(None), subprotocol });
         // An `async` block would have room for the application's future twice: as a capture, and while it is awaited.
         tokio::spawn(serving.map(|()| drop(guard)));

@@ -24,7 +24,7 @@ impl Grace {
     pub(super) async fn run(&self, mut activation: Activation) -> Option<Done> {
         let done = within(self.period, &mut activation).await;
         if done.is_none() {
-            self.log_cancelled(self.period);
+            self.log_cancelled();
         }
         discard(activation);
         done
@@ -66,7 +66,7 @@ impl Grace {
         });
     }
 
-    pub(super) fn log_cancelled(&self, after: Duration) {
-        tracing::warn!(topic = %self.topic, ?after, "cancelling a callback that has not finished in time");
+    pub(super) fn log_cancelled(&self) {
+        tracing::warn!(topic = %self.topic, grace = ?self.period, "cancelling a callback: its shutdown_grace is over");
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use wingbeat_phoenix::MessageBuf;
 use wingbeat_transport::{ConnectionHandle, timeout};
@@ -61,7 +62,7 @@ impl Drop for Finished {
         let Some(done) = self.done.take().filter(|done| !matches!(done, Done::Terminated)) else { return };
         let (cancel, grace) = (self.cancelled.try_recv().unwrap_or(Cancel::CLOSED), self.grace.clone());
         let mut ending = Box::pin(async move { end(Box::pin(ready(done)), cancel, &grace).await });
-        if poll_once(&mut ending).is_pending() {
+        if poll_once(&mut ending).is_pending() && Handle::try_current().is_ok() {
             self.grace.guard.clone().spawn(ending);
         }
     }
@@ -89,12 +90,22 @@ pub(crate) struct Task {
     is_dismissed: Arc<AtomicBool>,
 }
 
+/// How long a waiting callback may take if its channel is not told to end.
+#[derive(Clone, Copy)]
+pub(crate) enum TimeLimit {
+    None,
+    /// For `join`. Telemetry reports a join that takes longer.
+    Join(Duration),
+    /// For `terminate`.
+    Grace,
+}
+
 impl Task {
-    /// Continues `activation` as a task that reports to the channel's connection. It may take `limit` from now on.
+    /// Continues `activation` as a task that reports to the channel's connection.
     pub(crate) fn spawn(
         activation: Activation,
         (connection, instance): (ConnectionHandle, u32),
-        limit: Option<Duration>,
+        limit: TimeLimit,
         grace: Grace,
     ) -> Self {
         let (cancel, cancelled) = oneshot::channel();
@@ -131,20 +142,24 @@ impl Task {
 async fn run(
     mut activation: Activation,
     cancelled: &mut oneshot::Receiver<Cancel>,
-    limit: Option<Duration>,
+    limit: TimeLimit,
     grace: &Grace,
 ) -> Done {
     let too_late = async {
-        let Some(limit) = limit else { return pending().await };
-        let _ = timeout(limit, pending::<()>()).await;
-        limit
+        match limit {
+            TimeLimit::None => pending().await,
+            TimeLimit::Join(limit) => drop(timeout(limit, pending::<()>()).await),
+            TimeLimit::Grace => {
+                let _ = timeout(grace.period, pending::<()>()).await;
+                grace.log_cancelled();
+            }
+        }
     };
     let cancel = tokio::select! {
         biased;
         done = &mut activation => return done,
         cancel = cancelled => cancel.unwrap_or(Cancel::CLOSED),
-        limit = too_late => {
-            grace.log_cancelled(limit);
+        () = too_late => {
             discard(activation);
             return Done::JoinTimedOut;
         }

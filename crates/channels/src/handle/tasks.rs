@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use tokio::runtime::Handle;
 use wingbeat_transport::Workers;
 
 use crate::pubsub::{BoxFuture, PubSub};
@@ -35,7 +36,12 @@ impl Tasks {
 
 fn spawn(task: impl Future<Output = ()> + Send + 'static, workers: &Workers) {
     let worker = workers.ids().next().expect("there is at least one worker");
-    workers.task_guard(worker).spawn(task);
+    let guard = workers.task_guard(worker);
+    if Handle::try_current().is_ok() {
+        guard.spawn(task);
+    } else if workers.run_always(worker, move |_| guard.spawn(task)).is_err() {
+        tracing::warn!("a task cannot start: the server has ended");
+    }
 }
 
 impl fmt::Debug for Tasks {

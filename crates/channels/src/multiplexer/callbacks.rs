@@ -10,7 +10,7 @@ use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Activity, Busy, Stage};
 use crate::callback::poll_once;
-use crate::channel::{Activation, Actor, AlarmKind, Done, Finished, Outcome, Reply};
+use crate::channel::{Activation, Actor, AlarmKind, Done, Finished, Outcome, Reply, TimeLimit};
 use crate::reason::Reason;
 use crate::socket::Socket;
 
@@ -84,7 +84,8 @@ impl<S: Socket> OpenSocket<S> {
             Poll::Pending => {
                 let instance = join.instance;
                 let activity = Activity::Handling(join, message_ref.map(Ref::to_buf));
-                let mut busy = self.continue_as_task((&self.slots[index].topic, instance), activity, activation, None);
+                let mut busy =
+                    self.continue_as_task((&self.slots[index].topic, instance), activity, activation, TimeLimit::None);
                 busy.callback_bytes = message.map_or(0, |(_, bytes)| bytes);
                 self.slots[index].stage = Stage::Busy(busy);
             }

@@ -8,7 +8,7 @@ use wingbeat_transport as transport;
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Activity, Busy, Ending, JoinRef, Stage};
 use crate::callback::poll_once;
-use crate::channel::{Actor, Done};
+use crate::channel::{Actor, Done, TimeLimit};
 use crate::pubsub::{Dismissals, MemberId};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
@@ -121,11 +121,10 @@ impl<S: Socket> OpenSocket<S> {
             return self.fail(index, &join.join_ref, error, cx);
         }
         self.hide_if_dismissed(&self.slots[index].topic, join.instance, &reason);
-        let limit = Some(self.client.mounted.options.shutdown_grace);
         let ending = Ending { reason, error_to: Some(join.join_ref) };
         let channel = (&self.slots[index].topic, join.instance);
         self.slots[index].stage =
-            Stage::Busy(self.continue_as_task(channel, Activity::Ending(ending), terminating, limit));
+            Stage::Busy(self.continue_as_task(channel, Activity::Ending(ending), terminating, TimeLimit::Grace));
     }
 
     /// Sends `phx_error` and frees the topic.
@@ -149,10 +148,9 @@ impl<S: Socket> OpenSocket<S> {
                 Activity::Ending(ending) => ending.reason.clone(),
                 _ => Reason::Duplicate,
             };
-            let limit = Some(self.client.mounted.options.shutdown_grace);
             let channel = (&self.slots[index].topic, instance);
             self.slots[index].stage =
-                Stage::Busy(self.continue_as_task(channel, activity, actor.terminate(reason), limit));
+                Stage::Busy(self.continue_as_task(channel, activity, actor.terminate(reason), TimeLimit::Grace));
             return;
         }
         match activity {

@@ -11,7 +11,7 @@ use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Activity, Busy, JoinRef, Joining, Stage};
 use crate::callback::poll_once;
-use crate::channel::{Activation, Actor, Done, Grace, JoinRequest, Task};
+use crate::channel::{Activation, Actor, Done, Grace, JoinRequest, Task, TimeLimit};
 use crate::history::Progress;
 use crate::pubsub::{Member, MemberId, Registry};
 use crate::reason::Reason;
@@ -91,7 +91,7 @@ impl<S: Socket> OpenSocket<S> {
         match poll_once(&mut activation) {
             Poll::Ready(done) => self.settle_join(topic, joining, done, cx),
             Poll::Pending => {
-                let limit = Some(self.client.mounted.options.join_timeout);
+                let limit = TimeLimit::Join(self.client.mounted.options.join_timeout);
                 let mut busy = self.continue_as_task((&topic, instance), Activity::Joining(joining), activation, limit);
                 busy.callback_bytes = message.len();
                 self.slots.push(topic, Stage::Busy(busy));
@@ -114,7 +114,7 @@ impl<S: Socket> OpenSocket<S> {
         (topic, instance): (&Topic, u32),
         activity: Activity,
         activation: Activation,
-        limit: Option<std::time::Duration>,
+        limit: TimeLimit,
     ) -> Box<Busy> {
         let task = Task::spawn(activation, (self.client.connection.clone(), instance), limit, self.grace(topic));
         Box::new(Busy { instance, activity, task, mailbox: Mailbox::default(), callback_bytes: 0 })
@@ -201,8 +201,8 @@ impl<S: Socket> OpenSocket<S> {
             return self.join(message, Some(join.join_ref), cx);
         }
         let activity = Activity::Replacing { old: join.join_ref, join: message.to_buf() };
-        let limit = Some(self.client.mounted.options.shutdown_grace);
-        let busy = self.continue_as_task((&self.slots[index].topic, join.instance), activity, terminating, limit);
+        let busy =
+            self.continue_as_task((&self.slots[index].topic, join.instance), activity, terminating, TimeLimit::Grace);
         self.slots[index].stage = Stage::Busy(busy);
     }
 

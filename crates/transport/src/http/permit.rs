@@ -21,7 +21,7 @@ impl HttpPermit {
     pub(crate) fn new(permit: ConnectionPermit, turn: &mut Turn) -> Self {
         turn.state.stats.http_connections += 1;
         let inbox = turn.workers.inbox(turn.worker()).clone();
-        Self { permit: Some(permit), _guard: TaskGuard::new(&inbox), inbox }
+        Self { permit: Some(permit), _guard: TaskGuard::new(inbox.tasks()), inbox }
     }
 
     /// For a connection that a worker will take over. The worker does not end before that.
@@ -30,7 +30,7 @@ impl HttpPermit {
     /// The worker has ended.
     pub(crate) fn announce(inbox: Inbox) -> Result<Self, SendError> {
         inbox.post_always(Command::Run(Box::new(|turn| turn.state.stats.http_connections += 1)))?;
-        Ok(Self { permit: None, _guard: TaskGuard::new(&inbox), inbox })
+        Ok(Self { permit: None, _guard: TaskGuard::new(inbox.tasks()), inbox })
     }
 
     /// Takes out the permit for the WebSocket that the connection becomes, and counts it for `counted_for`. The worker

@@ -29,7 +29,6 @@ use crate::server::shutdown::{Order, Shutdown};
 use crate::server::spin::Spin;
 use crate::system::{Acceptor, Event, Events, Input};
 use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
-use crate::worker::task_guard::unfinished_tasks;
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::{Activity, Watchdog};
 
@@ -110,7 +109,7 @@ impl EventLoop {
         self.turn.for_each(|cx| cx.end(End::Lose));
         self.turn.carry_out();
         self.publisher.publish(&mut self.turn);
-        let cancelled = unfinished_tasks(std::slice::from_ref(&self.inbox));
+        let cancelled = self.inbox.tasks().cancel();
         if cancelled > 0 {
             let worker = self.turn.worker().index();
             tracing::warn!(

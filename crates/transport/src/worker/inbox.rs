@@ -24,7 +24,7 @@ use crate::id::{ConnectionId, WorkerId};
 use crate::message::EncodedMessage;
 use crate::observer::stats::Stats;
 use crate::send_error::SendError;
-use crate::worker::task_guard::{TaskCounts, TaskGuard, unfinished_tasks};
+use crate::worker::task_guard::{TaskGuard, Tasks};
 use crate::worker::turn::Turn;
 
 /// The number of commands in a batch.
@@ -180,7 +180,7 @@ struct InboxState {
     sender: mpsc::UnboundedSender<Command>,
     waiting: AtomicUsize,
     max_waiting: usize,
-    tasks: TaskCounts,
+    tasks: Arc<Tasks>,
     /// The statistics that the worker has published.
     stats: Mutex<Stats>,
     /// Handshakes that were refused outside of the worker, by HTTP status.
@@ -202,7 +202,7 @@ impl Inbox {
             sender,
             waiting: AtomicUsize::new(0),
             max_waiting,
-            tasks: TaskCounts::default(),
+            tasks: Arc::default(),
             stats: Mutex::default(),
             refused: Mutex::default(),
         });
@@ -214,13 +214,8 @@ impl Inbox {
         self.0.waiting.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn tasks(&self) -> &TaskCounts {
+    pub(crate) fn tasks(&self) -> &Arc<Tasks> {
         &self.0.tasks
-    }
-
-    /// Whether the worker has ended.
-    pub(crate) fn is_closed(&self) -> bool {
-        self.0.sender.is_closed()
     }
 
     pub(crate) fn publish(&self, stats: &Stats) {
@@ -384,7 +379,7 @@ impl Workers {
     /// Returns a guard for a task of `worker`. All workers keep running until no guard is left, or the time of the
     /// drain or shutdown is over.
     pub fn task_guard(&self, worker: WorkerId) -> TaskGuard {
-        TaskGuard::new(self.inbox(worker))
+        TaskGuard::new(self.inbox(worker).tasks())
     }
 
     /// Waits until a drain or shutdown has ended all WebSockets. A task that has a [guard](Self::task_guard) and no end
@@ -401,7 +396,7 @@ impl Workers {
 
     /// Whether all workers have closed their connections, and all tasks have finished.
     pub(crate) fn are_finished(&self) -> bool {
-        *self.serving.borrow() == 0 && unfinished_tasks(&self.inboxes) == 0
+        *self.serving.borrow() == 0 && Tasks::unfinished(&self.inboxes, |inbox| inbox.tasks()) == 0
     }
 
     /// Runs `job` on the thread of `worker`: right after the current callback if this is called in that worker, else

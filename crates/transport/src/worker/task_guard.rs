@@ -3,12 +3,8 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Poll;
-
-use tokio::runtime::Handle;
-
-use crate::worker::inbox::{Command, Inbox};
 
 /// Stands for one unfinished task; see [`Workers::task_guard`](crate::Workers::task_guard). A drain or shutdown waits,
 /// within its time, until the guard and all its clones are dropped.
@@ -17,54 +13,66 @@ use crate::worker::inbox::{Command, Inbox};
 pub struct TaskGuard(Arc<Counted>);
 
 #[derive(Debug)]
-struct Counted(Inbox);
+struct Counted(Arc<Tasks>);
 
 /// The tasks of one worker. Both counts only grow, and wrap around.
 #[derive(Debug, Default)]
-pub(crate) struct TaskCounts {
+pub(crate) struct Tasks {
     begun: AtomicUsize,
     ended: AtomicUsize,
+    /// The worker has ended.
+    are_cancelled: AtomicBool,
 }
 
 impl TaskGuard {
-    pub(crate) fn new(inbox: &Inbox) -> Self {
-        inbox.tasks().begun.fetch_add(1, Ordering::SeqCst);
-        Self(Arc::new(Counted(inbox.clone())))
+    pub(crate) fn new(tasks: &Arc<Tasks>) -> Self {
+        tasks.begun.fetch_add(1, Ordering::SeqCst);
+        Self(Arc::new(Counted(tasks.clone())))
     }
 
-    /// Runs `task` on the current tokio runtime, or else on the guard's worker, and keeps the guard until it has
-    /// finished. If the time of the shutdown is over before that, the task is cancelled at its `await`. If the server
-    /// has ended already, nothing waits for the task, and a warning says so.
+    /// Runs `task` on the current tokio runtime, and keeps the guard until it has finished. If the time of the shutdown
+    /// is over before that, the task is cancelled at its `await`. If the server has ended already, nothing waits for the
+    /// task, and a warning says so.
+    ///
+    /// # Panics
+    /// Outside of a tokio runtime.
     pub fn spawn(self, task: impl Future<Output = ()> + Send + 'static) {
-        let is_late = self.0.0.is_closed();
+        let is_late = self.is_cancelled();
         if is_late {
             tracing::warn!("a task starts after the server has ended, so nothing waits for it");
         }
-        let Ok(runtime) = Handle::try_current() else {
-            let inbox = self.0.0.clone();
-            let _ = inbox.post_always(Command::Run(Box::new(|_| self.spawn(task))));
-            return;
-        };
-        runtime.spawn(async move {
+        tokio::spawn(async move {
             let mut task = pin!(task);
             // A worker that ends drops the tasks of its own runtime, but not those of others.
-            poll_fn(|cx| if !is_late && self.0.0.is_closed() { Poll::Ready(()) } else { task.as_mut().poll(cx) }).await;
+            poll_fn(|cx| if !is_late && self.is_cancelled() { Poll::Ready(()) } else { task.as_mut().poll(cx) }).await;
         });
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.0.0.are_cancelled.load(Ordering::Relaxed)
     }
 }
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        self.0.tasks().ended.fetch_add(1, Ordering::SeqCst);
+        self.0.ended.fetch_add(1, Ordering::SeqCst);
     }
 }
 
-/// The number of unfinished tasks of these workers. It is 0 only if there was a moment without any, even if tasks start
-/// others meanwhile, because all ends are read before all beginnings.
-pub(crate) fn unfinished_tasks(inboxes: &[Inbox]) -> usize {
-    let sum = |count: fn(&TaskCounts) -> &AtomicUsize| {
-        inboxes.iter().map(|inbox| count(inbox.tasks()).load(Ordering::SeqCst)).fold(0, usize::wrapping_add)
-    };
-    let ended = sum(|tasks| &tasks.ended);
-    sum(|tasks| &tasks.begun).wrapping_sub(ended)
+impl Tasks {
+    /// The number of unfinished tasks of several workers. It is 0 only if there was a moment without any, even if tasks
+    /// start others meanwhile, because all ends are read before all beginnings.
+    pub(crate) fn unfinished<W>(workers: &[W], tasks: fn(&W) -> &Self) -> usize {
+        let sum = |count: fn(&Self) -> &AtomicUsize| {
+            workers.iter().map(|worker| count(tasks(worker)).load(Ordering::SeqCst)).fold(0, usize::wrapping_add)
+        };
+        let ended = sum(|tasks| &tasks.ended);
+        sum(|tasks| &tasks.begun).wrapping_sub(ended)
+    }
+
+    /// The worker ends. Returns the number of unfinished tasks.
+    pub(crate) fn cancel(&self) -> usize {
+        self.are_cancelled.store(true, Ordering::Relaxed);
+        Self::unfinished(std::slice::from_ref(self), |tasks| tasks)
+    }
 }

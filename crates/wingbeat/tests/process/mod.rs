@@ -143,7 +143,7 @@ fn a_server_without_descriptors_refuses_clients_and_answers_its_routes() {
         }
     };
     let begun = Instant::now();
-    assert!(refusal.starts_with("HTTP/1.1 503") && refusal.contains("retry-after"), "{refusal}");
+    assert!(refusal.starts_with("HTTP/1.1 503") && refusal.contains("Retry-After"), "{refusal}");
     assert!((180..224).contains(&clients.len()), "{} clients", clients.len());
     for _ in 0..100 {
         assert!(Client::try_open(address, SOCKET).is_err());
