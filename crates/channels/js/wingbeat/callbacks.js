@@ -3,9 +3,9 @@
 /** @typedef {(...args: any[]) => void} Callback */
 
 export class Callbacks {
-  /** @type {{event: string, ref: number, callback: Callback}[]} */
-  #entries = [];
-  #refs = 0;
+  /** @type {{event: string, ref: number, callback: Callback}[]} @internal */
+  _entries = [];
+  /** @internal */ _refs = 0;
 
   /**
    * @param {string} event
@@ -13,14 +13,14 @@ export class Callbacks {
    * @returns {number} the ref with which to remove it
    */
   add(event, callback) {
-    const ref = ++this.#refs;
-    this.#entries.push({ event, ref, callback });
+    const ref = ++this._refs;
+    this._entries.push({ event, ref, callback });
     return ref;
   }
 
   /** @param {(entry: {event: string, ref: number}) => boolean} test removes the entries for which this returns true */
   remove(test) {
-    this.#entries = this.#entries.filter((entry) => !test(entry));
+    this._entries = this._entries.filter((entry) => !test(entry));
   }
 
   /**
@@ -29,7 +29,7 @@ export class Callbacks {
    * @param {...any} args
    */
   call(event, ...args) {
-    for (const entry of this.#entries) {
+    for (const entry of this._entries) {
       if (entry.event === event) callSafely(entry.callback, ...args);
     }
   }

@@ -52,16 +52,16 @@ export class Channel {
    * @type {History | true | undefined}
    */
   history;
-  #callbacks = new Callbacks();
-  /** @type {Map<string | null, Push>} pushes that were sent and have no reply yet, by ref */
-  #pending = new Map();
-  /** @type {Push[]} pushes that wait until the channel has joined */
-  #buffer = [];
-  #joinedOnce = false;
-  /** A new object for each join, to recognize params that come late for an earlier one. */
-  #join = {};
-  #joinPush;
-  #rejoinTimer;
+  /** @internal */ _callbacks = new Callbacks();
+  /** @type {Map<string | null, Push>} pushes that were sent and have no reply yet, by ref @internal */
+  _pending = new Map();
+  /** @type {Push[]} pushes that wait until the channel has joined @internal */
+  _buffer = [];
+  /** @internal */ _joinedOnce = false;
+  /** A new object for each join, to recognize params that come late for an earlier one. @internal */
+  _join = {};
+  /** @internal */ _joinPush;
+  /** @internal */ _rejoinTimer;
 
   /**
    * Call `socket.channel(topic, params)` instead.
@@ -75,16 +75,16 @@ export class Channel {
     this.socket = socket;
     /** How many milliseconds a push of this channel waits for its reply by default. */
     this.timeout = socket.timeout;
-    this.#rejoinTimer = new Timer(() => {
-      if (socket.isConnected()) this.#rejoin();
+    this._rejoinTimer = new Timer(() => {
+      if (socket.isConnected()) this._rejoin();
     }, socket.rejoinAfterMs);
     /** @type {Push<T["join"]>} */
-    this.#joinPush = new Push(this, "phx_join", {}, this.timeout);
-    this.#joinPush.cancel();
-    this.#joinPush
-      .receive("ok", () => this.#handleJoined())
-      .receive("error", () => this.#retryLater())
-      .receive("timeout", () => this.#handleJoinTimeout());
+    this._joinPush = new Push(this, "phx_join", {}, this.timeout);
+    this._joinPush.cancel();
+    this._joinPush
+      .receive("ok", () => this._handleJoined())
+      .receive("error", () => this._retryLater())
+      .receive("timeout", () => this._handleJoinTimeout());
   }
 
   /**
@@ -93,11 +93,11 @@ export class Channel {
    * @param {number} [timeout] milliseconds
    */
   join(timeout = this.timeout) {
-    if (this.#joinedOnce) throw new Error("a channel is joined once; make another");
-    this.#joinedOnce = true;
+    if (this._joinedOnce) throw new Error("a channel is joined once; make another");
+    this._joinedOnce = true;
     this.timeout = timeout;
-    this.#rejoin();
-    return this.#joinPush;
+    this._rejoin();
+    return this._joinPush;
   }
 
   /**
@@ -107,11 +107,11 @@ export class Channel {
    */
   leave(timeout = this.timeout) {
     const known = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
-    this.#rejoinTimer.reset();
-    this.#joinPush.cancel();
-    this.#joinedOnce = true;
+    this._rejoinTimer.reset();
+    this._joinPush.cancel();
+    this._joinedOnce = true;
     if (!this.isClosed()) this.state = "leaving";
-    const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this.#close("leave"));
+    const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._close("leave"));
     if (known) leave.send();
     else leave.settle("ok", {});
     return leave;
@@ -127,11 +127,11 @@ export class Channel {
    * @returns {Push<T["push"][E]>}
    */
   push(event, ...[payload = {}, timeout = this.timeout]) {
-    if (!this.#joinedOnce) throw new Error(`push "${event}" to "${this.topic}" after channel.join()`);
+    if (!this._joinedOnce) throw new Error(`push "${event}" to "${this.topic}" after channel.join()`);
     const push = new Push(this, event, payload, timeout);
     if (this.canPush()) push.send();
     else if (this.isClosed() || this.isLeaving()) push.fail("channel_closed");
-    else if (this.#buffer.length < this.socket.maxBufferedPushes) this.#buffer.push(push);
+    else if (this._buffer.length < this.socket.maxBufferedPushes) this._buffer.push(push);
     else push.fail("buffer_full");
     return push;
   }
@@ -143,7 +143,7 @@ export class Channel {
    * @returns {number} the ref for `off`
    */
   on(event, callback) {
-    return this.#callbacks.add(event, callback);
+    return this._callbacks.add(event, callback);
   }
 
   /**
@@ -151,7 +151,7 @@ export class Channel {
    * @param {number} [ref] as `on` returned it; without it, all callbacks of the event are removed
    */
   off(event, ref) {
-    this.#callbacks.remove((entry) => entry.event === event && (ref === undefined || entry.ref === ref));
+    this._callbacks.remove((entry) => entry.event === event && (ref === undefined || entry.ref === ref));
   }
 
   /**
@@ -159,7 +159,7 @@ export class Channel {
    *   when the server closes the channel
    */
   onClose(callback) {
-    return this.#callbacks.add("phx_close", callback);
+    return this._callbacks.add("phx_close", callback);
   }
 
   /**
@@ -167,7 +167,7 @@ export class Channel {
    *   one of "heartbeat_timeout", "connection_closed", "connection_error"
    */
   onError(callback) {
-    return this.#callbacks.add("phx_error", callback);
+    return this._callbacks.add("phx_error", callback);
   }
 
   /**
@@ -208,16 +208,16 @@ export class Channel {
 
   /** The ref of the latest join that was sent. It is part of every message of this instance. */
   joinRef() {
-    return this.#joinPush.ref;
+    return this._joinPush.ref;
   }
 
   // Called by the socket and by the pushes of this channel.
 
   /** @internal */
   handleOpen() {
-    this.#rejoinTimer.reset();
-    if (this.isErrored()) this.#rejoin();
-    else if (this.isJoining()) this.#sendJoin();
+    this._rejoinTimer.reset();
+    if (this.isErrored()) this._rejoin();
+    else if (this.isJoining()) this._sendJoin();
   }
 
   /**
@@ -225,7 +225,7 @@ export class Channel {
    * @param {{source: string, reason: string}} reason why the connection was lost
    */
   handleDown(reason) {
-    if (!this.isClosed() && !this.isErrored()) this.#handleError(reason);
+    if (!this.isClosed() && !this.isErrored()) this._handleError(reason);
   }
 
   /**
@@ -240,10 +240,10 @@ export class Channel {
     if (place && this.history && !this.follow(place)) return;
     const payload = this.onMessage(event, raw, ref);
     if (raw && !payload) throw new Error("onMessage must return the payload");
-    if (event === "phx_close") return this.#close(payload, ref, join_ref);
-    if (event === "phx_error") return this.#handleError(payload, ref, join_ref);
-    if (event === "phx_reply") this.#pending.get(ref)?.settle(payload?.status, payload?.response);
-    this.#callbacks.call(event, payload, ref, join_ref);
+    if (event === "phx_close") return this._close(payload, ref, join_ref);
+    if (event === "phx_error") return this._handleError(payload, ref, join_ref);
+    if (event === "phx_reply") this._pending.get(ref)?.settle(payload?.status, payload?.response);
+    this._callbacks.call(event, payload, ref, join_ref);
   }
 
   /**
@@ -265,7 +265,7 @@ export class Channel {
    * @param {Push<any>} push
    */
   expect(ref, push) {
-    this.#pending.set(ref, push);
+    this._pending.set(ref, push);
   }
 
   /**
@@ -273,84 +273,92 @@ export class Channel {
    * @param {Push<any>} push has got its reply, or was cancelled
    */
   forget(push) {
-    this.#pending.delete(push.ref);
-    this.#buffer = this.#buffer.filter((buffered) => buffered !== push);
+    this._pending.delete(push.ref);
+    this._buffer = this._buffer.filter((buffered) => buffered !== push);
   }
 
   // Joining.
 
-  #rejoin() {
+  /** @internal */
+  _rejoin() {
     if (this.isLeaving()) return;
     this.socket.leaveOpenTopic(this);
     this.state = "joining";
-    this.#joinPush.startTimeout(this.timeout);
-    this.#sendJoin();
+    this._joinPush.startTimeout(this.timeout);
+    this._sendJoin();
   }
 
-  /** Sends the join now. Without a connection, `handleOpen` sends it later: a buffered join would be outdated. */
-  #sendJoin() {
-    const join = (this.#join = {});
-    const isCurrent = () => join === this.#join && this.isJoining() && this.socket.isConnected();
+  /**
+   * Sends the join now. Without a connection, `handleOpen` sends it later: a buffered join would be outdated.
+   * @internal
+   */
+  _sendJoin() {
+    const join = (this._join = {});
+    const isCurrent = () => join === this._join && this.isJoining() && this.socket.isConnected();
     if (!isCurrent()) return;
     whenGiven(
       this.params,
       (payload) => {
         if (!isCurrent()) return;
-        this.#joinPush.payload = this.history ? { ...payload, phx_history: { .../** @type {History} */ (this.history) } } : payload;
-        this.#joinPush.send();
+        this._joinPush.payload = this.history ? { ...payload, phx_history: { .../** @type {History} */ (this.history) } } : payload;
+        this._joinPush.send();
       },
       (error) => {
-        if (isCurrent()) this.#joinPush.fail("params_error", { error });
+        if (isCurrent()) this._joinPush.fail("params_error", { error });
       },
     );
   }
 
-  #handleJoined() {
+  /** @internal */
+  _handleJoined() {
     this.state = "joined";
-    this.#rejoinTimer.reset();
-    for (const push of this.#buffer.splice(0)) push.send();
+    this._rejoinTimer.reset();
+    for (const push of this._buffer.splice(0)) push.send();
   }
 
-  #handleJoinTimeout() {
+  /** @internal */
+  _handleJoinTimeout() {
     // The server may still accept the join that has timed out, so leave.
     if (this.socket.isConnected() && this.joinRef() !== null) new Push(this, "phx_leave", {}, this.timeout).send();
     // Ignore the end of that join.
-    this.#joinPush.ref = null;
-    this.#retryLater();
+    this._joinPush.ref = null;
+    this._retryLater();
   }
 
-  /** Joins again after a delay. Without a connection, joins as soon as there is one. */
-  #retryLater() {
+  /** Joins again after a delay. Without a connection, joins as soon as there is one. @internal */
+  _retryLater() {
     this.state = "errored";
-    if (this.socket.isConnected()) this.#rejoinTimer.scheduleTimeout();
+    if (this.socket.isConnected()) this._rejoinTimer.scheduleTimeout();
   }
 
   /**
+   * @internal
    * @param {any} reason
    * @param {string | null} [ref]
    * @param {string | null} [joinRef]
    */
-  #handleError(reason, ref, joinRef) {
-    if (this.isLeaving()) return this.#close("leave");
-    this.#joinPush.cancel();
-    this.#retryLater();
-    this.#callbacks.call("phx_error", reason, ref, joinRef);
+  _handleError(reason, ref, joinRef) {
+    if (this.isLeaving()) return this._close("leave");
+    this._joinPush.cancel();
+    this._retryLater();
+    this._callbacks.call("phx_error", reason, ref, joinRef);
   }
 
   /**
+   * @internal
    * @param {any} payload
    * @param {string | null} [ref]
    * @param {string | null} [joinRef]
    */
-  #close(payload, ref, joinRef) {
+  _close(payload, ref, joinRef) {
     const wasClosed = this.isClosed();
     this.state = "closed";
-    this.#rejoinTimer.reset();
-    this.#joinPush.cancel();
+    this._rejoinTimer.reset();
+    this._joinPush.cancel();
     this.socket.remove(this);
-    for (const push of [...this.#pending.values(), ...this.#buffer]) {
+    for (const push of [...this._pending.values(), ...this._buffer]) {
       if (!push.event.startsWith("phx_")) push.fail("channel_closed");
     }
-    if (!wasClosed) this.#callbacks.call("phx_close", payload, ref, joinRef);
+    if (!wasClosed) this._callbacks.call("phx_close", payload, ref, joinRef);
   }
 }

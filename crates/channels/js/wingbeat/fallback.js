@@ -12,19 +12,22 @@ const KEY = "phx:fallback:LongPoll";
 /** @typedef {Pick<Storage, "getItem" | "setItem"> & Partial<Pick<Storage, "removeItem">>} Store */
 
 export class Fallback {
-  #socket;
-  #store;
-  #handleOverdue;
-  /** @type {boolean | undefined} whether connections use long polling; undefined before the first one */
-  #active;
-  /** Whether the current connection uses the first transport and has got no reply yet. */
-  #onTrial = false;
-  /** Whether the first transport has worked once. Then it is not blocked, even if a later connection fails. */
-  #proven = false;
-  /** Whether long polling has worked. */
-  #opened = false;
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
-  #deadline;
+  /** @internal */ _socket;
+  /** @internal */ _store;
+  /** @internal */ _handleOverdue;
+  /** @type {boolean | undefined} whether connections use long polling; undefined before the first one @internal */
+  _active;
+  /** Whether the current connection uses the first transport and has got no reply yet. @internal */
+  _onTrial = false;
+  /**
+   * Whether the first transport has worked once. Then it is not blocked, even if a later connection fails.
+   * @internal
+   */
+  _proven = false;
+  /** Whether long polling has worked. @internal */
+  _opened = false;
+  /** @type {ReturnType<typeof setTimeout> | undefined} @internal */
+  _deadline;
 
   /**
    * @param {Socket} socket its `longPollFallbackMs` is the time limit to open, and for the first reply; without it,
@@ -33,9 +36,9 @@ export class Fallback {
    * @param {() => void} handleOverdue called when the time limit has passed
    */
   constructor(socket, store, handleOverdue) {
-    this.#socket = socket;
-    this.#store = store;
-    this.#handleOverdue = handleOverdue;
+    this._socket = socket;
+    this._store = store;
+    this._handleOverdue = handleOverdue;
   }
 
   /**
@@ -44,26 +47,26 @@ export class Fallback {
    * @returns {Transport} the transport to use
    */
   choose(first) {
-    if (!this.#socket.longPollFallbackMs || first === LongPoll) return first;
-    this.#active ??= Boolean(this.#memory("getItem"));
-    if (this.#active) return LongPoll;
-    this.#onTrial = true;
-    this.#startDeadline();
+    if (!this._socket.longPollFallbackMs || first === LongPoll) return first;
+    this._active ??= Boolean(this._memory("getItem"));
+    if (this._active) return LongPoll;
+    this._onTrial = true;
+    this._startDeadline();
     return first;
   }
 
   /** The connection is open. Only a reply from the server shows that it works. */
   handleOpen() {
-    if (this.#onTrial) {
-      this.#startDeadline();
-      this.#socket.ping(() => {
-        this.#proven = true;
-        this.#memory("removeItem");
+    if (this._onTrial) {
+      this._startDeadline();
+      this._socket.ping(() => {
+        this._proven = true;
+        this._memory("removeItem");
         this.cancel();
       });
-    } else if (this.#active) {
-      this.#opened = true;
-      if (!this.#proven) this.#memory("setItem", "true");
+    } else if (this._active) {
+      this._opened = true;
+      if (!this._proven) this._memory("setItem", "true");
     }
   }
 
@@ -72,39 +75,41 @@ export class Fallback {
    * @returns {boolean} whether to connect with long polling at once
    */
   handleClose() {
-    const now = this.#onTrial;
+    const now = this._onTrial;
     this.cancel();
     // If long polling fails, too, the transport is not the problem. And a transport that has worked once may work
     // again.
-    if (this.#active && !this.#opened) this.#memory("removeItem");
-    this.#active = now || (this.#active && this.#opened && !this.#proven);
+    if (this._active && !this._opened) this._memory("removeItem");
+    this._active = now || (this._active && this._opened && !this._proven);
     return now;
   }
 
   /** Ends the time limit of the current connection. */
   cancel() {
-    clearTimeout(this.#deadline);
-    this.#onTrial = false;
+    clearTimeout(this._deadline);
+    this._onTrial = false;
   }
 
   /** The application has chosen another first transport, which must be tried, too. */
   reset() {
-    this.#active &&= false;
+    this._active &&= false;
   }
 
   /**
    * The storage may be full, or not available to this page. Then nothing is stored.
+   * @internal
    * @param {"getItem" | "setItem" | "removeItem"} act
    * @param {...string} value
    */
-  #memory(act, ...value) {
+  _memory(act, ...value) {
     try {
-      return /** @type {any} */ (this.#store ?? globalThis.sessionStorage)[act](KEY, ...value);
+      return /** @type {any} */ (this._store ?? globalThis.sessionStorage)[act](KEY, ...value);
     } catch {}
   }
 
-  #startDeadline() {
-    clearTimeout(this.#deadline);
-    this.#deadline = setTimeout(this.#handleOverdue, this.#socket.longPollFallbackMs);
+  /** @internal */
+  _startDeadline() {
+    clearTimeout(this._deadline);
+    this._deadline = setTimeout(this._handleOverdue, this._socket.longPollFallbackMs);
   }
 }

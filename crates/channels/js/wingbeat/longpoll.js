@@ -54,35 +54,38 @@ export class LongPoll {
   /** @type {((closed: {code: number, reason: string, wasClean: boolean}) => void) | null} */
   onclose = null;
 
-  #address;
-  /** @type {Record<string, string>} */
-  #headers = { Accept: "application/json" };
-  /** @type {string | null} identifies the session, if there is one */
-  #token = null;
-  /** @type {number | undefined} how many messages have been received; undefined if the server does not count them */
-  #cursor = 0;
-  /** Whether the server sends lost messages again. */
-  #repeats = false;
-  /** @type {Line[]} not yet sent */
-  #lines = [];
-  /** @type {Promise<void> | null} done when all lines are sent */
-  #flushing = null;
-  /** @type {AbortController | undefined} of the current poll */
-  #waiting;
+  /** @internal */ _address;
+  /** @type {Record<string, string>} @internal */
+  _headers = { Accept: "application/json" };
+  /** @type {string | null} identifies the session, if there is one @internal */
+  _token = null;
+  /**
+   * @type {number | undefined} how many messages have been received; undefined if the server does not count them
+   * @internal
+   */
+  _cursor = 0;
+  /** Whether the server sends lost messages again. @internal */
+  _repeats = false;
+  /** @type {Line[]} not yet sent @internal */
+  _lines = [];
+  /** @type {Promise<void> | null} done when all lines are sent @internal */
+  _flushing = null;
+  /** @type {AbortController | undefined} of the current poll @internal */
+  _waiting;
 
   /**
    * @param {string} address of the WebSocket that this replaces
    * @param {string[]} [protocols] ignored, except for a token
    */
   constructor(address, protocols) {
-    this.#address = new URL(address.replace(/^ws/, "http").replace(/\/websocket(?=\?|$)/, "/longpoll"));
+    this._address = new URL(address.replace(/^ws/, "http").replace(/\/websocket(?=\?|$)/, "/longpoll"));
     const bearer = protocols?.find((protocol) => protocol.startsWith(BEARER));
     if (bearer) {
       const token = bearer.slice(BEARER.length).replace(/-/g, "+").replace(/_/g, "/");
-      this.#headers["X-Phoenix-AuthToken"] = atob(token);
+      this._headers["X-Phoenix-AuthToken"] = atob(token);
     }
     // Start later, because the caller has to set the event handlers first.
-    setTimeout(() => this.#poll(), 0);
+    setTimeout(() => this._poll(), 0);
   }
 
   /**
@@ -97,7 +100,7 @@ export class LongPoll {
     // In a request with several lines, text must begin with a bracket. Other text needs a separate request.
     const alone = !bytes && !text.startsWith("[");
     this.bufferedAmount += text.length;
-    if (this.#lines.push({ text, alone }) === 1) setTimeout(() => this.#flush(), 0);
+    if (this._lines.push({ text, alone }) === 1) setTimeout(() => this._flush(), 0);
   }
 
   /**
@@ -108,98 +111,102 @@ export class LongPoll {
   close(code = 1005, reason = "") {
     if (this.readyState > OPEN) return;
     this.readyState = CLOSING;
-    this.#waiting?.abort();
-    this.#flush().then(() => this.#end(code, reason, true));
+    this._waiting?.abort();
+    this._flush().then(() => this._end(code, reason, true));
   }
 
-  async #poll() {
+  /** @internal */
+  async _poll() {
     let failures = 0;
     while (this.readyState <= OPEN) {
-      const answer = await this.#request();
+      const answer = await this._request();
       if (this.readyState > OPEN) return;
-      const retryAfterMs = answer.status === 0 && this.#repeats ? RETRY_DELAYS[failures++] : undefined;
-      if (retryAfterMs === undefined) this.#handleAnswer(answer);
+      const retryAfterMs = answer.status === 0 && this._repeats ? RETRY_DELAYS[failures++] : undefined;
+      if (retryAfterMs === undefined) this._handleAnswer(answer);
       else await new Promise((resolve) => setTimeout(resolve, retryAfterMs));
       if (answer.status !== 0) failures = 0;
     }
   }
 
-  /** @param {Answer} answer to a poll */
-  #handleAnswer({ status, token, messages, cursor, binary }) {
-    if (status === 410 && this.#token !== null) return this.#fail(status, 3410, "session_gone");
-    if (status === 403) return this.#fail(status, 1008, "forbidden");
-    if (status !== 200 && status !== 204 && status !== 410) return this.#fail(status);
-    this.#token = token ?? null;
+  /** @param {Answer} answer to a poll @internal */
+  _handleAnswer({ status, token, messages, cursor, binary }) {
+    if (status === 410 && this._token !== null) return this._fail(status, 3410, "session_gone");
+    if (status === 403) return this._fail(status, 1008, "forbidden");
+    if (status !== 200 && status !== 204 && status !== 410) return this._fail(status);
+    this._token = token ?? null;
     if (status === 410) {
       this.readyState = OPEN;
       callSafely(() => this.onopen?.({}));
     } else {
-      this.#cursor = cursor;
-      this.#repeats = cursor !== undefined;
+      this._cursor = cursor;
+      this._repeats = cursor !== undefined;
     }
     // Deliver each message in a separate turn of the event loop, as a WebSocket does.
-    for (const message of messages ?? []) setTimeout(() => this.#deliver(message, binary), 0);
+    for (const message of messages ?? []) setTimeout(() => this._deliver(message, binary), 0);
   }
 
   /**
+   * @internal
    * @param {Polled} message
    * @param {string} [marksBytes] if not set, a string that begins like JSON is text, and any other is a binary frame in
    *   base64
    */
-  #deliver(message, marksBytes) {
+  _deliver(message, marksBytes) {
     const text = typeof message === "string" ? message : message.binary;
     const isText = text === message && (marksBytes || /^[[{]/.test(text));
     if (this.readyState === OPEN) this.onmessage?.({ data: isText ? text : bytesFrom(text) });
   }
 
-  /** Sends all lines, one request at a time, so that the server gets them in order. */
-  #flush() {
-    return (this.#flushing ??= this.#post().finally(() => (this.#flushing = null)));
+  /** Sends all lines, one request at a time, so that the server gets them in order. @internal */
+  _flush() {
+    return (this._flushing ??= this._post().finally(() => (this._flushing = null)));
   }
 
-  async #post() {
-    while (this.#lines.length > 0) {
-      const lines = this.#takeBatch();
+  /** @internal */
+  async _post() {
+    while (this._lines.length > 0) {
+      const lines = this._takeBatch();
       const body = lines.map(({ text }) => text).join("\n");
-      const { status } = await this.#request(body, lines[0]?.alone ? "application/json" : "application/x-ndjson");
+      const { status } = await this._request(body, lines[0]?.alone ? "application/json" : "application/x-ndjson");
       // `bufferedAmount` does not include the line breaks.
       this.bufferedAmount -= body.length + 1 - lines.length;
       if (status === 200) continue;
-      this.#lines = [];
-      this.#fail(status);
+      this._lines = [];
+      this._fail(status);
     }
   }
 
-  /** Removes as many lines as fit into one request, at least one. */
-  #takeBatch() {
+  /** Removes as many lines as fit into one request, at least one. @internal */
+  _takeBatch() {
     let length = 0;
-    const end = this.#lines.findIndex(({ text, alone }, at) => {
+    const end = this._lines.findIndex(({ text, alone }, at) => {
       length += text.length + 1;
-      return at > 0 && (alone || this.#lines[0]?.alone || at === MAX_BATCH_LINES || length > MAX_BATCH_LENGTH);
+      return at > 0 && (alone || this._lines[0]?.alone || at === MAX_BATCH_LINES || length > MAX_BATCH_LENGTH);
     });
-    return this.#lines.splice(0, end < 0 ? this.#lines.length : end);
+    return this._lines.splice(0, end < 0 ? this._lines.length : end);
   }
 
   /**
+   * @internal
    * @param {string} [body] messages for the server; without it, the request is a poll
    * @param {string} [contentType]
    * @returns {Promise<Answer>}
    */
-  async #request(body, contentType) {
+  async _request(body, contentType) {
     const waits = body === undefined;
-    const address = new URL(this.#address);
-    if (this.#token !== null) {
-      address.searchParams.set("token", this.#token);
+    const address = new URL(this._address);
+    if (this._token !== null) {
+      address.searchParams.set("token", this._token);
       // With the cursor, the server sends only new messages. The request that opens a session has only the
       // application's params.
-      if (waits && this.#cursor !== undefined) {
-        address.searchParams.set(CURSOR, String(this.#cursor));
+      if (waits && this._cursor !== undefined) {
+        address.searchParams.set(CURSOR, String(this._cursor));
         address.searchParams.set(BINARY, "object");
       }
     }
-    const headers = { ...this.#headers, ...(contentType && { "Content-Type": contentType }) };
+    const headers = { ...this._headers, ...(contentType && { "Content-Type": contentType }) };
     const controller = new AbortController();
-    if (waits) this.#waiting = controller;
+    if (waits) this._waiting = controller;
     const overdue = setTimeout(() => controller.abort(), this.timeout);
     // The last messages must arrive even if they are sent because the page is being closed.
     const keepalive = this.readyState === CLOSING && new TextEncoder().encode(body).length < MAX_KEPT_ALIVE;
@@ -214,24 +221,26 @@ export class LongPoll {
   }
 
   /**
+   * @internal
    * @param {number} status from the server
    * @param {number} [code]
    * @param {string} [reason]
    */
-  #fail(status, code = 1011, reason = "internal server error") {
+  _fail(status, code = 1011, reason = "internal server error") {
     if (this.readyState > OPEN) return;
     this.readyState = CLOSING;
-    this.#waiting?.abort();
+    this._waiting?.abort();
     callSafely(() => this.onerror?.(status));
-    this.#end(code, reason, false);
+    this._end(code, reason, false);
   }
 
   /**
+   * @internal
    * @param {number} code
    * @param {string} reason
    * @param {boolean} wasClean
    */
-  #end(code, reason, wasClean) {
+  _end(code, reason, wasClean) {
     this.readyState = CLOSED;
     callSafely(() => this.onclose?.({ code, reason, wasClean }));
   }

@@ -42,14 +42,14 @@ export class Presence {
   state = table();
   /** @type {string | null} the ref of the join to which the latest state belongs */
   joinRef = null;
-  /** @type {[joinRef: string | null, diff: Diff][]} diffs that came before the state of their join */
-  #early = [];
-  /** @type {OnJoin} */
-  #onJoin = ignore;
-  /** @type {OnLeave} */
-  #onLeave = ignore;
-  /** @type {() => void} */
-  #onSync = ignore;
+  /** @type {[joinRef: string | null, diff: Diff][]} diffs that came before the state of their join @internal */
+  _early = [];
+  /** @type {OnJoin} @internal */
+  _onJoin = ignore;
+  /** @type {OnLeave} @internal */
+  _onLeave = ignore;
+  /** @type {() => void} @internal */
+  _onSync = ignore;
 
   /**
    * Create this before the channel joins.
@@ -58,23 +58,23 @@ export class Presence {
    */
   constructor(channel, { events = { state: "presence_state", diff: "presence_diff" } } = {}) {
     this.channel = channel;
-    channel.on(events.state, (state) => this.#handleState(state));
-    channel.on(events.diff, (diff) => this.#handleDiff(diff));
+    channel.on(events.state, (state) => this._handleState(state));
+    channel.on(events.diff, (diff) => this._handleDiff(diff));
   }
 
   /** @param {OnJoin} callback replaces the previous one */
   onJoin(callback) {
-    this.#onJoin = callback;
+    this._onJoin = callback;
   }
 
   /** @param {OnLeave} callback replaces the previous one */
   onLeave(callback) {
-    this.#onLeave = callback;
+    this._onLeave = callback;
   }
 
   /** @param {() => void} callback called once after each state and diff; replaces the previous one */
   onSync(callback) {
-    this.#onSync = callback;
+    this._onSync = callback;
   }
 
   /**
@@ -146,31 +146,31 @@ export class Presence {
     return Object.entries(presences).map(([key, entry]) => by(key, entry));
   }
 
-  /** @param {Presences} state */
-  #handleState(state) {
+  /** @param {Presences} state @internal */
+  _handleState(state) {
     this.joinRef = this.channel.joinRef();
-    this.state = Presence.syncState(this.state, state, this.#onJoin, this.#onLeave);
+    this.state = Presence.syncState(this.state, state, this._onJoin, this._onLeave);
     // Diffs of an earlier join that never got its state are already part of this state.
-    for (const [joinRef, diff] of this.#early.splice(0)) {
-      if (joinRef === this.joinRef) this.#apply(diff);
+    for (const [joinRef, diff] of this._early.splice(0)) {
+      if (joinRef === this.joinRef) this._apply(diff);
     }
-    callSafely(this.#onSync);
+    callSafely(this._onSync);
   }
 
-  /** @param {Diff} diff */
-  #handleDiff(diff) {
+  /** @param {Diff} diff @internal */
+  _handleDiff(diff) {
     // A diff before the reply to the join was for an earlier channel, which has missed the diffs behind it.
     if (this.channel.isJoining?.()) return;
     if (this.inPendingSyncState()) {
-      if (this.#early.push([this.channel.joinRef(), diff]) > MAX_EARLY) this.#early.shift();
+      if (this._early.push([this.channel.joinRef(), diff]) > MAX_EARLY) this._early.shift();
       return;
     }
-    this.#apply(diff);
-    callSafely(this.#onSync);
+    this._apply(diff);
+    callSafely(this._onSync);
   }
 
-  /** @param {Diff} diff */
-  #apply(diff) {
-    Presence.syncDiff(this.state, diff, this.#onJoin, this.#onLeave);
+  /** @param {Diff} diff @internal */
+  _apply(diff) {
+    Presence.syncDiff(this.state, diff, this._onJoin, this._onLeave);
   }
 }

@@ -20,10 +20,10 @@ export class Push {
   ref = null;
   /** @type {Answer | null} the reply; null until it comes */
   received = null;
-  /** @type {((answer: Answer) => void)[]} */
-  #hooks = [];
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
-  #deadline;
+  /** @type {((answer: Answer) => void)[]} @internal */
+  _hooks = [];
+  /** @type {ReturnType<typeof setTimeout> | undefined} @internal */
+  _deadline;
 
   /**
    * Applications call `channel.push`, `join` or `leave` instead.
@@ -95,7 +95,7 @@ export class Push {
    */
   whenAnswered(hook) {
     if (this.received) callSafely(hook, this.received);
-    this.#hooks.push(hook);
+    this._hooks.push(hook);
     return this;
   }
 
@@ -108,12 +108,12 @@ export class Push {
     this.cancel();
     this.received = null;
     this.ref = null;
-    this.#deadline = setTimeout(() => this.settle("timeout", {}), timeout);
+    this._deadline = setTimeout(() => this.settle("timeout", {}), timeout);
   }
 
   /** Stops waiting. A late reply is ignored. @internal */
   cancel() {
-    clearTimeout(this.#deadline);
+    clearTimeout(this._deadline);
     this.channel.forget(this);
   }
 
@@ -136,6 +136,6 @@ export class Push {
     if (this.received) return;
     this.cancel();
     const answer = (this.received = { status, response });
-    for (const hook of this.#hooks) callSafely(hook, answer);
+    for (const hook of this._hooks) callSafely(hook, answer);
   }
 }

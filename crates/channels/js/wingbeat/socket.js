@@ -63,28 +63,28 @@ export class Socket {
   channels = [];
   /** @type {Connection | null} the current connection; messages from older ones are ignored */
   conn = null;
-  #callbacks = new Callbacks();
-  /** @type {Message[]} */
-  #buffer = [];
-  #ref = 0;
-  #established = 0;
-  /** Whether the socket has to be connected. */
-  #wanted = false;
-  /** @type {object | null} an attempt to connect that waits for its params */
-  #attempt = null;
-  /** @type {Params | undefined} of the latest connection */
-  #lastParams;
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
-  #closeTimer;
-  /** @type {(() => void) | undefined} */
-  #unwatchPage;
-  /** @type {number | undefined} the close code after which the socket does not reconnect */
-  #staysAwayAfter;
-  /** The transport that the application has chosen. `transport` is the current one. */
-  #primary;
-  #fallback;
-  #reconnectTimer;
-  #heartbeat;
+  /** @internal */ _callbacks = new Callbacks();
+  /** @type {Message[]} @internal */
+  _buffer = [];
+  /** @internal */ _ref = 0;
+  /** @internal */ _established = 0;
+  /** Whether the socket has to be connected. @internal */
+  _wanted = false;
+  /** @type {object | null} an attempt to connect that waits for its params @internal */
+  _attempt = null;
+  /** @type {Params | undefined} of the latest connection @internal */
+  _lastParams;
+  /** @type {ReturnType<typeof setTimeout> | undefined} @internal */
+  _closeTimer;
+  /** @type {(() => void) | undefined} @internal */
+  _unwatchPage;
+  /** @type {number | undefined} the close code after which the socket does not reconnect @internal */
+  _staysAwayAfter;
+  /** The transport that the application has chosen. `transport` is the current one. @internal */
+  _primary;
+  /** @internal */ _fallback;
+  /** @internal */ _reconnectTimer;
+  /** @internal */ _heartbeat;
 
   /**
    * @param {string} endPoint a path on this page's host such as `/socket`, or a complete URL; `/websocket` is added
@@ -93,7 +93,7 @@ export class Socket {
   constructor(endPoint, options = {}) {
     this.endPoint = endPoint;
     /** @type {Transport} */
-    this.transport = this.#primary = options.transport ?? globalThis.WebSocket ?? LongPoll;
+    this.transport = this._primary = options.transport ?? globalThis.WebSocket ?? LongPoll;
     this.longPollFallbackMs = options.longPollFallbackMs;
     this.params = options.params ?? {};
     this.authToken = options.authToken;
@@ -104,7 +104,7 @@ export class Socket {
     this.heartbeatTimeoutMs = options.heartbeatTimeoutMs || this.heartbeatIntervalMs;
     this.reconnectAfterMs = options.reconnectAfterMs ?? backoff(RECONNECT_DELAYS);
     this.rejoinAfterMs = options.rejoinAfterMs ?? backoff(REJOIN_DELAYS);
-    this.#staysAwayAfter = options.reconnectAfterNormalClose === false ? 1000 : undefined;
+    this._staysAwayAfter = options.reconnectAfterNormalClose === false ? 1000 : undefined;
     this.reconnectWhenHidden = options.reconnectWhenHidden ?? false;
     this.maxBufferedPushes = options.maxBufferedPushes ?? 100;
     this.maxBufferedMessages = options.maxBufferedMessages ?? 100;
@@ -116,13 +116,13 @@ export class Socket {
     this.encode = encode ?? serializer.encode;
     this.decode = decode ?? serializer.decode;
     this.logger = options.logger ?? (options.debug ? console.debug : undefined);
-    this.#fallback = new Fallback(this, options.sessionStorage, () => this.#abandon());
-    this.#reconnectTimer = new Timer(() => {
-      if (this.reconnectWhenHidden || !isHidden()) this.#open();
+    this._fallback = new Fallback(this, options.sessionStorage, () => this._abandon());
+    this._reconnectTimer = new Timer(() => {
+      if (this.reconnectWhenHidden || !isHidden()) this._open();
     }, this.reconnectAfterMs);
-    this.#heartbeat = new Heartbeat(this, () => {
-      this.#down("heartbeat_timeout");
-      this.#abandon("heartbeat timeout");
+    this._heartbeat = new Heartbeat(this, () => {
+      this._down("heartbeat_timeout");
+      this._abandon("heartbeat timeout");
     });
   }
 
@@ -132,11 +132,11 @@ export class Socket {
    */
   connect(params = this.params) {
     this.params = params;
-    this.#wanted = true;
+    this._wanted = true;
     // Disconnect when the user leaves the page, and reconnect when it is visible again.
-    this.#unwatchPage?.();
-    this.#unwatchPage = watchPage(() => this.#hangUp(), () => this.#connectNow());
-    this.#connectNow();
+    this._unwatchPage?.();
+    this._unwatchPage = watchPage(() => this._hangUp(), () => this._connectNow());
+    this._connectNow();
   }
 
   /**
@@ -146,9 +146,9 @@ export class Socket {
    * @param {string} [reason] of the close frame
    */
   disconnect(callback, code, reason) {
-    this.#wanted = false;
-    this.#unwatchPage?.();
-    this.#hangUp(code, reason);
+    this._wanted = false;
+    this._unwatchPage?.();
+    this._hangUp(code, reason);
     const done = () => {
       this.off([ref]);
       callback?.();
@@ -181,22 +181,22 @@ export class Socket {
   push(message) {
     const { conn } = this;
     const isOpen = conn?.readyState === OPEN;
-    const hasRoom = isOpen ? conn.bufferedAmount <= this.maxBufferedBytes : this.#buffer.length < this.maxBufferedMessages;
+    const hasRoom = isOpen ? conn.bufferedAmount <= this.maxBufferedBytes : this._buffer.length < this.maxBufferedMessages;
     if (hasRoom && isOpen) {
-      this.#logMessage("push", message);
+      this._logMessage("push", message);
       this.encode(message, (frame) => conn.send(frame));
-    } else if (hasRoom) this.#buffer.push(message);
+    } else if (hasRoom) this._buffer.push(message);
     return hasRoom;
   }
 
   /** @param {() => void} callback @returns {number} the ref for `off` */
   onOpen(callback) {
-    return this.#callbacks.add("open", callback);
+    return this._callbacks.add("open", callback);
   }
 
   /** @param {(closed: Closed) => void} callback @returns {number} the ref for `off` */
   onClose(callback) {
-    return this.#callbacks.add("close", callback);
+    return this._callbacks.add("close", callback);
   }
 
   /**
@@ -205,17 +205,17 @@ export class Socket {
    * @returns {number} the ref for `off`
    */
   onError(callback) {
-    return this.#callbacks.add("error", callback);
+    return this._callbacks.add("error", callback);
   }
 
   /** @param {(message: Message) => void} callback @returns {number} the ref for `off` */
   onMessage(callback) {
-    return this.#callbacks.add("message", callback);
+    return this._callbacks.add("message", callback);
   }
 
   /** @param {number[]} refs of callbacks to remove */
   off(refs) {
-    this.#callbacks.remove((entry) => refs.includes(entry.ref));
+    this._callbacks.remove((entry) => refs.includes(entry.ref));
   }
 
   /**
@@ -225,7 +225,7 @@ export class Socket {
    */
   ping(callback) {
     const connected = this.isConnected();
-    if (connected) this.#heartbeat.ping(callback);
+    if (connected) this._heartbeat.ping(callback);
     return connected;
   }
 
@@ -235,12 +235,12 @@ export class Socket {
 
   /** @returns {"connecting" | "open" | "closing" | "closed"} */
   connectionState() {
-    return STATES[this.conn?.readyState ?? (this.#attempt ? CONNECTING : CLOSED)] ?? "closed";
+    return STATES[this.conn?.readyState ?? (this._attempt ? CONNECTING : CLOSED)] ?? "closed";
   }
 
   /** The URL of the latest connection. Before the first one, params from a function are missing. */
   endPointURL() {
-    return endPointURL(this.endPoint, { ...(this.#lastParams ?? this.params), vsn: this.vsn });
+    return endPointURL(this.endPoint, { ...(this._lastParams ?? this.params), vsn: this.vsn });
   }
 
   /** "ws" or "wss" */
@@ -250,7 +250,7 @@ export class Socket {
 
   /** Creates a unique ref for a message. */
   makeRef() {
-    return String(++this.#ref);
+    return String(++this._ref);
   }
 
   /** The transport that long poll falls back to. */
@@ -260,10 +260,10 @@ export class Socket {
 
   /** Uses another transport from now on, and reconnects. @param {Transport} transport */
   replaceTransport(transport) {
-    this.#primary = this.transport = transport;
-    this.#fallback.reset();
-    this.#hangUp();
-    this.#connectNow();
+    this._primary = this.transport = transport;
+    this._fallback.reset();
+    this._hangUp();
+    this._connectNow();
   }
 
   hasLogger() {
@@ -297,28 +297,29 @@ export class Socket {
 
   // Connecting.
 
-  /** Connects without waiting for the next attempt, if the application wants a connection and has none. */
-  #connectNow() {
-    if (!this.#wanted || this.#attempt || /** @type {number} */ (this.conn?.readyState) <= OPEN) return;
-    this.#reconnectTimer.reset();
-    this.#open();
+  /** Connects without waiting for the next attempt, if the application wants a connection and has none. @internal */
+  _connectNow() {
+    if (!this._wanted || this._attempt || /** @type {number} */ (this.conn?.readyState) <= OPEN) return;
+    this._reconnectTimer.reset();
+    this._open();
   }
 
-  #open() {
-    const attempt = (this.#attempt = {});
-    this.#abandon();
-    this.#reconnectTimer.cancel();
+  /** @internal */
+  _open() {
+    const attempt = (this._attempt = {});
+    this._abandon();
+    this._reconnectTimer.cancel();
     const fail = (/** @type {unknown} */ cause) => {
-      if (attempt !== this.#attempt) return;
-      this.#attempt = null;
-      this.#reconnectTimer.scheduleTimeout();
-      this.#handleError(cause);
+      if (attempt !== this._attempt) return;
+      this._attempt = null;
+      this._reconnectTimer.scheduleTimeout();
+      this._handleError(cause);
     };
     const dial = (/** @type {Params} */ params) =>
       whenGiven(
         this.authToken,
         (token) => {
-          if (attempt === this.#attempt) this.#dial(params, token);
+          if (attempt === this._attempt) this._dial(params, token);
         },
         fail,
       );
@@ -326,139 +327,148 @@ export class Socket {
   }
 
   /**
+   * @internal
    * @param {Params} params
    * @param {string | undefined} token
    */
-  #dial(params, token) {
-    this.#lastParams = params;
-    this.transport = this.#fallback.choose(this.#primary);
+  _dial(params, token) {
+    this._lastParams = params;
+    this.transport = this._fallback.choose(this._primary);
     const conn = new this.transport(this.endPointURL(), token ? ["phoenix", BEARER + encodeToken(token)] : undefined);
     conn.binaryType = this.binaryType;
     conn.timeout = this.longpollerTimeout;
-    conn.onopen = () => this.#handleOpen();
-    conn.onerror = (event) => this.#handleError(event);
-    conn.onmessage = (event) => this.#handleFrame(event.data);
-    conn.onclose = (event) => this.#handleClose(event);
+    conn.onopen = () => this._handleOpen();
+    conn.onerror = (event) => this._handleError(event);
+    conn.onmessage = (event) => this._handleFrame(event.data);
+    conn.onclose = (event) => this._handleClose(event);
     this.conn = conn;
-    this.#attempt = null;
+    this._attempt = null;
   }
 
-  #handleOpen() {
+  /** @internal */
+  _handleOpen() {
     this.log("transport", `connected to ${this.endPoint}`);
-    this.#established += 1;
-    if (!this.conn?.skipHeartbeat) this.#heartbeat.start();
-    this.#fallback.handleOpen();
-    for (const message of this.#buffer.splice(0)) this.push(message);
+    this._established += 1;
+    if (!this.conn?.skipHeartbeat) this._heartbeat.start();
+    this._fallback.handleOpen();
+    for (const message of this._buffer.splice(0)) this.push(message);
     for (const channel of this.channels) channel.handleOpen();
-    this.#callbacks.call("open");
+    this._callbacks.call("open");
   }
 
-  /** @param {unknown} cause */
-  #handleError(cause) {
-    this.#down("connection_error");
-    this.#report("connection_error", cause);
+  /** @param {unknown} cause @internal */
+  _handleError(cause) {
+    this._down("connection_error");
+    this._report("connection_error", cause);
   }
 
-  /** @param {Closed} closed */
-  #handleClose(closed) {
+  /** @param {Closed} closed @internal */
+  _handleClose(closed) {
     this.log("transport", "closed", closed);
-    clearTimeout(this.#closeTimer);
-    this.#heartbeat.stop();
+    clearTimeout(this._closeTimer);
+    this._heartbeat.stop();
     const conn = /** @type {Connection} */ (this.conn);
     // Do not set these to null: outside of browsers, an error event without a handler is thrown.
     conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {};
     this.conn = null;
-    if (closed.code === this.#staysAwayAfter) this.#wanted = false;
+    if (closed.code === this._staysAwayAfter) this._wanted = false;
     // Update everything before the callbacks run, because they may connect or disconnect.
-    if (!this.#wanted) this.#fallback.cancel();
-    else if (this.#fallback.handleClose()) this.#open();
-    else this.#reconnectTimer.scheduleTimeout();
-    this.#down("connection_closed");
-    this.#callbacks.call("close", closed);
+    if (!this._wanted) this._fallback.cancel();
+    else if (this._fallback.handleClose()) this._open();
+    else this._reconnectTimer.scheduleTimeout();
+    this._down("connection_closed");
+    this._callbacks.call("close", closed);
   }
 
-  /** @param {string} reason why the channels are without a connection */
-  #down(reason) {
+  /** @param {string} reason why the channels are without a connection @internal */
+  _down(reason) {
     for (const channel of this.channels) channel.handleDown({ source: "transport", reason });
   }
 
   /**
+   * @internal
    * @param {string} reason
    * @param {unknown} cause
    */
-  #report(reason, cause) {
+  _report(reason, cause) {
     this.log("transport", reason, cause);
-    this.#callbacks.call("error", { source: "transport", reason, cause }, this.transport, this.#established);
+    this._callbacks.call("error", { source: "transport", reason, cause }, this.transport, this._established);
   }
 
-  /** @param {Frame} data */
-  #handleFrame(data) {
+  /** @param {Frame} data @internal */
+  _handleFrame(data) {
     const { conn } = this;
     try {
       this.decode(data, (message) => {
         // `decode` may be asynchronous.
-        if (conn === this.conn) this.#handleMessage(message);
+        if (conn === this.conn) this._handleMessage(message);
       });
     } catch (error) {
-      this.#report("bad_message", error);
+      this._report("bad_message", error);
     }
   }
 
-  /** @param {Message} message */
-  #handleMessage(message) {
-    this.#logMessage("receive", message);
+  /** @param {Message} message @internal */
+  _handleMessage(message) {
+    this._logMessage("receive", message);
     // Reset the delays only after a message: otherwise the client would reconnect too often to a server that closes
     // each connection at once.
-    this.#reconnectTimer.reset();
-    this.#heartbeat.handleReply(message.ref);
+    this._reconnectTimer.reset();
+    this._heartbeat.handleReply(message.ref);
     for (const channel of this.channels) {
       if (message.topic === "phoenix") channel.follow(message.payload?.response ?? {});
       if (channel.topic === message.topic) callSafely(() => channel.handleMessage(message));
     }
-    this.#callbacks.call("message", message);
+    this._callbacks.call("message", message);
   }
 
   /**
+   * @internal
    * @param {string} kind
    * @param {Message} message
    */
-  #logMessage(kind, { topic, event, ref, payload }) {
+  _logMessage(kind, { topic, event, ref, payload }) {
     this.log(kind, `${topic} ${event} (${ref})`, payload);
   }
 
   // Disconnecting.
 
   /**
+   * @internal
    * @param {number} [code]
    * @param {string} [reason]
    */
-  #hangUp(code, reason) {
-    this.#attempt = null;
-    this.#reconnectTimer.reset();
-    this.#fallback.cancel();
-    this.#heartbeat.stop();
+  _hangUp(code, reason) {
+    this._attempt = null;
+    this._reconnectTimer.reset();
+    this._fallback.cancel();
+    this._heartbeat.stop();
     if (!this.conn) return;
     // With a second argument, browsers read an undefined code as 0, which is invalid.
     if (code === undefined) this.conn.close();
     else this.conn.close(code, reason);
-    this.#awaitClose(this.conn.bufferedAmount);
+    this._awaitClose(this.conn.bufferedAmount);
   }
 
-  /** Ends the connection if the server does not answer the Close. @param {number} waiting bytes still to be sent */
-  #awaitClose(waiting) {
-    clearTimeout(this.#closeTimer);
-    this.#closeTimer = setTimeout(() => {
+  /**
+   * Ends the connection if the server does not answer the Close.
+   * @param {number} waiting bytes still to be sent
+   * @internal
+   */
+  _awaitClose(waiting) {
+    clearTimeout(this._closeTimer);
+    this._closeTimer = setTimeout(() => {
       const left = this.conn?.bufferedAmount ?? 0;
-      if (left < waiting) this.#awaitClose(left);
-      else this.#abandon();
+      if (left < waiting) this._awaitClose(left);
+      else this._abandon();
     }, CLOSE_TIMEOUT_MS);
   }
 
-  /** Ends the connection at once, if there is one, and treats it as lost. */
-  #abandon(reason = "") {
+  /** Ends the connection at once, if there is one, and treats it as lost. @internal */
+  _abandon(reason = "") {
     const { conn } = this;
     if (!conn) return;
-    this.#handleClose({ code: 1006, reason, wasClean: false });
+    this._handleClose({ code: 1006, reason, wasClean: false });
     if (conn.readyState <= OPEN) conn.close(1000, reason);
   }
 }
