@@ -16,6 +16,8 @@ export function decodeBase64(text) {
  * @param {string} text is encoded as UTF-8
  */
 export function encodeToken(text) {
-  const base64 = encodeBase64(new TextEncoder().encode(text)).replace(/=/g, "");
+  // Older versions of React Native and jsdom have no TextEncoder.
+  const utf8 = encodeURIComponent(text).replace(/%(..)/g, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16)));
+  const base64 = btoa(utf8).replace(/=/g, "");
   return base64.includes("/") ? base64.replace(/\+/g, "-").replace(/\//g, "_") : base64;
 }

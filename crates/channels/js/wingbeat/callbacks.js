@@ -25,13 +25,12 @@ export class Callbacks {
 
   /**
    * Calls the callbacks of one event, in the order in which they were added. An error in one does not stop the others.
+   * A callback that is added meanwhile waits for the next event.
    * @param {string} event
    * @param {...any} args
    */
   call(event, ...args) {
-    for (const entry of this._entries) {
-      if (entry.event === event) callSafely(entry.callback, ...args);
-    }
+    for (const { callback } of this._entries.filter((entry) => entry.event === event)) callSafely(callback, ...args);
   }
 }
 

@@ -1,8 +1,8 @@
 // One joined topic of a socket: closed → joining → joined. After an error or a lost connection it is errored, and then
 // joins again by itself.
 
-import { Callbacks } from "./callbacks.js";
-import { whenGiven } from "./params.js";
+import { Callbacks, callSafely } from "./callbacks.js";
+import { callable, whenGiven } from "./params.js";
 import { Push } from "./push.js";
 import { Timer } from "./timer.js";
 
@@ -52,14 +52,16 @@ export class Channel {
    * @type {History | true | undefined}
    */
   history;
+  /** Identifies the channel. A Proxy of an object, such as Vue makes, is not equal to the object. @internal */
+  _id = Symbol();
   /** @internal */ _callbacks = new Callbacks();
   /** @type {Map<string | null, Push>} pushes that were sent and have no reply yet, by ref @internal */
   _pending = new Map();
   /** @type {Push[]} pushes that wait until the channel has joined @internal */
   _buffer = [];
   /** @internal */ _joinedOnce = false;
-  /** A new object for each join, to recognize params that come late for an earlier one. @internal */
-  _join = {};
+  /** Counts the joins, to recognize params that come late for an earlier one. @internal */
+  _joins = 0;
   /** @internal */ _joinPush;
   /** @internal */ _rejoinTimer;
 
@@ -71,7 +73,8 @@ export class Channel {
    */
   constructor(topic, params, socket) {
     this.topic = topic;
-    this.params = params;
+    /** `params()` returns the payload of the join. */
+    this.params = callable(params ?? {});
     this.socket = socket;
     /** How many milliseconds a push of this channel waits for its reply by default. */
     this.timeout = socket.timeout;
@@ -93,7 +96,7 @@ export class Channel {
    * @param {number} [timeout] milliseconds
    */
   join(timeout = this.timeout) {
-    if (this._joinedOnce) throw new Error("a channel is joined once; make another");
+    if (this._joinedOnce) throw new Error("tried to join multiple times: a channel is joined once; make another");
     this._joinedOnce = true;
     this.timeout = timeout;
     this._rejoin();
@@ -102,16 +105,16 @@ export class Channel {
 
   /**
    * Leaves the topic for good. From now on, only replies are delivered. The status is "ok" when the server has
-   * confirmed the leave, or at once if the server does not know the channel.
+   * confirmed the leave or the connection has ended, or at once if the server does not know the channel.
    * @param {number} [timeout] milliseconds
    */
   leave(timeout = this.timeout) {
     const known = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
     this._rejoinTimer.reset();
     this._joinPush.cancel();
+    if (!this._hasEnded()) this.state = "leaving";
     this._joinedOnce = true;
-    if (!this.isClosed()) this.state = "leaving";
-    const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._close("leave"));
+    const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._finishLeave());
     if (known) leave.send();
     else leave.settle("ok", {});
     return leave;
@@ -119,15 +122,17 @@ export class Channel {
 
   /**
    * Sends an event. Before the channel has joined, and while the connection is down, the event is buffered, until its
-   * timeout at most. An event that has timed out is not sent any more. If the buffer is full, the push gets "error" at
-   * once, with the reason `buffer_full`.
+   * timeout at most. An event that has timed out is not sent any more; for one that is sent, the timeout starts again.
+   * If the buffer is full, the push gets "error" at once, with the reason `buffer_full`.
    * @template {keyof T["push"] & string} E
    * @param {E} event
    * @param {Rest<T["push"][E]["payload"]>} rest the payload, and how many milliseconds to wait for the reply
    * @returns {Push<T["push"][E]>}
    */
   push(event, ...[payload = {}, timeout = this.timeout]) {
-    if (!this._joinedOnce) throw new Error(`push "${event}" to "${this.topic}" after channel.join()`);
+    if (!this._joinedOnce) {
+      throw new Error(`tried to push '${event}' to '${this.topic}' before joining: push after channel.join()`);
+    }
     const push = new Push(this, event, payload, timeout);
     if (this.canPush()) push.send();
     else if (this.isClosed() || this.isLeaving()) push.fail("channel_closed");
@@ -175,10 +180,51 @@ export class Channel {
    * @param {string} _event
    * @param {any} payload
    * @param {string | null} _ref
+   * @param {string | null} [_joinRef]
    * @returns {any}
    */
-  onMessage(_event, payload, _ref) {
+  onMessage(_event, payload, _ref, _joinRef) {
     return payload;
+  }
+
+  /**
+   * Whether a message is for this channel and its latest join. You can replace this method to drop more messages.
+   * @param {string} topic
+   * @param {string} _event
+   * @param {any} _payload
+   * @param {string | null} [joinRef]
+   */
+  isMember(topic, _event, _payload, joinRef) {
+    if (topic !== this.topic) return false;
+    const isOutdated = joinRef && joinRef !== this.joinRef();
+    if (isOutdated) this.socket.log("channel", "dropped", { join_ref: joinRef });
+    return !isOutdated;
+  }
+
+  /**
+   * Acts as if this event had come from the server.
+   * @param {string} event
+   * @param {any} [payload]
+   * @param {any} [ref]
+   * @param {string | null} [joinRef]
+   * @returns {void}
+   */
+  trigger(event, payload, ref, joinRef) {
+    if (event === "phx_error" && this.isLeaving()) return this._finishLeave();
+    const transform = () => {
+      const changed = this.onMessage(event, payload, ref, joinRef);
+      if (payload && !changed) throw new Error("onMessage must return the payload");
+      payload = changed;
+    };
+    // An error in `onMessage` must not keep a channel joined that has ended.
+    if (event === "phx_error" || event === "phx_close") callSafely(transform);
+    else transform();
+    if (event === "phx_reply") this._pending.get(ref)?.settle(payload?.status, payload?.response);
+    if (event === "phx_error") this._handleError();
+    if (event === "phx_close") this._close();
+    this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
+    // The reply to a leave cannot reach a closed channel, and the leave has had its effect.
+    if (event === "phx_close") for (const leave of [...this._pending.values()]) leave.settle("ok", {});
   }
 
   isClosed() {
@@ -225,25 +271,21 @@ export class Channel {
    * @param {{source: string, reason: string}} reason why the connection was lost
    */
   handleDown(reason) {
-    if (!this.isClosed() && !this.isErrored()) this._handleError(reason);
+    if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);
   }
 
   /**
    * @internal
-   * @param {Message} message of this topic
+   * @param {Message} message
    */
-  handleMessage({ join_ref, ref, event, payload: raw }) {
-    if (join_ref && join_ref !== this.joinRef()) return this.socket.log("channel", "dropped", { join_ref });
-    if (this.isClosed() || (this.isLeaving() && !event.startsWith("phx_"))) return;
+  handleMessage({ join_ref, ref, topic, event, payload }) {
+    if (!this.isMember(topic, event, payload, join_ref)) return;
+    const isControl = event.startsWith("phx_");
+    if (isControl ? this.isClosed() : this.isLeaving() || this._hasEnded()) return;
     // The ref of a broadcast is its position in the history of the topic.
-    const place = event === "phx_history" ? raw : !event.startsWith("phx_") && ref && { at: ref };
+    const place = event === "phx_history" ? payload : !isControl && ref && { at: ref };
     if (place && this.history && !this.follow(place)) return;
-    const payload = this.onMessage(event, raw, ref);
-    if (raw && !payload) throw new Error("onMessage must return the payload");
-    if (event === "phx_close") return this._close(payload, ref, join_ref);
-    if (event === "phx_error") return this._handleError(payload, ref, join_ref);
-    if (event === "phx_reply") this._pending.get(ref)?.settle(payload?.status, payload?.response);
-    this._callbacks.call(event, payload, ref, join_ref);
+    this.trigger(event, payload, ref, join_ref);
   }
 
   /**
@@ -274,7 +316,7 @@ export class Channel {
    */
   forget(push) {
     this._pending.delete(push.ref);
-    this._buffer = this._buffer.filter((buffered) => buffered !== push);
+    this._buffer = this._buffer.filter((buffered) => buffered._id !== push._id);
   }
 
   // Joining.
@@ -293,8 +335,8 @@ export class Channel {
    * @internal
    */
   _sendJoin() {
-    const join = (this._join = {});
-    const isCurrent = () => join === this._join && this.isJoining() && this.socket.isConnected();
+    const join = ++this._joins;
+    const isCurrent = () => join === this._joins && this.isJoining() && this.socket.isConnected();
     if (!isCurrent()) return;
     whenGiven(
       this.params,
@@ -313,7 +355,7 @@ export class Channel {
   _handleJoined() {
     this.state = "joined";
     this._rejoinTimer.reset();
-    for (const push of this._buffer.splice(0)) push.send();
+    for (const push of this._buffer.splice(0)) push.resend(push.timeout);
   }
 
   /** @internal */
@@ -331,34 +373,34 @@ export class Channel {
     if (this.socket.isConnected()) this._rejoinTimer.scheduleTimeout();
   }
 
-  /**
-   * @internal
-   * @param {any} reason
-   * @param {string | null} [ref]
-   * @param {string | null} [joinRef]
-   */
-  _handleError(reason, ref, joinRef) {
-    if (this.isLeaving()) return this._close("leave");
+  /** @internal */
+  _handleError() {
     this._joinPush.cancel();
+    // Ignore the end of a join that has no reply.
+    if (this.isJoining()) this._joinPush.ref = null;
     this._retryLater();
-    this._callbacks.call("phx_error", reason, ref, joinRef);
   }
 
-  /**
-   * @internal
-   * @param {any} payload
-   * @param {string | null} [ref]
-   * @param {string | null} [joinRef]
-   */
-  _close(payload, ref, joinRef) {
-    const wasClosed = this.isClosed();
+  // Closing.
+
+  /** Whether the channel is closed for good. It is also closed before its first join. @internal */
+  _hasEnded() {
+    return this._joinedOnce && this.isClosed();
+  }
+
+  /** @internal */
+  _finishLeave() {
+    if (!this.isClosed()) this.trigger("phx_close", "leave");
+  }
+
+  /** @internal */
+  _close() {
     this.state = "closed";
     this._rejoinTimer.reset();
     this._joinPush.cancel();
     this.socket.remove(this);
     for (const push of [...this._pending.values(), ...this._buffer]) {
-      if (!push.event.startsWith("phx_")) push.fail("channel_closed");
+      if (push.event !== "phx_leave") push.fail("channel_closed");
     }
-    if (!wasClosed) this._callbacks.call("phx_close", payload, ref, joinRef);
   }
 }

@@ -209,7 +209,7 @@ export class LongPoll {
     if (waits) this._waiting = controller;
     const overdue = setTimeout(() => controller.abort(), this.timeout);
     // The last messages must arrive even if they are sent because the page is being closed.
-    const keepalive = this.readyState === CLOSING && new TextEncoder().encode(body).length < MAX_KEPT_ALIVE;
+    const keepalive = this.readyState === CLOSING && new Blob([body ?? ""]).size < MAX_KEPT_ALIVE;
     try {
       const response = await fetch(address, { method: waits ? "GET" : "POST", headers, body, signal: controller.signal, keepalive });
       return (await response.json()) ?? NO_ANSWER;

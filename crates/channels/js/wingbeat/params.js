@@ -9,6 +9,35 @@
  */
 
 /**
+ * Returns params as a function, as phoenix.js keeps them. The function for an object also has that object's
+ * properties, so both `params().token` and `params.token` read and write the object.
+ * @param {any} params
+ * @returns {any}
+ */
+export function callable(params) {
+  if (typeof params === "function") return params;
+  const [object, read] = [Object(params), () => params];
+  return new Proxy(read, {
+    get(_, key) {
+      if (key in object) return object[key];
+      // Without `toJSON`, `JSON.stringify` skips a function.
+      if (key === "toJSON") return read;
+      // Compilers turn `params?.()` into `params.call(..)`.
+      return key === "call" || key === "apply" || key === "bind" ? read[key] : undefined;
+    },
+    set: (_, key, value) => Reflect.set(object, key, value),
+    has: (_, key) => key in object,
+    deleteProperty: (_, key) => Reflect.deleteProperty(object, key),
+    ownKeys: () => Reflect.ownKeys(object),
+    getOwnPropertyDescriptor(_, key) {
+      const descriptor = Reflect.getOwnPropertyDescriptor(object, key);
+      // A Proxy may report a property that its target lacks only as configurable, even if the object is frozen.
+      return descriptor && { ...descriptor, configurable: true };
+    },
+  });
+}
+
+/**
  * Passes the value to `then`: synchronously, unless it is a promise.
  * @template T
  * @param {Given<T>} given
@@ -30,23 +59,24 @@ export function whenGiven(given, then, fail) {
  * left out.
  * @param {object} params
  * @param {(key: string) => string} [nameOf]
- * @returns {any[][]}
+ * @returns {string[]}
  */
 function pairs(params, nameOf = (key) => key) {
   return Object.entries(params).flatMap(([key, value]) => {
     const name = nameOf(key);
     if (typeof value === "object") return pairs(value ?? {}, (key) => `${name}[${key}]`);
-    return value === undefined ? [] : [[name, value]];
+    return value === undefined ? [] : [[name, value].map(encodeURIComponent).join("=")];
   });
 }
 
 /**
  * The URL of a connection.
- * @param {string} endPoint a path on this page's host, or a complete ws, wss, http or https URL
+ * @param {string} endPoint a path on this page's host, or a complete ws, wss, http or https URL; `/websocket` is
+ *   added if it is missing
  * @param {Params} params
  */
 export function endPointURL(endPoint, params) {
-  const address = `${endPoint.replace(/\/$/, "")}/websocket?${new URLSearchParams(pairs(params))}`;
+  const address = `${endPoint.replace(/\/(websocket)?$/, "")}/websocket?${pairs(params).join("&")}`;
   // A path is relative to the page. http becomes ws, and https becomes wss.
   const whole = address.startsWith("/") ? new URL(address, location.href).href : address;
   return whole.replace(/^http/, "ws");

@@ -105,8 +105,9 @@ export class Presence {
       const joined = before ? metasBeyond(entry, before) : entry.metas;
       const gone = before ? metasBeyond(before, entry) : [];
       if (!before || joined.length > 0) joins[key] = { ...entry, metas: joined };
+      // As in phoenix.js, `onLeave` is called first for the keys that are gone completely.
+      delete leaves[key];
       if (gone.length > 0) leaves[key] = { ...before, metas: gone };
-      else delete leaves[key];
     }
     return Presence.syncDiff(known, { joins, leaves }, onJoin, onLeave);
   }

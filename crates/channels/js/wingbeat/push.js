@@ -20,6 +20,8 @@ export class Push {
   ref = null;
   /** @type {Answer | null} the reply; null until it comes */
   received = null;
+  /** Identifies the push. A Proxy of an object, such as Vue makes, is not equal to the object. @internal */
+  _id = Symbol();
   /** @type {((answer: Answer) => void)[]} @internal */
   _hooks = [];
   /** @type {ReturnType<typeof setTimeout> | undefined} @internal */
@@ -36,6 +38,8 @@ export class Push {
     this.channel = channel;
     this.event = event;
     this.payload = payload;
+    /** How many milliseconds the push waits for its reply. */
+    this.timeout = timeout;
     this.startTimeout(timeout);
   }
 
@@ -80,10 +84,21 @@ export class Push {
     channel.expect(ref, this);
     try {
       // For a join, both refs are the same.
-      if (!socket.push({ join_ref: channel.joinRef(), ref, topic, event, payload })) this.fail("buffer_full");
+      const message = { join_ref: channel.joinRef(), ref, topic, event, payload };
+      // An application may have wrapped `socket.push` in a function that returns nothing.
+      if (socket.push(message, channel) === false) this.fail("buffer_full");
     } catch (error) {
       this.fail("cannot_encode", { error });
     }
+  }
+
+  /**
+   * Acts as if this reply had come. Tests of applications use it.
+   * @param {string} status
+   * @param {any} response
+   */
+  trigger(status, response) {
+    this.settle(status, response);
   }
 
   // Called by the channel.
@@ -106,6 +121,7 @@ export class Push {
    */
   startTimeout(timeout) {
     this.cancel();
+    this.timeout = timeout;
     this.received = null;
     this.ref = null;
     this._deadline = setTimeout(() => this.settle("timeout", {}), timeout);

@@ -101,7 +101,9 @@ function encodePush({ join_ref, ref, topic, event }, payload) {
   const encoder = new TextEncoder();
   const fields = [join_ref ?? "", ref ?? "", topic, event].map((field) => encoder.encode(field));
   const lengths = fields.map((field) => field.length);
-  if (Math.max(...lengths) > 255) throw new RangeError(`binary messages have at most 255 bytes a field, not ${lengths}`);
+  if (Math.max(...lengths) > 255) {
+    throw new RangeError(`join_ref, ref, topic and event of a binary message have at most 255 bytes each, not ${lengths}`);
+  }
   const header = [PUSH, ...lengths, ...fields.flatMap((field) => [...field])];
   const frame = new Uint8Array(header.length + payload.length);
   frame.set(header);

@@ -8,7 +8,7 @@ import { Fallback } from "./fallback.js";
 import { Heartbeat } from "./heartbeat.js";
 import { LongPoll } from "./longpoll.js";
 import { isHidden, watchPage } from "./page.js";
-import { endPointURL, whenGiven } from "./params.js";
+import { callable, endPointURL, whenGiven } from "./params.js";
 import { Serializer, SerializerV1 } from "./serializer.js";
 import { Timer } from "./timer.js";
 import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
@@ -58,6 +58,8 @@ import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
 const CLOSE_TIMEOUT_MS = 2000;
 const STATES = /** @type {const} */ (["connecting", "open", "closing", "closed"]);
 
+const ignore = () => {};
+
 export class Socket {
   /** @type {Channel[]} */
   channels = [];
@@ -70,8 +72,12 @@ export class Socket {
   /** @internal */ _established = 0;
   /** Whether the socket has to be connected. @internal */
   _wanted = false;
-  /** @type {object | null} an attempt to connect that waits for its params @internal */
-  _attempt = null;
+  /** Changes with each attempt to connect and each disconnect, to recognize what belongs to an earlier one. @internal */
+  _attempt = 0;
+  /** Whether the current attempt waits for its params. @internal */
+  _needsParams = false;
+  /** Whether the channels know that the current attempt or its connection has ended. @internal */
+  _isDown = false;
   /** @type {Params | undefined} of the latest connection @internal */
   _lastParams;
   /** @type {ReturnType<typeof setTimeout> | undefined} @internal */
@@ -91,11 +97,12 @@ export class Socket {
    * @param {SocketOptions} [options]
    */
   constructor(endPoint, options = {}) {
-    this.endPoint = endPoint;
+    this.endPoint = `${endPoint.replace(/\/$/, "")}/websocket`;
     /** @type {Transport} */
     this.transport = this._primary = options.transport ?? globalThis.WebSocket ?? LongPoll;
     this.longPollFallbackMs = options.longPollFallbackMs;
-    this.params = options.params ?? {};
+    /** `params()` returns the params of the next connection. */
+    this.params = callable(options.params ?? {});
     this.authToken = options.authToken;
     // As in phoenix.js, 0 means the default.
     this.longpollerTimeout = options.longpollerTimeout || 20_000;
@@ -115,23 +122,20 @@ export class Socket {
     const { encode, decode } = this.transport === LongPoll ? serializer : options;
     this.encode = encode ?? serializer.encode;
     this.decode = decode ?? serializer.decode;
-    this.logger = options.logger ?? (options.debug ? console.debug : undefined);
+    this.logger = options.logger ?? (options.debug ? console.debug : null);
     this._fallback = new Fallback(this, options.sessionStorage, () => this._abandon());
     this._reconnectTimer = new Timer(() => {
       if (this.reconnectWhenHidden || !isHidden()) this._open();
     }, this.reconnectAfterMs);
-    this._heartbeat = new Heartbeat(this, () => {
-      this._down("heartbeat_timeout");
-      this._abandon("heartbeat timeout");
-    });
+    this._heartbeat = new Heartbeat(this, () => this._abandon("heartbeat timeout", "heartbeat_timeout"));
   }
 
   /**
    * Connects and stays connected until `disconnect`.
    * @param {import("./params.js").Given<Params>} [params] replace those of the options
    */
-  connect(params = this.params) {
-    this.params = params;
+  connect(params) {
+    if (params) this.params = callable(params);
     this._wanted = true;
     // Disconnect when the user leaves the page, and reconnect when it is visible again.
     this._unwatchPage?.();
@@ -148,13 +152,14 @@ export class Socket {
   disconnect(callback, code, reason) {
     this._wanted = false;
     this._unwatchPage?.();
-    this._hangUp(code, reason);
+    const { conn } = this;
     const done = () => {
       this.off([ref]);
       callback?.();
     };
     const ref = this.onClose(done);
-    if (!this.conn) callSafely(done);
+    this._hangUp(code, reason);
+    if (!conn) callSafely(done);
   }
 
   /**
@@ -167,7 +172,7 @@ export class Socket {
    * @returns {Channel<T>}
    */
   channel(topic, params, options) {
-    const channel = new Channel(topic, params ?? {}, this);
+    const channel = new Channel(topic, params, this);
     channel.history = options?.history;
     this.channels.push(channel);
     return channel;
@@ -176,15 +181,19 @@ export class Socket {
   /**
    * Sends a message, or buffers it until the connection opens.
    * @param {Message} message
+   * @param {Channel} [_channel] the sender, for a function that wraps this one
    * @returns {boolean} false if the buffer is full
    */
-  push(message) {
+  push(message, _channel) {
     const { conn } = this;
     const isOpen = conn?.readyState === OPEN;
-    const hasRoom = isOpen ? conn.bufferedAmount <= this.maxBufferedBytes : this._buffer.length < this.maxBufferedMessages;
+    const hasRoom = isOpen
+      ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes
+      : this._buffer.length < this.maxBufferedMessages;
     if (hasRoom && isOpen) {
       this._logMessage("push", message);
-      this.encode(message, (frame) => conn.send(frame));
+      // `encode` may be asynchronous.
+      this.encode(message, (frame) => conn.readyState === OPEN && conn.send(frame));
     } else if (hasRoom) this._buffer.push(message);
     return hasRoom;
   }
@@ -235,7 +244,7 @@ export class Socket {
 
   /** @returns {"connecting" | "open" | "closing" | "closed"} */
   connectionState() {
-    return STATES[this.conn?.readyState ?? (this._attempt ? CONNECTING : CLOSED)] ?? "closed";
+    return STATES[this.conn?.readyState ?? (this._needsParams ? CONNECTING : CLOSED)] ?? "closed";
   }
 
   /** The URL of the latest connection. Before the first one, params from a function are missing. */
@@ -262,6 +271,8 @@ export class Socket {
   replaceTransport(transport) {
     this._primary = this.transport = transport;
     this._fallback.reset();
+    // Joins that have not been sent wait for the new connection.
+    this._isDown = true;
     this._hangUp();
     this._connectNow();
   }
@@ -281,7 +292,7 @@ export class Socket {
 
   /** @param {Channel} channel is removed from the socket; `channel.leave` does this by itself */
   remove(channel) {
-    this.channels = this.channels.filter((other) => other !== channel);
+    this.channels = this.channels.filter((other) => other._id !== channel._id);
   }
 
   /**
@@ -291,7 +302,8 @@ export class Socket {
    */
   leaveOpenTopic(channel) {
     for (const other of this.channels) {
-      if (other !== channel && other.topic === channel.topic && !other.isClosed() && !other.isLeaving()) other.leave();
+      const isRival = other._id !== channel._id && other.topic === channel.topic;
+      if (isRival && !other.isClosed() && !other.isLeaving()) other.leave();
     }
   }
 
@@ -299,19 +311,24 @@ export class Socket {
 
   /** Connects without waiting for the next attempt, if the application wants a connection and has none. @internal */
   _connectNow() {
-    if (!this._wanted || this._attempt || /** @type {number} */ (this.conn?.readyState) <= OPEN) return;
+    if (!this._wanted || this._needsParams || /** @type {number} */ (this.conn?.readyState) <= OPEN) return;
     this._reconnectTimer.reset();
     this._open();
   }
 
   /** @internal */
   _open() {
-    const attempt = (this._attempt = {});
+    const attempt = ++this._attempt;
+    this._needsParams = this._isDown = true;
     this._abandon();
+    // A callback for the old connection may have disconnected.
+    if (attempt !== this._attempt) return;
+    this._isDown = false;
     this._reconnectTimer.cancel();
     const fail = (/** @type {unknown} */ cause) => {
       if (attempt !== this._attempt) return;
-      this._attempt = null;
+      this._attempt += 1;
+      this._needsParams = false;
       this._reconnectTimer.scheduleTimeout();
       this._handleError(cause);
     };
@@ -342,7 +359,7 @@ export class Socket {
     conn.onmessage = (event) => this._handleFrame(event.data);
     conn.onclose = (event) => this._handleClose(event);
     this.conn = conn;
-    this._attempt = null;
+    this._needsParams = false;
   }
 
   /** @internal */
@@ -352,37 +369,48 @@ export class Socket {
     if (!this.conn?.skipHeartbeat) this._heartbeat.start();
     this._fallback.handleOpen();
     for (const message of this._buffer.splice(0)) this.push(message);
-    for (const channel of this.channels) channel.handleOpen();
+    for (const channel of [...this.channels]) channel.handleOpen();
     this._callbacks.call("open");
   }
 
   /** @param {unknown} cause @internal */
   _handleError(cause) {
-    this._down("connection_error");
+    const attempt = this._attempt;
     this._report("connection_error", cause);
+    // A callback may have replaced the connection.
+    if (attempt === this._attempt) this._down("connection_error");
   }
 
-  /** @param {Closed} closed @internal */
-  _handleClose(closed) {
+  /**
+   * @internal
+   * @param {Closed} closed some transports give no event
+   * @param {string} [reason] for the channels
+   */
+  _handleClose(closed, reason = "connection_closed") {
+    const attempt = this._attempt;
     this.log("transport", "closed", closed);
     clearTimeout(this._closeTimer);
     this._heartbeat.stop();
-    const conn = /** @type {Connection} */ (this.conn);
-    // Do not set these to null: outside of browsers, an error event without a handler is thrown.
-    conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {};
-    this.conn = null;
-    if (closed.code === this._staysAwayAfter) this._wanted = false;
+    this._detach();
+    if (this._staysAwayAfter && closed?.code === this._staysAwayAfter) this._wanted = false;
     // Update everything before the callbacks run, because they may connect or disconnect.
-    if (!this._wanted) this._fallback.cancel();
-    else if (this._fallback.handleClose()) this._open();
-    else this._reconnectTimer.scheduleTimeout();
-    this._down("connection_closed");
+    const fallsBack = this._wanted ? this._fallback.handleClose() : this._fallback.cancel();
+    if (this._wanted) this._reconnectTimer.scheduleTimeout();
+    this._down(reason);
     this._callbacks.call("close", closed);
+    if (fallsBack && attempt === this._attempt) this._open();
   }
 
-  /** @param {string} reason why the channels are without a connection @internal */
+  /**
+   * Tells the channels that they have no connection. Several events can report one loss. Only the first concerns
+   * channels whose join waits for a connection, because the callbacks may have joined more.
+   * @internal
+   * @param {string} reason
+   */
   _down(reason) {
-    for (const channel of this.channels) channel.handleDown({ source: "transport", reason });
+    const affected = this.channels.filter((channel) => !this._isDown || channel.joinRef() !== null);
+    this._isDown = !this.isConnected();
+    for (const channel of affected) channel.handleDown({ source: "transport", reason });
   }
 
   /**
@@ -414,12 +442,12 @@ export class Socket {
     // Reset the delays only after a message: otherwise the client would reconnect too often to a server that closes
     // each connection at once.
     this._reconnectTimer.reset();
-    this._heartbeat.handleReply(message.ref);
     for (const channel of this.channels) {
       if (message.topic === "phoenix") channel.follow(message.payload?.response ?? {});
-      if (channel.topic === message.topic) callSafely(() => channel.handleMessage(message));
+      callSafely(() => channel.handleMessage(message));
     }
     this._callbacks.call("message", message);
+    this._heartbeat.handleReply(message.ref);
   }
 
   /**
@@ -439,15 +467,22 @@ export class Socket {
    * @param {string} [reason]
    */
   _hangUp(code, reason) {
-    this._attempt = null;
+    const { conn } = this;
+    const attempt = ++this._attempt;
+    this._needsParams = false;
     this._reconnectTimer.reset();
     this._fallback.cancel();
     this._heartbeat.stop();
-    if (!this.conn) return;
+    if (!conn) return;
+    const hasOpened = conn.readyState !== CONNECTING;
+    // Closing a WebSocket that is not open yet causes an error event.
+    conn.onerror = ignore;
+    // Some transports report the close before `close` returns.
+    this._awaitClose(conn.bufferedAmount ?? 0);
     // With a second argument, browsers read an undefined code as 0, which is invalid.
-    if (code === undefined) this.conn.close();
-    else this.conn.close(code, reason);
-    this._awaitClose(this.conn.bufferedAmount);
+    if (code) conn.close(code, reason ?? "");
+    else conn.close();
+    if (hasOpened && attempt === this._attempt) this._down("connection_closed");
   }
 
   /**
@@ -464,11 +499,25 @@ export class Socket {
     }, CLOSE_TIMEOUT_MS);
   }
 
-  /** Ends the connection at once, if there is one, and treats it as lost. @internal */
-  _abandon(reason = "") {
-    const { conn } = this;
+  /**
+   * Ends the connection at once, if there is one, and treats it as lost.
+   * @internal
+   * @param {string} [closeReason] of the close frame
+   * @param {string} [reason] for the channels
+   */
+  _abandon(closeReason = "", reason) {
+    const conn = this._detach();
     if (!conn) return;
-    this._handleClose({ code: 1006, reason, wasClean: false });
-    if (conn.readyState <= OPEN) conn.close(1000, reason);
+    if (conn.readyState <= OPEN) conn.close(1000, closeReason);
+    this._handleClose({ code: 1006, reason: closeReason, wasClean: false }, reason);
+  }
+
+  /** Stops listening to the connection, and returns it. @internal */
+  _detach() {
+    const { conn } = this;
+    // Do not set these to null: outside of browsers, an error event without a handler is thrown.
+    if (conn) conn.onopen = conn.onerror = conn.onmessage = conn.onclose = ignore;
+    this.conn = null;
+    return conn;
   }
 }

@@ -6,7 +6,7 @@
  * The part of the WebSocket interface that a socket needs.
  * @typedef {object} Connection
  * @property {number} readyState
- * @property {number} bufferedAmount
+ * @property {number} [bufferedAmount] React Native and mock-socket do not have it
  * @property {BinaryType} binaryType
  * @property {((event: any) => any) | null} onopen
  * @property {((event: any) => any) | null} onmessage
