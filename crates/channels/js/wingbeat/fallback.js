@@ -1,6 +1,7 @@
 // Switches to long polling if WebSockets are blocked. The first transport has a time limit to open, and the same again
-// for the first reply from the server. The result is kept in the session storage for the next page.
+// for the first message from the server. The result is kept in the session storage for the next page.
 
+import { Deadline } from "./deadline.js";
 import { LongPoll } from "./longpoll.js";
 
 /** @typedef {import("./socket.js").Socket} Socket */
@@ -17,7 +18,7 @@ export class Fallback {
   /** @internal */ _handleOverdue;
   /** @type {boolean | undefined} whether connections use long polling; undefined before the first one @internal */
   _active;
-  /** Whether the current connection uses the first transport and has got no reply yet. @internal */
+  /** Whether the current connection uses the first transport and has got no message yet. @internal */
   _onTrial = false;
   /**
    * Whether the first transport has worked once. Then it is not blocked, even if a later connection fails.
@@ -26,12 +27,11 @@ export class Fallback {
   _proven = false;
   /** Whether long polling has worked. @internal */
   _opened = false;
-  /** @type {ReturnType<typeof setTimeout> | undefined} @internal */
-  _deadline;
+  /** @internal */ _deadline = new Deadline();
 
   /**
-   * @param {Socket} socket its `longPollFallbackMs` is the time limit to open, and for the first reply; without it,
-   *   there is none
+   * @param {Socket} socket its `longPollFallbackMs` is the time limit to open, and for the first message; without
+   *   it, there is none
    * @param {Store | undefined} store default: the session storage of the page
    * @param {() => void} handleOverdue called when the time limit has passed
    */
@@ -55,19 +55,23 @@ export class Fallback {
     return first;
   }
 
-  /** The connection is open. Only a reply from the server shows that it works. */
+  /** The connection is open. Only a message from the server shows that it works, so a ping asks for one. */
   handleOpen() {
     if (this._onTrial) {
       this._startDeadline();
-      this._socket.ping(() => {
-        this._proven = true;
-        this._memory("removeItem");
-        this.cancel();
-      });
+      this._socket.ping(() => {});
     } else if (this._active) {
       this._opened = true;
       if (!this._proven) this._memory("setItem", "true");
     }
+  }
+
+  /** A message has come. */
+  handleFrame() {
+    if (!this._onTrial) return;
+    this._proven = true;
+    this._memory("removeItem");
+    this.cancel();
   }
 
   /**
@@ -86,7 +90,7 @@ export class Fallback {
 
   /** Ends the time limit of the current connection. */
   cancel() {
-    clearTimeout(this._deadline);
+    this._deadline.cancel();
     this._onTrial = false;
   }
 
@@ -109,7 +113,6 @@ export class Fallback {
 
   /** @internal */
   _startDeadline() {
-    clearTimeout(this._deadline);
-    this._deadline = setTimeout(this._handleOverdue, this._socket.longPollFallbackMs);
+    this._deadline.start(Number(this._socket.longPollFallbackMs), this._handleOverdue);
   }
 }

@@ -1,23 +1,25 @@
-// Checks that the server still replies: sends a message at an interval, and expects the reply before a timeout.
+// Checks that the server is still there: sends a heartbeat at an interval, and expects any message before a timeout.
 
 import { callSafely } from "./callbacks.js";
+import { Deadline } from "./deadline.js";
 
 /** @typedef {import("./socket.js").Socket} Socket */
 
 export class Heartbeat {
   /** @internal */ _socket;
   /** @internal */ _handleTimeout;
-  /**
-   * @type {ReturnType<typeof setTimeout> | undefined} until the next heartbeat, or until its reply is overdue
-   * @internal
-   */
-  _deadline;
+  /** Until the next heartbeat, or until its reply is overdue. @internal */
+  _deadline = new Deadline();
+  /** @type {string | undefined} of the heartbeat that waits for its reply @internal */
+  _ref;
+  /** Whether a message has come since that heartbeat. @internal */
+  _hasHeard = false;
   /** @type {Map<string | null, () => void>} callbacks for the replies to pings, by ref @internal */
   _pings = new Map();
 
   /**
    * @param {Socket} socket
-   * @param {() => void} handleTimeout called when a reply is overdue
+   * @param {() => void} handleTimeout called when no message has followed a heartbeat
    */
   constructor(socket, handleTimeout) {
     this._socket = socket;
@@ -26,16 +28,14 @@ export class Heartbeat {
 
   /** Sends a heartbeat after one interval, and again one interval after each reply. */
   start() {
-    clearTimeout(this._deadline);
-    this._deadline = setTimeout(() => {
-      this._deadline = setTimeout(this._handleTimeout, this._socket.heartbeatTimeoutMs);
-      this.ping(() => this.start());
-    }, this._socket.heartbeatIntervalMs);
+    this._ref = undefined;
+    this._deadline.start(this._socket.heartbeatIntervalMs, () => this._beat(), () => false);
   }
 
   /** Also drops the callbacks of pings without a reply. */
   stop() {
-    clearTimeout(this._deadline);
+    this._ref = undefined;
+    this._deadline.cancel();
     this._pings.clear();
   }
 
@@ -44,12 +44,35 @@ export class Heartbeat {
     const since = Date.now();
     const ref = this._socket.makeRef();
     this._pings.set(ref, () => callback(Date.now() - since));
-    this._socket.push({ join_ref: null, ref, topic: "phoenix", event: "heartbeat", payload: {} });
+    this._send(ref);
+  }
+
+  /** A message has come. */
+  handleFrame() {
+    this._hasHeard = true;
   }
 
   /** @param {string | null} ref of any received message */
   handleReply(ref) {
+    if (ref && ref === this._ref) this.start();
     callSafely(() => this._pings.get(ref)?.());
     this._pings.delete(ref);
+  }
+
+  /**
+   * On a slow link, the reply waits behind other messages. Then the next heartbeat is sent without it, because the
+   * server closes a connection on which it receives nothing.
+   * @internal
+   */
+  _beat() {
+    this._hasHeard = false;
+    this._ref = this._socket.makeRef();
+    this._deadline.start(this._socket.heartbeatTimeoutMs, () => (this._hasHeard ? this._beat() : this._handleTimeout()));
+    this._send(this._ref);
+  }
+
+  /** @param {string} ref @internal */
+  _send(ref) {
+    this._socket.push({ join_ref: null, ref, topic: "phoenix", event: "heartbeat", payload: {} });
   }
 }

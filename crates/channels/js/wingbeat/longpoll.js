@@ -3,6 +3,7 @@
 
 import { decodeBase64, encodeBase64 } from "./base64.js";
 import { callSafely } from "./callbacks.js";
+import { Deadline } from "./deadline.js";
 import { bytesOf } from "./serializer.js";
 import { BEARER, CLOSED, CLOSING, CONNECTING, OPEN } from "./transport.js";
 
@@ -207,7 +208,8 @@ export class LongPoll {
     const headers = { ...this._headers, ...(contentType && { "Content-Type": contentType }) };
     const controller = new AbortController();
     if (waits) this._waiting = controller;
-    const overdue = setTimeout(() => controller.abort(), this.timeout);
+    const deadline = new Deadline();
+    deadline.start(this.timeout, () => controller.abort());
     // The last messages must arrive even if they are sent because the page is being closed.
     const keepalive = this.readyState === CLOSING && new Blob([body ?? ""]).size < MAX_KEPT_ALIVE;
     try {
@@ -216,7 +218,7 @@ export class LongPoll {
     } catch {
       return NO_ANSWER;
     } finally {
-      clearTimeout(overdue);
+      deadline.cancel();
     }
   }
 

@@ -1,6 +1,7 @@
 // One message of the client that expects a reply.
 
 import { callSafely } from "./callbacks.js";
+import { Deadline } from "./deadline.js";
 
 /** @typedef {import("./channel.js").Channel} Channel */
 
@@ -24,8 +25,7 @@ export class Push {
   _id = Symbol();
   /** @type {((answer: Answer) => void)[]} @internal */
   _hooks = [];
-  /** @type {ReturnType<typeof setTimeout> | undefined} @internal */
-  _deadline;
+  /** @internal */ _deadline = new Deadline();
 
   /**
    * Applications call `channel.push`, `join` or `leave` instead.
@@ -124,12 +124,14 @@ export class Push {
     this.timeout = timeout;
     this.received = null;
     this.ref = null;
-    this._deadline = setTimeout(() => this.settle("timeout", {}), timeout);
+    // A push that is still buffered must not be sent after its time. A join may wait for a connection that has opened.
+    const expectsMessage = () => this.ref !== null || this.event === "phx_join";
+    this._deadline.start(timeout, () => this.settle("timeout", {}), expectsMessage);
   }
 
   /** Stops waiting. A late reply is ignored. @internal */
   cancel() {
-    clearTimeout(this._deadline);
+    this._deadline.cancel();
     this.channel.forget(this);
   }
 

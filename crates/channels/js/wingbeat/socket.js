@@ -4,6 +4,7 @@ import { backoff, RECONNECT_DELAYS, REJOIN_DELAYS } from "./backoff.js";
 import { encodeToken } from "./base64.js";
 import { Callbacks, callSafely } from "./callbacks.js";
 import { Channel } from "./channel.js";
+import { Deadline } from "./deadline.js";
 import { Fallback } from "./fallback.js";
 import { Heartbeat } from "./heartbeat.js";
 import { LongPoll } from "./longpoll.js";
@@ -27,7 +28,7 @@ import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @typedef {object} SocketOptions
  * @property {Transport} [transport] default: the browser's WebSocket; without one, `LongPoll`
  * @property {number} [longPollFallbackMs] switches to long polling if the transport fails, or takes longer than this
- *   many milliseconds to open, or again for the first reply; default: never
+ *   many milliseconds to open, or again for the first message; default: never
  * @property {Store} [sessionStorage] stores that long polling is needed; default: that of the page
  * @property {number} [longpollerTimeout] how many milliseconds a long-poll request may take; default 20,000
  * @property {import("./params.js").Given<Params>} [params] for `connect` on the server; a function is called for each
@@ -35,8 +36,10 @@ import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @property {import("./params.js").Given<string>} [authToken] sent as a subprotocol, or as a header field with long
  *   polling; a function is called for each connection
  * @property {number} [timeout] how many milliseconds a push waits for its reply; default 10,000
+ * @property {number} [connectTimeoutMs] how long an attempt to connect waits for its params, and again for the
+ *   connection to open; then it fails and is repeated; default 20,000
  * @property {number} [heartbeatIntervalMs] default 30,000
- * @property {number} [heartbeatTimeoutMs] default: the interval
+ * @property {number} [heartbeatTimeoutMs] how long the server may be silent after a heartbeat; default: the interval
  * @property {(tries: number) => number} [reconnectAfterMs] default: `RECONNECT_DELAYS` with jitter
  * @property {boolean} [reconnectAfterNormalClose] whether to reconnect after a Close with code 1000, which proxies
  *   send; default true
@@ -80,8 +83,8 @@ export class Socket {
   _isDown = false;
   /** @type {Params | undefined} of the latest connection @internal */
   _lastParams;
-  /** @type {ReturnType<typeof setTimeout> | undefined} @internal */
-  _closeTimer;
+  /** For the params, for the connection to open, or for it to close. @internal */
+  _deadline = new Deadline();
   /** @type {(() => void) | undefined} @internal */
   _unwatchPage;
   /** @type {number | undefined} the close code after which the socket does not reconnect @internal */
@@ -107,6 +110,7 @@ export class Socket {
     // As in phoenix.js, 0 means the default.
     this.longpollerTimeout = options.longpollerTimeout || 20_000;
     this.timeout = options.timeout || 10_000;
+    this.connectTimeoutMs = options.connectTimeoutMs || 20_000;
     this.heartbeatIntervalMs = options.heartbeatIntervalMs || 30_000;
     this.heartbeatTimeoutMs = options.heartbeatTimeoutMs || this.heartbeatIntervalMs;
     this.reconnectAfterMs = options.reconnectAfterMs ?? backoff(RECONNECT_DELAYS);
@@ -326,12 +330,9 @@ export class Socket {
     this._isDown = false;
     this._reconnectTimer.cancel();
     const fail = (/** @type {unknown} */ cause) => {
-      if (attempt !== this._attempt) return;
-      this._attempt += 1;
-      this._needsParams = false;
-      this._reconnectTimer.scheduleTimeout();
-      this._handleError(cause);
+      if (attempt === this._attempt) this._fail(cause);
     };
+    this._limit("the params");
     const dial = (/** @type {Params} */ params) =>
       whenGiven(
         this.authToken,
@@ -360,10 +361,31 @@ export class Socket {
     conn.onclose = (event) => this._handleClose(event);
     this.conn = conn;
     this._needsParams = false;
+    this._limit("the connection to open");
+  }
+
+  /** @param {string} awaited what the attempt waits for @internal */
+  _limit(awaited) {
+    const ms = this.connectTimeoutMs;
+    this._deadline.start(ms, () => {
+      // Mocks of transports are often open from the start, without an event.
+      if (!this.isConnected()) this._fail(new Error(`waited ${ms} ms (connectTimeoutMs) for ${awaited}`));
+    });
+  }
+
+  /** Ends an attempt that has not opened, and starts the timer for the next. @param {unknown} cause @internal */
+  _fail(cause) {
+    const attempt = ++this._attempt;
+    this._needsParams = false;
+    this._deadline.cancel();
+    this._reconnectTimer.scheduleTimeout();
+    this._handleError(cause);
+    if (attempt === this._attempt) this._abandon();
   }
 
   /** @internal */
   _handleOpen() {
+    this._deadline.cancel();
     this.log("transport", `connected to ${this.endPoint}`);
     this._established += 1;
     if (!this.conn?.skipHeartbeat) this._heartbeat.start();
@@ -389,7 +411,7 @@ export class Socket {
   _handleClose(closed, reason = "connection_closed") {
     const attempt = this._attempt;
     this.log("transport", "closed", closed);
-    clearTimeout(this._closeTimer);
+    this._deadline.cancel();
     this._heartbeat.stop();
     this._detach();
     if (this._staysAwayAfter && closed?.code === this._staysAwayAfter) this._wanted = false;
@@ -426,6 +448,8 @@ export class Socket {
   /** @param {Frame} data @internal */
   _handleFrame(data) {
     const { conn } = this;
+    this._heartbeat.handleFrame();
+    this._fallback.handleFrame();
     try {
       this.decode(data, (message) => {
         // `decode` may be asynchronous.
@@ -473,6 +497,7 @@ export class Socket {
     this._reconnectTimer.reset();
     this._fallback.cancel();
     this._heartbeat.stop();
+    this._deadline.cancel();
     if (!conn) return;
     const hasOpened = conn.readyState !== CONNECTING;
     // Closing a WebSocket that is not open yet causes an error event.
@@ -491,12 +516,11 @@ export class Socket {
    * @internal
    */
   _awaitClose(waiting) {
-    clearTimeout(this._closeTimer);
-    this._closeTimer = setTimeout(() => {
+    this._deadline.start(CLOSE_TIMEOUT_MS, () => {
       const left = this.conn?.bufferedAmount ?? 0;
       if (left < waiting) this._awaitClose(left);
       else this._abandon();
-    }, CLOSE_TIMEOUT_MS);
+    });
   }
 
   /**
