@@ -7,6 +7,7 @@ import { Channel } from "./channel.js";
 import { Deadline } from "./deadline.js";
 import { Fallback } from "./fallback.js";
 import { Heartbeat } from "./heartbeat.js";
+import { filtered, kindOf, publicAddress } from "./log.js";
 import { LongPoll } from "./longpoll.js";
 import { isHidden, watchPage } from "./page.js";
 import { callable, endPointURL, whenGiven } from "./params.js";
@@ -53,7 +54,7 @@ import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @property {BinaryType} [binaryType] default "arraybuffer"
  * @property {Encode} [encode] replaces that of the serializer; ignored if the transport is `LongPoll`, as in phoenix.js
  * @property {Decode} [decode] the same for received frames
- * @property {(kind: string, message: string, data?: any) => void} [logger]
+ * @property {(kind: string, message: string, data?: any) => void} [logger] gets no credentials
  * @property {boolean} [debug] whether to log to the console if there is no logger
  */
 
@@ -291,7 +292,7 @@ export class Socket {
    * @param {any} [data]
    */
   log(kind, message, data) {
-    this.logger?.(kind, message, data);
+    callSafely(() => this.logger?.(kind, message, data));
   }
 
   /** @param {Channel} channel is removed from the socket; `channel.leave` does this by itself */
@@ -386,7 +387,7 @@ export class Socket {
   /** @internal */
   _handleOpen() {
     this._deadline.cancel();
-    this.log("transport", `connected to ${this.endPoint}`);
+    this.log("transport", `connected to ${publicAddress(this.endPoint)}`);
     this._established += 1;
     if (!this.conn?.skipHeartbeat) this._heartbeat.start();
     this._fallback.handleOpen();
@@ -410,7 +411,7 @@ export class Socket {
    */
   _handleClose(closed, reason = "connection_closed") {
     const attempt = this._attempt;
-    this.log("transport", "closed", closed);
+    this.log("transport", "closed", { code: closed?.code, reason: closed?.reason, wasClean: closed?.wasClean });
     this._deadline.cancel();
     this._heartbeat.stop();
     this._detach();
@@ -441,7 +442,7 @@ export class Socket {
    * @param {unknown} cause
    */
   _report(reason, cause) {
-    this.log("transport", reason, cause);
+    this.log("transport", reason, kindOf(cause));
     this._callbacks.call("error", { source: "transport", reason, cause }, this.transport, this._established);
   }
 
@@ -480,7 +481,7 @@ export class Socket {
    * @param {Message} message
    */
   _logMessage(kind, { topic, event, ref, payload }) {
-    this.log(kind, `${topic} ${event} (${ref})`, payload);
+    if (this.logger) this.log(kind, `${topic} ${event} (${ref})`, filtered(event, payload));
   }
 
   // Disconnecting.

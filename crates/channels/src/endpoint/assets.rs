@@ -16,6 +16,7 @@ const MODULES: &[(&str, &str)] = &[
     ("/wingbeat/deadline.js", include_str!("../../js/wingbeat/deadline.js")),
     ("/wingbeat/fallback.js", include_str!("../../js/wingbeat/fallback.js")),
     ("/wingbeat/heartbeat.js", include_str!("../../js/wingbeat/heartbeat.js")),
+    ("/wingbeat/log.js", include_str!("../../js/wingbeat/log.js")),
     ("/wingbeat/longpoll.js", include_str!("../../js/wingbeat/longpoll.js")),
     ("/wingbeat/page.js", include_str!("../../js/wingbeat/page.js")),
     ("/wingbeat/params.js", include_str!("../../js/wingbeat/params.js")),

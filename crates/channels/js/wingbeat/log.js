@@ -1,0 +1,38 @@
+// What the logger of a socket may see. Logs are often sent elsewhere, so they must not contain credentials.
+
+/** The names of values that are hidden in any payload. */
+const SECRET = /token|passw|passphrase|secret|jwt|api.?key|authoriz|credential|cookie/i;
+
+/**
+ * A copy of a payload, with "[FILTERED]" for each secret. Undefined if the payload has no JSON form.
+ * @param {string} event all values of a join are hidden, because it carries credentials under any name
+ * @param {unknown} payload
+ */
+export function filtered(event, payload) {
+  const isJoin = event === "phx_join";
+  if (!isJoin && (payload instanceof ArrayBuffer || ArrayBuffer.isView(payload))) return payload;
+  /** @type {(key: string, value: unknown) => unknown} */
+  const hide = (key, value) => (SECRET.test(key) || (isJoin && (key || typeof value !== "object")) ? "[FILTERED]" : value);
+  try {
+    return JSON.parse(JSON.stringify(payload, hide));
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * An address without its user, password and query.
+ * @param {string} address
+ */
+export function publicAddress(address) {
+  return address.replace(/\/\/[^/]*@/, "//").replace(/\?.*/, "");
+}
+
+/**
+ * The kind of an error, or the status of a long-poll request. An event refers to the URL of its connection, and the
+ * message of an error may quote it.
+ * @param {any} cause
+ */
+export function kindOf(cause) {
+  return typeof cause === "number" ? cause : (cause?.name ?? cause?.type);
+}
