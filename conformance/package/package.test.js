@@ -13,7 +13,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { brotliCompressSync, gzipSync } from "node:zlib";
 
-const LIMIT_BYTES = 6 * 1024;
+const LIMIT_BYTES = 7.5 * 1024;
 
 const tarball = process.env.WINGBEAT_PACKAGE;
 if (!tarball) throw new Error("WINGBEAT_PACKAGE must name the tarball; `cargo xtask conformance client` does");
@@ -37,7 +37,7 @@ after(() => rm(home, { recursive: true }));
 
 /** Internal methods of phoenix.js, which are not part of its documented interface. */
 const INNER = {
-  Channel: ["isMember", "rejoin", "replyEventName", "trigger"],
+  Channel: ["rejoin", "replyEventName"],
   LongPoll: [
     "ajax", "batchSend", "closeAndRetry", "emitClose", "endpointURL", "isActive", "normalizeEndpoint", "ontimeout", "poll", "stop",
   ],

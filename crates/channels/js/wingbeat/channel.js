@@ -172,7 +172,7 @@ export class Channel {
    *   one of "heartbeat_timeout", "connection_closed", "connection_error"
    */
   onError(callback) {
-    return this._callbacks.add("phx_error", callback);
+    return this._callbacks.add("phx_error", (reason) => callback(reason));
   }
 
   /**

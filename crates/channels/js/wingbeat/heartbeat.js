@@ -1,6 +1,5 @@
 // Checks that the server is still there: sends a heartbeat at an interval, and expects any message before a timeout.
 
-import { callSafely } from "./callbacks.js";
 import { Deadline } from "./deadline.js";
 
 /** @typedef {import("./socket.js").Socket} Socket */
@@ -52,11 +51,15 @@ export class Heartbeat {
     this._hasHeard = true;
   }
 
-  /** @param {string | null} ref of any received message */
+  /**
+   * @param {string | null} ref of any received message
+   * @returns the callback of the ping that the message answers, if any
+   */
   handleReply(ref) {
     if (ref && ref === this._ref) this.start();
-    callSafely(() => this._pings.get(ref)?.());
+    const callback = this._pings.get(ref);
     this._pings.delete(ref);
+    return callback;
   }
 
   /**

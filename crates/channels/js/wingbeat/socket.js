@@ -431,9 +431,13 @@ export class Socket {
    * @param {string} reason
    */
   _down(reason) {
-    const affected = this.channels.filter((channel) => !this._isDown || channel.joinRef() !== null);
+    const attempt = this._attempt;
+    const affected = this.channels.filter((channel) => channel.joinRef() || (!this._isDown && channel.isJoining()));
     this._isDown = !this.isConnected();
-    for (const channel of affected) channel.handleDown({ source: "transport", reason });
+    for (const channel of affected) {
+      // A callback may have started the next connection, and a join that has not been sent waits for that one.
+      if (channel.joinRef() || attempt === this._attempt) channel.handleDown({ source: "transport", reason });
+    }
   }
 
   /**
@@ -467,12 +471,13 @@ export class Socket {
     // Reset the delays only after a message: otherwise the client would reconnect too often to a server that closes
     // each connection at once.
     this._reconnectTimer.reset();
+    const finishPing = this._heartbeat.handleReply(message.ref);
     for (const channel of this.channels) {
       if (message.topic === "phoenix") channel.follow(message.payload?.response ?? {});
       callSafely(() => channel.handleMessage(message));
     }
     this._callbacks.call("message", message);
-    this._heartbeat.handleReply(message.ref);
+    if (finishPing) callSafely(finishPing);
   }
 
   /**
