@@ -184,7 +184,7 @@ function open(run) {
 /** @param {Run} run */
 function reply(run) {
   // The order of joins for different topics must not decide which one gets the reply.
-  const frames = run.connection.unanswered.toSorted((a, b) => a[2].localeCompare(b[2]));
+  const frames = [...run.connection.unanswered].sort((a, b) => a[2].localeCompare(b[2]));
   run.connection.reply(run.pick(frames), run.pick(["ok", "ok", "ok", "ok", "error", "other"]));
 }
 
@@ -205,7 +205,7 @@ function sendPresence(run) {
   const topic = run.pick(TOPICS);
   const rooms = run.rooms.filter(({ channel, isUsed }) => channel.topic === topic && !(isUsed && channel.isClosed()));
   const isEarly = rooms.some(({ channel, presence }) => !channel.isJoined() || presence.inPendingSyncState());
-  const [joinRef = null] = run.connection.joins.findLast((frame) => frame[2] === topic) ?? [];
+  const [joinRef = null] = run.connection.joins.filter((frame) => frame[2] === topic).at(-1) ?? [];
   if (run.below(3) === 0 || (isEarly && run.excepts(ROWS.earlyDiffs))) {
     if (joinRef) run.connection.say([joinRef, null, topic, "presence_state", presences()]);
   } else run.connection.say([null, null, topic, "presence_diff", { joins: presences(), leaves: presences() }]);
