@@ -73,8 +73,41 @@ test("ch_x7_a_new_project runs: two people talk, and a restart of the server kee
   assert.equal(await ada.getByRole("status").textContent(), "");
 });
 
-// The source of Wingbeat does not change how the page looks, so this runs for one project only.
+// The source of Wingbeat does not change how the page looks or logs in, so these run for one project only.
 if (process.env.ONLY !== "talk") {
+  test("the page shows a sentence if a proxy answers the login in place of the server", async (t) => {
+    const ada = await open(await Program.start(t, FOLDER));
+    for (const status of [502, 200]) {
+      await ada.route("**/login", (route) => route.fulfill({ status, contentType: "text/html", body: "<h1>nginx</h1>" }), { times: 1 });
+      await enter(ada, "Ada");
+      const sentence = `The server is not available (status ${status}). Please try again.`;
+      await ada.getByRole("alert").getByText(sentence, { exact: true }).waitFor();
+    }
+    await enter(ada, "Ada");
+    await shows(ada, "Connected");
+  });
+
+  for (const [outcome, finish] of /** @type {[string, (route: import("playwright-core").Route) => Promise<void>][]} */ ([
+    ["succeeds", (route) => route.continue()],
+    ["fails", (route) => route.fulfill({ status: 502, body: "<h1>Bad Gateway</h1>" })],
+  ])) {
+    test(`a login that is sent twice opens one socket, if the slower request ${outcome}`, async (t) => {
+      const ada = await open(await Program.start(t, FOLDER));
+      let sockets = 0;
+      ada.on("websocket", () => sockets++);
+      /** @type {import("playwright-core").Route[]} */
+      const held = [];
+      await ada.route("**/login", (route) => (held.push(route) === 1 ? undefined : route.continue()));
+      await enter(ada, "Ada");
+      await enter(ada, "Ada");
+      await shows(ada, "Connected");
+      await Promise.all([ada.waitForEvent("requestfinished", (request) => request.url().endsWith("/login")), ...held.slice(0, 1).map(finish)]);
+      await say(ada, "Once");
+      await reads(ada, "Once");
+      assert.equal(sockets, 1);
+    });
+  }
+
   test("axe finds no fault in the page of a new project, on a desk and a phone, light and dark", async (t) => {
     const program = await Program.start(t, FOLDER);
     const bob = await open(program);

@@ -21,16 +21,17 @@ function showLogin(reason = "") {
   showStatus("");
 }
 
-/** Returns a token for `name`, or throws the server's reason. */
+/** Returns a token for `name`, or throws an error with a sentence for the user. */
 async function login(name) {
   const headers = { "content-type": "application/json" };
   const request = fetch("/login", { method: "POST", headers, body: JSON.stringify({ name }) });
   const response = await request.catch(() => {
     throw new Error("The server cannot be reached. Please try again.");
   });
-  const { token, reason } = await response.json();
-  if (!response.ok) throw new Error(reason);
-  return token;
+  // A proxy in front of the server answers with HTML if the server is down.
+  const { token, reason } = (await response.json().catch(() => null)) ?? {};
+  if (response.ok && token) return token;
+  throw new Error(reason ?? `The server is not available (status ${response.status}). Please try again.`);
 }
 
 function logout(reason) {
@@ -92,10 +93,12 @@ function showMessage(from, message, isOwn) {
 find("login").addEventListener("submit", async (event) => {
   event.preventDefault();
   try {
-    sessionStorage.setItem("token", await login(find("name").value));
+    const token = await login(find("name").value);
+    if (socket) return; // the form was sent twice, and the other login was faster
+    sessionStorage.setItem("token", token);
     enter();
   } catch (error) {
-    showLogin(error.message);
+    if (!socket) showLogin(error.message);
   }
 });
 find("logout").addEventListener("click", () => logout());
