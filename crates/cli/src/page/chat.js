@@ -310,7 +310,8 @@ if (!session.hasToken) {
     await session.params();
     enter();
   } catch (error) {
-    session.forget();
+    // If the server is only down, the token works again after a reload.
+    if (error instanceof Refused) session.forget();
     showLogin(error instanceof Refused ? refusal(error) : wordsOf(error));
   }
 }
