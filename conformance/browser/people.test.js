@@ -140,6 +140,8 @@ test("several who type are told of together", async (t) => {
   for (const [name, words] of [["Carl", "Bert and Carl are typing"], ["Dora", "3 people are typing"]]) {
     const other = await Character.arrive(browser, server.url, { viewport: NARROW });
     await other.enter(`${name}`);
+    // The page sends nothing about typing before it has joined the room.
+    await other.page.getByRole("heading", { name: /^[34] here$/, includeHidden: true }).waitFor({ state: "attached" });
     await other.message.pressSequentially("x");
     await readsOfTyping(ada, `${words}`);
   }
