@@ -144,6 +144,15 @@ test("tests can trigger replies and events, and isMember can drop messages", () 
   assert.deepEqual([channel.state, onSaid.mock.calls.map((call) => call.arguments[0])], ["joined", [{ n: 1 }]]);
 });
 
+test("a channel whose join was only triggered errors with its connection", () => {
+  const socket = fakeSocket();
+  socket.connect();
+  const channel = socket.channel("t");
+  channel.join().trigger("ok", {});
+  latest().drop();
+  assert.equal(channel.state, "errored");
+});
+
 test("a callback that is added during an event waits for the next one", () => {
   const channel = joined(connected());
   const later = mock.fn();

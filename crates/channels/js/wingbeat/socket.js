@@ -432,7 +432,7 @@ export class Socket {
    */
   _down(reason) {
     const attempt = this._attempt;
-    const affected = this.channels.filter((channel) => channel.joinRef() || (!this._isDown && channel.isJoining()));
+    const affected = this.channels.filter((channel) => channel.joinRef() || (!this._isDown && !channel.isClosed()));
     this._isDown = !this.isConnected();
     for (const channel of affected) {
       // A callback may have started the next connection, and a join that has not been sent waits for that one.
