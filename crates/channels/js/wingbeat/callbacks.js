@@ -3,9 +3,9 @@
 /** @typedef {(...args: any[]) => void} Callback */
 
 export class Callbacks {
-  /** @type {{event: string, ref: number, callback: Callback}[]} */
-  #entries = [];
-  #refs = 0;
+  /** @type {{event: string, ref: number, callback: Callback}[]} @internal */
+  _entries = [];
+  /** @internal */ _refs = 0;
 
   /**
    * @param {string} event
@@ -13,25 +13,24 @@ export class Callbacks {
    * @returns {number} the ref with which to remove it
    */
   add(event, callback) {
-    const ref = ++this.#refs;
-    this.#entries.push({ event, ref, callback });
+    const ref = ++this._refs;
+    this._entries.push({ event, ref, callback });
     return ref;
   }
 
   /** @param {(entry: {event: string, ref: number}) => boolean} test removes the entries for which this returns true */
   remove(test) {
-    this.#entries = this.#entries.filter((entry) => !test(entry));
+    this._entries = this._entries.filter((entry) => !test(entry));
   }
 
   /**
    * Calls the callbacks of one event, in the order in which they were added. An error in one does not stop the others.
+   * A callback that is added meanwhile waits for the next event.
    * @param {string} event
    * @param {...any} args
    */
   call(event, ...args) {
-    for (const entry of this.#entries) {
-      if (entry.event === event) callSafely(entry.callback, ...args);
-    }
+    for (const { callback } of this._entries.filter((entry) => entry.event === event)) callSafely(callback, ...args);
   }
 }
 

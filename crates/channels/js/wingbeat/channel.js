@@ -1,8 +1,8 @@
 // One joined topic of a socket: closed → joining → joined. After an error or a lost connection it is errored, and then
 // joins again by itself.
 
-import { Callbacks } from "./callbacks.js";
-import { whenGiven } from "./params.js";
+import { Callbacks, callSafely } from "./callbacks.js";
+import { callable, whenGiven } from "./params.js";
 import { Push } from "./push.js";
 import { Timer } from "./timer.js";
 
@@ -52,16 +52,18 @@ export class Channel {
    * @type {History | true | undefined}
    */
   history;
-  #callbacks = new Callbacks();
-  /** @type {Map<string | null, Push>} pushes that were sent and have no reply yet, by ref */
-  #pending = new Map();
-  /** @type {Push[]} pushes that wait until the channel has joined */
-  #buffer = [];
-  #joinedOnce = false;
-  /** A new object for each join, to recognize params that come late for an earlier one. */
-  #join = {};
-  #joinPush;
-  #rejoinTimer;
+  /** Identifies the channel. A Proxy of an object, such as Vue makes, is not equal to the object. @internal */
+  _id = Symbol();
+  /** @internal */ _callbacks = new Callbacks();
+  /** @type {Map<string | null, Push>} pushes that were sent and have no reply yet, by ref @internal */
+  _pending = new Map();
+  /** @type {Push[]} pushes that wait until the channel has joined @internal */
+  _buffer = [];
+  /** @internal */ _joinedOnce = false;
+  /** Counts the joins, to recognize params that come late for an earlier one. @internal */
+  _joins = 0;
+  /** @internal */ _joinPush;
+  /** @internal */ _rejoinTimer;
 
   /**
    * Call `socket.channel(topic, params)` instead.
@@ -71,20 +73,21 @@ export class Channel {
    */
   constructor(topic, params, socket) {
     this.topic = topic;
-    this.params = params;
+    /** `params()` returns the payload of the join. */
+    this.params = callable(params ?? {});
     this.socket = socket;
     /** How many milliseconds a push of this channel waits for its reply by default. */
     this.timeout = socket.timeout;
-    this.#rejoinTimer = new Timer(() => {
-      if (socket.isConnected()) this.#rejoin();
+    this._rejoinTimer = new Timer(() => {
+      if (socket.isConnected()) this._rejoin();
     }, socket.rejoinAfterMs);
     /** @type {Push<T["join"]>} */
-    this.#joinPush = new Push(this, "phx_join", {}, this.timeout);
-    this.#joinPush.cancel();
-    this.#joinPush
-      .receive("ok", () => this.#handleJoined())
-      .receive("error", () => this.#retryLater())
-      .receive("timeout", () => this.#handleJoinTimeout());
+    this._joinPush = new Push(this, "phx_join", {}, this.timeout);
+    this._joinPush.cancel();
+    this._joinPush
+      .receive("ok", () => this._handleJoined())
+      .receive("error", () => this._retryLater())
+      .receive("timeout", () => this._handleJoinTimeout());
   }
 
   /**
@@ -93,25 +96,25 @@ export class Channel {
    * @param {number} [timeout] milliseconds
    */
   join(timeout = this.timeout) {
-    if (this.#joinedOnce) throw new Error("a channel is joined once; make another");
-    this.#joinedOnce = true;
+    if (this._joinedOnce) throw new Error("tried to join multiple times: a channel is joined once; make another");
+    this._joinedOnce = true;
     this.timeout = timeout;
-    this.#rejoin();
-    return this.#joinPush;
+    this._rejoin();
+    return this._joinPush;
   }
 
   /**
    * Leaves the topic for good. From now on, only replies are delivered. The status is "ok" when the server has
-   * confirmed the leave, or at once if the server does not know the channel.
+   * confirmed the leave or the connection has ended, or at once if the server does not know the channel.
    * @param {number} [timeout] milliseconds
    */
   leave(timeout = this.timeout) {
     const known = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
-    this.#rejoinTimer.reset();
-    this.#joinPush.cancel();
-    this.#joinedOnce = true;
-    if (!this.isClosed()) this.state = "leaving";
-    const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this.#close("leave"));
+    this._rejoinTimer.reset();
+    this._joinPush.cancel();
+    if (!this._hasEnded()) this.state = "leaving";
+    this._joinedOnce = true;
+    const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._finishLeave());
     if (known) leave.send();
     else leave.settle("ok", {});
     return leave;
@@ -119,19 +122,21 @@ export class Channel {
 
   /**
    * Sends an event. Before the channel has joined, and while the connection is down, the event is buffered, until its
-   * timeout at most. An event that has timed out is not sent any more. If the buffer is full, the push gets "error" at
-   * once, with the reason `buffer_full`.
+   * timeout at most. An event that has timed out is not sent any more; for one that is sent, the timeout starts again.
+   * If the buffer is full, the push gets "error" at once, with the reason `buffer_full`.
    * @template {keyof T["push"] & string} E
    * @param {E} event
    * @param {Rest<T["push"][E]["payload"]>} rest the payload, and how many milliseconds to wait for the reply
    * @returns {Push<T["push"][E]>}
    */
   push(event, ...[payload = {}, timeout = this.timeout]) {
-    if (!this.#joinedOnce) throw new Error(`push "${event}" to "${this.topic}" after channel.join()`);
+    if (!this._joinedOnce) {
+      throw new Error(`tried to push '${event}' to '${this.topic}' before joining: push after channel.join()`);
+    }
     const push = new Push(this, event, payload, timeout);
     if (this.canPush()) push.send();
     else if (this.isClosed() || this.isLeaving()) push.fail("channel_closed");
-    else if (this.#buffer.length < this.socket.maxBufferedPushes) this.#buffer.push(push);
+    else if (this._buffer.length < this.socket.maxBufferedPushes) this._buffer.push(push);
     else push.fail("buffer_full");
     return push;
   }
@@ -143,7 +148,7 @@ export class Channel {
    * @returns {number} the ref for `off`
    */
   on(event, callback) {
-    return this.#callbacks.add(event, callback);
+    return this._callbacks.add(event, callback);
   }
 
   /**
@@ -151,7 +156,7 @@ export class Channel {
    * @param {number} [ref] as `on` returned it; without it, all callbacks of the event are removed
    */
   off(event, ref) {
-    this.#callbacks.remove((entry) => entry.event === event && (ref === undefined || entry.ref === ref));
+    this._callbacks.remove((entry) => entry.event === event && (ref === undefined || entry.ref === ref));
   }
 
   /**
@@ -159,7 +164,7 @@ export class Channel {
    *   when the server closes the channel
    */
   onClose(callback) {
-    return this.#callbacks.add("phx_close", callback);
+    return this._callbacks.add("phx_close", callback);
   }
 
   /**
@@ -167,7 +172,7 @@ export class Channel {
    *   one of "heartbeat_timeout", "connection_closed", "connection_error"
    */
   onError(callback) {
-    return this.#callbacks.add("phx_error", callback);
+    return this._callbacks.add("phx_error", (reason) => callback(reason));
   }
 
   /**
@@ -175,10 +180,51 @@ export class Channel {
    * @param {string} _event
    * @param {any} payload
    * @param {string | null} _ref
+   * @param {string | null} [_joinRef]
    * @returns {any}
    */
-  onMessage(_event, payload, _ref) {
+  onMessage(_event, payload, _ref, _joinRef) {
     return payload;
+  }
+
+  /**
+   * Whether a message is for this channel and its latest join. You can replace this method to drop more messages.
+   * @param {string} topic
+   * @param {string} _event
+   * @param {any} _payload
+   * @param {string | null} [joinRef]
+   */
+  isMember(topic, _event, _payload, joinRef) {
+    if (topic !== this.topic) return false;
+    const isOutdated = joinRef && joinRef !== this.joinRef();
+    if (isOutdated) this.socket.log("channel", "dropped", { join_ref: joinRef });
+    return !isOutdated;
+  }
+
+  /**
+   * Acts as if this event had come from the server.
+   * @param {string} event
+   * @param {any} [payload]
+   * @param {any} [ref]
+   * @param {string | null} [joinRef]
+   * @returns {void}
+   */
+  trigger(event, payload, ref, joinRef) {
+    if (event === "phx_error" && this.isLeaving()) return this._finishLeave();
+    const transform = () => {
+      const changed = this.onMessage(event, payload, ref, joinRef);
+      if (payload && !changed) throw new Error("onMessage must return the payload");
+      payload = changed;
+    };
+    // An error in `onMessage` must not keep a channel joined that has ended.
+    if (event === "phx_error" || event === "phx_close") callSafely(transform);
+    else transform();
+    if (event === "phx_reply") this._pending.get(ref)?.settle(payload?.status, payload?.response);
+    if (event === "phx_error") this._handleError();
+    if (event === "phx_close") this._close();
+    this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
+    // The reply to a leave cannot reach a closed channel, and the leave has had its effect.
+    if (event === "phx_close") for (const leave of [...this._pending.values()]) leave.settle("ok", {});
   }
 
   isClosed() {
@@ -208,16 +254,16 @@ export class Channel {
 
   /** The ref of the latest join that was sent. It is part of every message of this instance. */
   joinRef() {
-    return this.#joinPush.ref;
+    return this._joinPush.ref;
   }
 
   // Called by the socket and by the pushes of this channel.
 
   /** @internal */
   handleOpen() {
-    this.#rejoinTimer.reset();
-    if (this.isErrored()) this.#rejoin();
-    else if (this.isJoining()) this.#sendJoin();
+    this._rejoinTimer.reset();
+    if (this.isErrored()) this._rejoin();
+    else if (this.isJoining()) this._sendJoin();
   }
 
   /**
@@ -225,25 +271,21 @@ export class Channel {
    * @param {{source: string, reason: string}} reason why the connection was lost
    */
   handleDown(reason) {
-    if (!this.isClosed() && !this.isErrored()) this.#handleError(reason);
+    if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);
   }
 
   /**
    * @internal
-   * @param {Message} message of this topic
+   * @param {Message} message
    */
-  handleMessage({ join_ref, ref, event, payload: raw }) {
-    if (join_ref && join_ref !== this.joinRef()) return this.socket.log("channel", "dropped", { join_ref });
-    if (this.isClosed() || (this.isLeaving() && !event.startsWith("phx_"))) return;
+  handleMessage({ join_ref, ref, topic, event, payload }) {
+    if (!this.isMember(topic, event, payload, join_ref)) return;
+    const isControl = event.startsWith("phx_");
+    if (isControl ? this.isClosed() : this.isLeaving() || this._hasEnded()) return;
     // The ref of a broadcast is its position in the history of the topic.
-    const place = event === "phx_history" ? raw : !event.startsWith("phx_") && ref && { at: ref };
+    const place = event === "phx_history" ? payload : !isControl && ref && { at: ref };
     if (place && this.history && !this.follow(place)) return;
-    const payload = this.onMessage(event, raw, ref);
-    if (raw && !payload) throw new Error("onMessage must return the payload");
-    if (event === "phx_close") return this.#close(payload, ref, join_ref);
-    if (event === "phx_error") return this.#handleError(payload, ref, join_ref);
-    if (event === "phx_reply") this.#pending.get(ref)?.settle(payload?.status, payload?.response);
-    this.#callbacks.call(event, payload, ref, join_ref);
+    this.trigger(event, payload, ref, join_ref);
   }
 
   /**
@@ -265,7 +307,7 @@ export class Channel {
    * @param {Push<any>} push
    */
   expect(ref, push) {
-    this.#pending.set(ref, push);
+    this._pending.set(ref, push);
   }
 
   /**
@@ -273,84 +315,92 @@ export class Channel {
    * @param {Push<any>} push has got its reply, or was cancelled
    */
   forget(push) {
-    this.#pending.delete(push.ref);
-    this.#buffer = this.#buffer.filter((buffered) => buffered !== push);
+    this._pending.delete(push.ref);
+    this._buffer = this._buffer.filter((buffered) => buffered._id !== push._id);
   }
 
   // Joining.
 
-  #rejoin() {
+  /** @internal */
+  _rejoin() {
     if (this.isLeaving()) return;
     this.socket.leaveOpenTopic(this);
     this.state = "joining";
-    this.#joinPush.startTimeout(this.timeout);
-    this.#sendJoin();
+    this._joinPush.startTimeout(this.timeout);
+    this._sendJoin();
   }
 
-  /** Sends the join now. Without a connection, `handleOpen` sends it later: a buffered join would be outdated. */
-  #sendJoin() {
-    const join = (this.#join = {});
-    const isCurrent = () => join === this.#join && this.isJoining() && this.socket.isConnected();
+  /**
+   * Sends the join now. Without a connection, `handleOpen` sends it later: a buffered join would be outdated.
+   * @internal
+   */
+  _sendJoin() {
+    const join = ++this._joins;
+    const isCurrent = () => join === this._joins && this.isJoining() && this.socket.isConnected();
     if (!isCurrent()) return;
     whenGiven(
       this.params,
       (payload) => {
         if (!isCurrent()) return;
-        this.#joinPush.payload = this.history ? { ...payload, phx_history: { .../** @type {History} */ (this.history) } } : payload;
-        this.#joinPush.send();
+        this._joinPush.payload = this.history ? { ...payload, phx_history: { .../** @type {History} */ (this.history) } } : payload;
+        this._joinPush.send();
       },
       (error) => {
-        if (isCurrent()) this.#joinPush.fail("params_error", { error });
+        if (isCurrent()) this._joinPush.fail("params_error", { error });
       },
     );
   }
 
-  #handleJoined() {
+  /** @internal */
+  _handleJoined() {
     this.state = "joined";
-    this.#rejoinTimer.reset();
-    for (const push of this.#buffer.splice(0)) push.send();
+    this._rejoinTimer.reset();
+    for (const push of this._buffer.splice(0)) push.resend(push.timeout);
   }
 
-  #handleJoinTimeout() {
+  /** @internal */
+  _handleJoinTimeout() {
     // The server may still accept the join that has timed out, so leave.
     if (this.socket.isConnected() && this.joinRef() !== null) new Push(this, "phx_leave", {}, this.timeout).send();
     // Ignore the end of that join.
-    this.#joinPush.ref = null;
-    this.#retryLater();
+    this._joinPush.ref = null;
+    this._retryLater();
   }
 
-  /** Joins again after a delay. Without a connection, joins as soon as there is one. */
-  #retryLater() {
+  /** Joins again after a delay. Without a connection, joins as soon as there is one. @internal */
+  _retryLater() {
     this.state = "errored";
-    if (this.socket.isConnected()) this.#rejoinTimer.scheduleTimeout();
+    if (this.socket.isConnected()) this._rejoinTimer.scheduleTimeout();
   }
 
-  /**
-   * @param {any} reason
-   * @param {string | null} [ref]
-   * @param {string | null} [joinRef]
-   */
-  #handleError(reason, ref, joinRef) {
-    if (this.isLeaving()) return this.#close("leave");
-    this.#joinPush.cancel();
-    this.#retryLater();
-    this.#callbacks.call("phx_error", reason, ref, joinRef);
+  /** @internal */
+  _handleError() {
+    this._joinPush.cancel();
+    // Ignore the end of a join that has no reply.
+    if (this.isJoining()) this._joinPush.ref = null;
+    this._retryLater();
   }
 
-  /**
-   * @param {any} payload
-   * @param {string | null} [ref]
-   * @param {string | null} [joinRef]
-   */
-  #close(payload, ref, joinRef) {
-    const wasClosed = this.isClosed();
+  // Closing.
+
+  /** Whether the channel is closed for good. It is also closed before its first join. @internal */
+  _hasEnded() {
+    return this._joinedOnce && this.isClosed();
+  }
+
+  /** @internal */
+  _finishLeave() {
+    if (!this.isClosed()) this.trigger("phx_close", "leave");
+  }
+
+  /** @internal */
+  _close() {
     this.state = "closed";
-    this.#rejoinTimer.reset();
-    this.#joinPush.cancel();
+    this._rejoinTimer.reset();
+    this._joinPush.cancel();
     this.socket.remove(this);
-    for (const push of [...this.#pending.values(), ...this.#buffer]) {
-      if (!push.event.startsWith("phx_")) push.fail("channel_closed");
+    for (const push of [...this._pending.values(), ...this._buffer]) {
+      if (push.event !== "phx_leave") push.fail("channel_closed");
     }
-    if (!wasClosed) this.#callbacks.call("phx_close", payload, ref, joinRef);
   }
 }

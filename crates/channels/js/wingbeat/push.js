@@ -1,6 +1,7 @@
 // One message of the client that expects a reply.
 
 import { callSafely } from "./callbacks.js";
+import { Deadline } from "./deadline.js";
 
 /** @typedef {import("./channel.js").Channel} Channel */
 
@@ -20,10 +21,11 @@ export class Push {
   ref = null;
   /** @type {Answer | null} the reply; null until it comes */
   received = null;
-  /** @type {((answer: Answer) => void)[]} */
-  #hooks = [];
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
-  #deadline;
+  /** Identifies the push. A Proxy of an object, such as Vue makes, is not equal to the object. @internal */
+  _id = Symbol();
+  /** @type {((answer: Answer) => void)[]} @internal */
+  _hooks = [];
+  /** @internal */ _deadline = new Deadline();
 
   /**
    * Applications call `channel.push`, `join` or `leave` instead.
@@ -36,6 +38,8 @@ export class Push {
     this.channel = channel;
     this.event = event;
     this.payload = payload;
+    /** How many milliseconds the push waits for its reply. */
+    this.timeout = timeout;
     this.startTimeout(timeout);
   }
 
@@ -80,10 +84,21 @@ export class Push {
     channel.expect(ref, this);
     try {
       // For a join, both refs are the same.
-      if (!socket.push({ join_ref: channel.joinRef(), ref, topic, event, payload })) this.fail("buffer_full");
+      const message = { join_ref: channel.joinRef(), ref, topic, event, payload };
+      // An application may have wrapped `socket.push` in a function that returns nothing.
+      if (socket.push(message, channel) === false) this.fail("buffer_full");
     } catch (error) {
       this.fail("cannot_encode", { error });
     }
+  }
+
+  /**
+   * Acts as if this reply had come. Tests of applications use it.
+   * @param {string} status
+   * @param {any} response
+   */
+  trigger(status, response) {
+    this.settle(status, response);
   }
 
   // Called by the channel.
@@ -95,7 +110,7 @@ export class Push {
    */
   whenAnswered(hook) {
     if (this.received) callSafely(hook, this.received);
-    this.#hooks.push(hook);
+    this._hooks.push(hook);
     return this;
   }
 
@@ -106,14 +121,17 @@ export class Push {
    */
   startTimeout(timeout) {
     this.cancel();
+    this.timeout = timeout;
     this.received = null;
     this.ref = null;
-    this.#deadline = setTimeout(() => this.settle("timeout", {}), timeout);
+    // A push that is still buffered must not be sent after its time. A join may wait for a connection that has opened.
+    const expectsMessage = () => this.ref !== null || this.event === "phx_join";
+    this._deadline.start(timeout, () => this.settle("timeout", {}), expectsMessage);
   }
 
   /** Stops waiting. A late reply is ignored. @internal */
   cancel() {
-    clearTimeout(this.#deadline);
+    this._deadline.cancel();
     this.channel.forget(this);
   }
 
@@ -136,6 +154,6 @@ export class Push {
     if (this.received) return;
     this.cancel();
     const answer = (this.received = { status, response });
-    for (const hook of this.#hooks) callSafely(hook, answer);
+    for (const hook of this._hooks) callSafely(hook, answer);
   }
 }

@@ -4,11 +4,13 @@ import { backoff, RECONNECT_DELAYS, REJOIN_DELAYS } from "./backoff.js";
 import { encodeToken } from "./base64.js";
 import { Callbacks, callSafely } from "./callbacks.js";
 import { Channel } from "./channel.js";
+import { Deadline } from "./deadline.js";
 import { Fallback } from "./fallback.js";
 import { Heartbeat } from "./heartbeat.js";
+import { filtered, kindOf, publicAddress } from "./log.js";
 import { LongPoll } from "./longpoll.js";
 import { isHidden, watchPage } from "./page.js";
-import { endPointURL, whenGiven } from "./params.js";
+import { callable, endPointURL, whenGiven } from "./params.js";
 import { Serializer, SerializerV1 } from "./serializer.js";
 import { Timer } from "./timer.js";
 import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
@@ -27,7 +29,7 @@ import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @typedef {object} SocketOptions
  * @property {Transport} [transport] default: the browser's WebSocket; without one, `LongPoll`
  * @property {number} [longPollFallbackMs] switches to long polling if the transport fails, or takes longer than this
- *   many milliseconds to open, or again for the first reply; default: never
+ *   many milliseconds to open, or again for the first message; default: never
  * @property {Store} [sessionStorage] stores that long polling is needed; default: that of the page
  * @property {number} [longpollerTimeout] how many milliseconds a long-poll request may take; default 20,000
  * @property {import("./params.js").Given<Params>} [params] for `connect` on the server; a function is called for each
@@ -35,8 +37,10 @@ import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @property {import("./params.js").Given<string>} [authToken] sent as a subprotocol, or as a header field with long
  *   polling; a function is called for each connection
  * @property {number} [timeout] how many milliseconds a push waits for its reply; default 10,000
+ * @property {number} [connectTimeoutMs] how long an attempt to connect waits for its params, and again for the
+ *   connection to open; then it fails and is repeated; default 20,000
  * @property {number} [heartbeatIntervalMs] default 30,000
- * @property {number} [heartbeatTimeoutMs] default: the interval
+ * @property {number} [heartbeatTimeoutMs] how long the server may be silent after a heartbeat; default: the interval
  * @property {(tries: number) => number} [reconnectAfterMs] default: `RECONNECT_DELAYS` with jitter
  * @property {boolean} [reconnectAfterNormalClose] whether to reconnect after a Close with code 1000, which proxies
  *   send; default true
@@ -50,7 +54,7 @@ import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @property {BinaryType} [binaryType] default "arraybuffer"
  * @property {Encode} [encode] replaces that of the serializer; ignored if the transport is `LongPoll`, as in phoenix.js
  * @property {Decode} [decode] the same for received frames
- * @property {(kind: string, message: string, data?: any) => void} [logger]
+ * @property {(kind: string, message: string, data?: any) => void} [logger] gets no credentials
  * @property {boolean} [debug] whether to log to the console if there is no logger
  */
 
@@ -58,53 +62,61 @@ import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
 const CLOSE_TIMEOUT_MS = 2000;
 const STATES = /** @type {const} */ (["connecting", "open", "closing", "closed"]);
 
+const ignore = () => {};
+
 export class Socket {
   /** @type {Channel[]} */
   channels = [];
   /** @type {Connection | null} the current connection; messages from older ones are ignored */
   conn = null;
-  #callbacks = new Callbacks();
-  /** @type {Message[]} */
-  #buffer = [];
-  #ref = 0;
-  #established = 0;
-  /** Whether the socket has to be connected. */
-  #wanted = false;
-  /** @type {object | null} an attempt to connect that waits for its params */
-  #attempt = null;
-  /** @type {Params | undefined} of the latest connection */
-  #lastParams;
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
-  #closeTimer;
-  /** @type {(() => void) | undefined} */
-  #unwatchPage;
-  /** @type {number | undefined} the close code after which the socket does not reconnect */
-  #staysAwayAfter;
-  /** The transport that the application has chosen. `transport` is the current one. */
-  #primary;
-  #fallback;
-  #reconnectTimer;
-  #heartbeat;
+  /** @internal */ _callbacks = new Callbacks();
+  /** @type {Message[]} @internal */
+  _buffer = [];
+  /** @internal */ _ref = 0;
+  /** @internal */ _established = 0;
+  /** Whether the socket has to be connected. @internal */
+  _wanted = false;
+  /** Changes with each attempt to connect and each disconnect, to recognize what belongs to an earlier one. @internal */
+  _attempt = 0;
+  /** Whether the current attempt waits for its params. @internal */
+  _needsParams = false;
+  /** Whether the channels know that the current attempt or its connection has ended. @internal */
+  _isDown = false;
+  /** @type {Params | undefined} of the latest connection @internal */
+  _lastParams;
+  /** For the params, for the connection to open, or for it to close. @internal */
+  _deadline = new Deadline();
+  /** @type {(() => void) | undefined} @internal */
+  _unwatchPage;
+  /** @type {number | undefined} the close code after which the socket does not reconnect @internal */
+  _staysAwayAfter;
+  /** The transport that the application has chosen. `transport` is the current one. @internal */
+  _primary;
+  /** @internal */ _fallback;
+  /** @internal */ _reconnectTimer;
+  /** @internal */ _heartbeat;
 
   /**
    * @param {string} endPoint a path on this page's host such as `/socket`, or a complete URL; `/websocket` is added
    * @param {SocketOptions} [options]
    */
   constructor(endPoint, options = {}) {
-    this.endPoint = endPoint;
+    this.endPoint = `${endPoint.replace(/\/$/, "")}/websocket`;
     /** @type {Transport} */
-    this.transport = this.#primary = options.transport ?? globalThis.WebSocket ?? LongPoll;
+    this.transport = this._primary = options.transport ?? globalThis.WebSocket ?? LongPoll;
     this.longPollFallbackMs = options.longPollFallbackMs;
-    this.params = options.params ?? {};
+    /** `params()` returns the params of the next connection. */
+    this.params = callable(options.params ?? {});
     this.authToken = options.authToken;
     // As in phoenix.js, 0 means the default.
     this.longpollerTimeout = options.longpollerTimeout || 20_000;
     this.timeout = options.timeout || 10_000;
+    this.connectTimeoutMs = options.connectTimeoutMs || 20_000;
     this.heartbeatIntervalMs = options.heartbeatIntervalMs || 30_000;
     this.heartbeatTimeoutMs = options.heartbeatTimeoutMs || this.heartbeatIntervalMs;
     this.reconnectAfterMs = options.reconnectAfterMs ?? backoff(RECONNECT_DELAYS);
     this.rejoinAfterMs = options.rejoinAfterMs ?? backoff(REJOIN_DELAYS);
-    this.#staysAwayAfter = options.reconnectAfterNormalClose === false ? 1000 : undefined;
+    this._staysAwayAfter = options.reconnectAfterNormalClose === false ? 1000 : undefined;
     this.reconnectWhenHidden = options.reconnectWhenHidden ?? false;
     this.maxBufferedPushes = options.maxBufferedPushes ?? 100;
     this.maxBufferedMessages = options.maxBufferedMessages ?? 100;
@@ -115,28 +127,25 @@ export class Socket {
     const { encode, decode } = this.transport === LongPoll ? serializer : options;
     this.encode = encode ?? serializer.encode;
     this.decode = decode ?? serializer.decode;
-    this.logger = options.logger ?? (options.debug ? console.debug : undefined);
-    this.#fallback = new Fallback(this, options.sessionStorage, () => this.#abandon());
-    this.#reconnectTimer = new Timer(() => {
-      if (this.reconnectWhenHidden || !isHidden()) this.#open();
+    this.logger = options.logger ?? (options.debug ? console.debug : null);
+    this._fallback = new Fallback(this, options.sessionStorage, () => this._abandon());
+    this._reconnectTimer = new Timer(() => {
+      if (this.reconnectWhenHidden || !isHidden()) this._open();
     }, this.reconnectAfterMs);
-    this.#heartbeat = new Heartbeat(this, () => {
-      this.#down("heartbeat_timeout");
-      this.#abandon("heartbeat timeout");
-    });
+    this._heartbeat = new Heartbeat(this, () => this._abandon("heartbeat timeout", "heartbeat_timeout"));
   }
 
   /**
    * Connects and stays connected until `disconnect`.
    * @param {import("./params.js").Given<Params>} [params] replace those of the options
    */
-  connect(params = this.params) {
-    this.params = params;
-    this.#wanted = true;
+  connect(params) {
+    if (params) this.params = callable(params);
+    this._wanted = true;
     // Disconnect when the user leaves the page, and reconnect when it is visible again.
-    this.#unwatchPage?.();
-    this.#unwatchPage = watchPage(() => this.#hangUp(), () => this.#connectNow());
-    this.#connectNow();
+    this._unwatchPage?.();
+    this._unwatchPage = watchPage(() => this._hangUp(), () => this._connectNow());
+    this._connectNow();
   }
 
   /**
@@ -146,15 +155,16 @@ export class Socket {
    * @param {string} [reason] of the close frame
    */
   disconnect(callback, code, reason) {
-    this.#wanted = false;
-    this.#unwatchPage?.();
-    this.#hangUp(code, reason);
+    this._wanted = false;
+    this._unwatchPage?.();
+    const { conn } = this;
     const done = () => {
       this.off([ref]);
       callback?.();
     };
     const ref = this.onClose(done);
-    if (!this.conn) callSafely(done);
+    this._hangUp(code, reason);
+    if (!conn) callSafely(done);
   }
 
   /**
@@ -167,7 +177,7 @@ export class Socket {
    * @returns {Channel<T>}
    */
   channel(topic, params, options) {
-    const channel = new Channel(topic, params ?? {}, this);
+    const channel = new Channel(topic, params, this);
     channel.history = options?.history;
     this.channels.push(channel);
     return channel;
@@ -176,27 +186,31 @@ export class Socket {
   /**
    * Sends a message, or buffers it until the connection opens.
    * @param {Message} message
+   * @param {Channel} [_channel] the sender, for a function that wraps this one
    * @returns {boolean} false if the buffer is full
    */
-  push(message) {
+  push(message, _channel) {
     const { conn } = this;
     const isOpen = conn?.readyState === OPEN;
-    const hasRoom = isOpen ? conn.bufferedAmount <= this.maxBufferedBytes : this.#buffer.length < this.maxBufferedMessages;
+    const hasRoom = isOpen
+      ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes
+      : this._buffer.length < this.maxBufferedMessages;
     if (hasRoom && isOpen) {
-      this.#logMessage("push", message);
-      this.encode(message, (frame) => conn.send(frame));
-    } else if (hasRoom) this.#buffer.push(message);
+      this._logMessage("push", message);
+      // `encode` may be asynchronous.
+      this.encode(message, (frame) => conn.readyState === OPEN && conn.send(frame));
+    } else if (hasRoom) this._buffer.push(message);
     return hasRoom;
   }
 
   /** @param {() => void} callback @returns {number} the ref for `off` */
   onOpen(callback) {
-    return this.#callbacks.add("open", callback);
+    return this._callbacks.add("open", callback);
   }
 
   /** @param {(closed: Closed) => void} callback @returns {number} the ref for `off` */
   onClose(callback) {
-    return this.#callbacks.add("close", callback);
+    return this._callbacks.add("close", callback);
   }
 
   /**
@@ -205,17 +219,17 @@ export class Socket {
    * @returns {number} the ref for `off`
    */
   onError(callback) {
-    return this.#callbacks.add("error", callback);
+    return this._callbacks.add("error", callback);
   }
 
   /** @param {(message: Message) => void} callback @returns {number} the ref for `off` */
   onMessage(callback) {
-    return this.#callbacks.add("message", callback);
+    return this._callbacks.add("message", callback);
   }
 
   /** @param {number[]} refs of callbacks to remove */
   off(refs) {
-    this.#callbacks.remove((entry) => refs.includes(entry.ref));
+    this._callbacks.remove((entry) => refs.includes(entry.ref));
   }
 
   /**
@@ -225,7 +239,7 @@ export class Socket {
    */
   ping(callback) {
     const connected = this.isConnected();
-    if (connected) this.#heartbeat.ping(callback);
+    if (connected) this._heartbeat.ping(callback);
     return connected;
   }
 
@@ -235,12 +249,12 @@ export class Socket {
 
   /** @returns {"connecting" | "open" | "closing" | "closed"} */
   connectionState() {
-    return STATES[this.conn?.readyState ?? (this.#attempt ? CONNECTING : CLOSED)] ?? "closed";
+    return STATES[this.conn?.readyState ?? (this._needsParams ? CONNECTING : CLOSED)] ?? "closed";
   }
 
   /** The URL of the latest connection. Before the first one, params from a function are missing. */
   endPointURL() {
-    return endPointURL(this.endPoint, { ...(this.#lastParams ?? this.params), vsn: this.vsn });
+    return endPointURL(this.endPoint, { ...(this._lastParams ?? this.params), vsn: this.vsn });
   }
 
   /** "ws" or "wss" */
@@ -250,7 +264,7 @@ export class Socket {
 
   /** Creates a unique ref for a message. */
   makeRef() {
-    return String(++this.#ref);
+    return String(++this._ref);
   }
 
   /** The transport that long poll falls back to. */
@@ -260,10 +274,12 @@ export class Socket {
 
   /** Uses another transport from now on, and reconnects. @param {Transport} transport */
   replaceTransport(transport) {
-    this.#primary = this.transport = transport;
-    this.#fallback.reset();
-    this.#hangUp();
-    this.#connectNow();
+    this._primary = this.transport = transport;
+    this._fallback.reset();
+    // Joins that have not been sent wait for the new connection.
+    this._isDown = true;
+    this._hangUp();
+    this._connectNow();
   }
 
   hasLogger() {
@@ -276,12 +292,12 @@ export class Socket {
    * @param {any} [data]
    */
   log(kind, message, data) {
-    this.logger?.(kind, message, data);
+    callSafely(() => this.logger?.(kind, message, data));
   }
 
   /** @param {Channel} channel is removed from the socket; `channel.leave` does this by itself */
   remove(channel) {
-    this.channels = this.channels.filter((other) => other !== channel);
+    this.channels = this.channels.filter((other) => other._id !== channel._id);
   }
 
   /**
@@ -291,34 +307,38 @@ export class Socket {
    */
   leaveOpenTopic(channel) {
     for (const other of this.channels) {
-      if (other !== channel && other.topic === channel.topic && !other.isClosed() && !other.isLeaving()) other.leave();
+      const isRival = other._id !== channel._id && other.topic === channel.topic;
+      if (isRival && !other.isClosed() && !other.isLeaving()) other.leave();
     }
   }
 
   // Connecting.
 
-  /** Connects without waiting for the next attempt, if the application wants a connection and has none. */
-  #connectNow() {
-    if (!this.#wanted || this.#attempt || /** @type {number} */ (this.conn?.readyState) <= OPEN) return;
-    this.#reconnectTimer.reset();
-    this.#open();
+  /** Connects without waiting for the next attempt, if the application wants a connection and has none. @internal */
+  _connectNow() {
+    if (!this._wanted || this._needsParams || /** @type {number} */ (this.conn?.readyState) <= OPEN) return;
+    this._reconnectTimer.reset();
+    this._open();
   }
 
-  #open() {
-    const attempt = (this.#attempt = {});
-    this.#abandon();
-    this.#reconnectTimer.cancel();
+  /** @internal */
+  _open() {
+    const attempt = ++this._attempt;
+    this._needsParams = this._isDown = true;
+    this._abandon();
+    // A callback for the old connection may have disconnected.
+    if (attempt !== this._attempt) return;
+    this._isDown = false;
+    this._reconnectTimer.cancel();
     const fail = (/** @type {unknown} */ cause) => {
-      if (attempt !== this.#attempt) return;
-      this.#attempt = null;
-      this.#reconnectTimer.scheduleTimeout();
-      this.#handleError(cause);
+      if (attempt === this._attempt) this._fail(cause);
     };
+    this._limit("the params");
     const dial = (/** @type {Params} */ params) =>
       whenGiven(
         this.authToken,
         (token) => {
-          if (attempt === this.#attempt) this.#dial(params, token);
+          if (attempt === this._attempt) this._dial(params, token);
         },
         fail,
       );
@@ -326,139 +346,208 @@ export class Socket {
   }
 
   /**
+   * @internal
    * @param {Params} params
    * @param {string | undefined} token
    */
-  #dial(params, token) {
-    this.#lastParams = params;
-    this.transport = this.#fallback.choose(this.#primary);
+  _dial(params, token) {
+    this._lastParams = params;
+    this.transport = this._fallback.choose(this._primary);
     const conn = new this.transport(this.endPointURL(), token ? ["phoenix", BEARER + encodeToken(token)] : undefined);
     conn.binaryType = this.binaryType;
     conn.timeout = this.longpollerTimeout;
-    conn.onopen = () => this.#handleOpen();
-    conn.onerror = (event) => this.#handleError(event);
-    conn.onmessage = (event) => this.#handleFrame(event.data);
-    conn.onclose = (event) => this.#handleClose(event);
+    conn.onopen = () => this._handleOpen();
+    conn.onerror = (event) => this._handleError(event);
+    conn.onmessage = (event) => this._handleFrame(event.data);
+    conn.onclose = (event) => this._handleClose(event);
     this.conn = conn;
-    this.#attempt = null;
+    this._needsParams = false;
+    this._limit("the connection to open");
   }
 
-  #handleOpen() {
-    this.log("transport", `connected to ${this.endPoint}`);
-    this.#established += 1;
-    if (!this.conn?.skipHeartbeat) this.#heartbeat.start();
-    this.#fallback.handleOpen();
-    for (const message of this.#buffer.splice(0)) this.push(message);
-    for (const channel of this.channels) channel.handleOpen();
-    this.#callbacks.call("open");
+  /** @param {string} awaited what the attempt waits for @internal */
+  _limit(awaited) {
+    const ms = this.connectTimeoutMs;
+    this._deadline.start(ms, () => {
+      // Mocks of transports are often open from the start, without an event.
+      if (!this.isConnected()) this._fail(new Error(`waited ${ms} ms (connectTimeoutMs) for ${awaited}`));
+    });
   }
 
-  /** @param {unknown} cause */
-  #handleError(cause) {
-    this.#down("connection_error");
-    this.#report("connection_error", cause);
+  /** Ends an attempt that has not opened, and starts the timer for the next. @param {unknown} cause @internal */
+  _fail(cause) {
+    const attempt = ++this._attempt;
+    this._needsParams = false;
+    this._deadline.cancel();
+    this._reconnectTimer.scheduleTimeout();
+    this._handleError(cause);
+    if (attempt === this._attempt) this._abandon();
   }
 
-  /** @param {Closed} closed */
-  #handleClose(closed) {
-    this.log("transport", "closed", closed);
-    clearTimeout(this.#closeTimer);
-    this.#heartbeat.stop();
-    const conn = /** @type {Connection} */ (this.conn);
-    // Do not set these to null: outside of browsers, an error event without a handler is thrown.
-    conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {};
-    this.conn = null;
-    if (closed.code === this.#staysAwayAfter) this.#wanted = false;
-    // Update everything before the callbacks run, because they may connect or disconnect.
-    if (!this.#wanted) this.#fallback.cancel();
-    else if (this.#fallback.handleClose()) this.#open();
-    else this.#reconnectTimer.scheduleTimeout();
-    this.#down("connection_closed");
-    this.#callbacks.call("close", closed);
+  /** @internal */
+  _handleOpen() {
+    this._deadline.cancel();
+    this.log("transport", `connected to ${publicAddress(this.endPoint)}`);
+    this._established += 1;
+    if (!this.conn?.skipHeartbeat) this._heartbeat.start();
+    this._fallback.handleOpen();
+    for (const message of this._buffer.splice(0)) this.push(message);
+    for (const channel of [...this.channels]) channel.handleOpen();
+    this._callbacks.call("open");
   }
 
-  /** @param {string} reason why the channels are without a connection */
-  #down(reason) {
-    for (const channel of this.channels) channel.handleDown({ source: "transport", reason });
+  /** @param {unknown} cause @internal */
+  _handleError(cause) {
+    const attempt = this._attempt;
+    this._report("connection_error", cause);
+    // A callback may have replaced the connection.
+    if (attempt === this._attempt) this._down("connection_error");
   }
 
   /**
+   * @internal
+   * @param {Closed} closed some transports give no event
+   * @param {string} [reason] for the channels
+   */
+  _handleClose(closed, reason = "connection_closed") {
+    const attempt = this._attempt;
+    this.log("transport", "closed", { code: closed?.code, reason: closed?.reason, wasClean: closed?.wasClean });
+    this._deadline.cancel();
+    this._heartbeat.stop();
+    this._detach();
+    if (this._staysAwayAfter && closed?.code === this._staysAwayAfter) this._wanted = false;
+    // Update everything before the callbacks run, because they may connect or disconnect.
+    const fallsBack = this._wanted ? this._fallback.handleClose() : this._fallback.cancel();
+    if (this._wanted) this._reconnectTimer.scheduleTimeout();
+    this._down(reason);
+    this._callbacks.call("close", closed);
+    if (fallsBack && attempt === this._attempt) this._open();
+  }
+
+  /**
+   * Tells the channels that they have no connection. Several events can report one loss. Only the first concerns
+   * channels whose join waits for a connection, because the callbacks may have joined more.
+   * @internal
+   * @param {string} reason
+   */
+  _down(reason) {
+    const attempt = this._attempt;
+    const affected = this.channels.filter((channel) => channel.joinRef() || (!this._isDown && !channel.isClosed()));
+    this._isDown = !this.isConnected();
+    for (const channel of affected) {
+      // A callback may have started the next connection, and a join that has not been sent waits for that one.
+      if (channel.joinRef() || attempt === this._attempt) channel.handleDown({ source: "transport", reason });
+    }
+  }
+
+  /**
+   * @internal
    * @param {string} reason
    * @param {unknown} cause
    */
-  #report(reason, cause) {
-    this.log("transport", reason, cause);
-    this.#callbacks.call("error", { source: "transport", reason, cause }, this.transport, this.#established);
+  _report(reason, cause) {
+    this.log("transport", reason, kindOf(cause));
+    this._callbacks.call("error", { source: "transport", reason, cause }, this.transport, this._established);
   }
 
-  /** @param {Frame} data */
-  #handleFrame(data) {
+  /** @param {Frame} data @internal */
+  _handleFrame(data) {
     const { conn } = this;
+    this._heartbeat.handleFrame();
+    this._fallback.handleFrame();
     try {
       this.decode(data, (message) => {
         // `decode` may be asynchronous.
-        if (conn === this.conn) this.#handleMessage(message);
+        if (conn === this.conn) this._handleMessage(message);
       });
     } catch (error) {
-      this.#report("bad_message", error);
+      this._report("bad_message", error);
     }
   }
 
-  /** @param {Message} message */
-  #handleMessage(message) {
-    this.#logMessage("receive", message);
+  /** @param {Message} message @internal */
+  _handleMessage(message) {
+    this._logMessage("receive", message);
     // Reset the delays only after a message: otherwise the client would reconnect too often to a server that closes
     // each connection at once.
-    this.#reconnectTimer.reset();
-    this.#heartbeat.handleReply(message.ref);
+    this._reconnectTimer.reset();
+    const finishPing = this._heartbeat.handleReply(message.ref);
     for (const channel of this.channels) {
       if (message.topic === "phoenix") channel.follow(message.payload?.response ?? {});
-      if (channel.topic === message.topic) callSafely(() => channel.handleMessage(message));
+      callSafely(() => channel.handleMessage(message));
     }
-    this.#callbacks.call("message", message);
+    this._callbacks.call("message", message);
+    if (finishPing) callSafely(finishPing);
   }
 
   /**
+   * @internal
    * @param {string} kind
    * @param {Message} message
    */
-  #logMessage(kind, { topic, event, ref, payload }) {
-    this.log(kind, `${topic} ${event} (${ref})`, payload);
+  _logMessage(kind, { topic, event, ref, payload }) {
+    if (this.logger) this.log(kind, `${topic} ${event} (${ref})`, filtered(event, payload));
   }
 
   // Disconnecting.
 
   /**
+   * @internal
    * @param {number} [code]
    * @param {string} [reason]
    */
-  #hangUp(code, reason) {
-    this.#attempt = null;
-    this.#reconnectTimer.reset();
-    this.#fallback.cancel();
-    this.#heartbeat.stop();
-    if (!this.conn) return;
-    // With a second argument, browsers read an undefined code as 0, which is invalid.
-    if (code === undefined) this.conn.close();
-    else this.conn.close(code, reason);
-    this.#awaitClose(this.conn.bufferedAmount);
-  }
-
-  /** Ends the connection if the server does not answer the Close. @param {number} waiting bytes still to be sent */
-  #awaitClose(waiting) {
-    clearTimeout(this.#closeTimer);
-    this.#closeTimer = setTimeout(() => {
-      const left = this.conn?.bufferedAmount ?? 0;
-      if (left < waiting) this.#awaitClose(left);
-      else this.#abandon();
-    }, CLOSE_TIMEOUT_MS);
-  }
-
-  /** Ends the connection at once, if there is one, and treats it as lost. */
-  #abandon(reason = "") {
+  _hangUp(code, reason) {
     const { conn } = this;
+    const attempt = ++this._attempt;
+    this._needsParams = false;
+    this._reconnectTimer.reset();
+    this._fallback.cancel();
+    this._heartbeat.stop();
+    this._deadline.cancel();
     if (!conn) return;
-    this.#handleClose({ code: 1006, reason, wasClean: false });
-    if (conn.readyState <= OPEN) conn.close(1000, reason);
+    const hasOpened = conn.readyState !== CONNECTING;
+    // Closing a WebSocket that is not open yet causes an error event.
+    conn.onerror = ignore;
+    // Some transports report the close before `close` returns.
+    this._awaitClose(conn.bufferedAmount ?? 0);
+    // With a second argument, browsers read an undefined code as 0, which is invalid.
+    if (code) conn.close(code, reason ?? "");
+    else conn.close();
+    if (hasOpened && attempt === this._attempt) this._down("connection_closed");
+  }
+
+  /**
+   * Ends the connection if the server does not answer the Close.
+   * @param {number} waiting bytes still to be sent
+   * @internal
+   */
+  _awaitClose(waiting) {
+    this._deadline.start(CLOSE_TIMEOUT_MS, () => {
+      const left = this.conn?.bufferedAmount ?? 0;
+      if (left < waiting) this._awaitClose(left);
+      else this._abandon();
+    });
+  }
+
+  /**
+   * Ends the connection at once, if there is one, and treats it as lost.
+   * @internal
+   * @param {string} [closeReason] of the close frame
+   * @param {string} [reason] for the channels
+   */
+  _abandon(closeReason = "", reason) {
+    const conn = this._detach();
+    if (!conn) return;
+    if (conn.readyState <= OPEN) conn.close(1000, closeReason);
+    this._handleClose({ code: 1006, reason: closeReason, wasClean: false }, reason);
+  }
+
+  /** Stops listening to the connection, and returns it. @internal */
+  _detach() {
+    const { conn } = this;
+    // Do not set these to null: outside of browsers, an error event without a handler is thrown.
+    if (conn) conn.onopen = conn.onerror = conn.onmessage = conn.onclose = ignore;
+    this.conn = null;
+    return conn;
   }
 }
