@@ -12,6 +12,7 @@ mod incoming;
 mod inflater;
 mod negotiation;
 mod packet;
+mod pem;
 mod proxies;
 mod roundtrip;
 mod serializer;
@@ -57,6 +58,7 @@ pub use incoming::incoming;
 pub use inflater::inflater;
 pub use negotiation::negotiation;
 pub use packet::packet;
+pub use pem::pem;
 pub use proxies::proxies;
 pub use roundtrip::roundtrip;
 pub use serializer::serializer;
@@ -75,6 +77,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("inflater", inflater),
     ("negotiation", negotiation),
     ("packet", packet),
+    ("pem", pem),
     ("proxies", proxies),
     ("roundtrip", roundtrip),
     ("serializer", serializer),

@@ -35,7 +35,7 @@ const CRATE_RULES: &[CrateRules] = &[
     },
     CrateRules {
         name: "wingbeat-engine",
-        imports: &["wingbeat-channels"],
+        imports: &["wingbeat-channels", "wingbeat-websocket"],
         never: &["mio", "hyper", "axum", "clap", "async-nats", "redis"],
     },
     CrateRules {

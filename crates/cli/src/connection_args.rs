@@ -1,11 +1,13 @@
 //! Options for the connection to a server. `connect`, `join`, `bench` and `inspect` share them.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use axum::http::{HeaderName, HeaderValue};
 use clap::Args;
-use wingbeat::client::{ConnectOptions, Limits, PingOptions, Proxy, TlsOptions};
+use wingbeat::client::{ConnectOptions, Limits, PingOptions, Proxy, TlsOptions, TlsOptionsError};
+use wingbeat::websocket::pem;
 
 use crate::exit::Failure;
 use crate::files;
@@ -37,7 +39,7 @@ pub(crate) struct ConnectionArgs {
     /// PEM file with a client certificate, for servers that ask for one
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
-    /// PEM file with the client certificate's private key
+    /// PEM file with the client certificate's private key; may be the file of --cert
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
     /// Does not verify the server's certificate; use it only for tests
@@ -84,14 +86,18 @@ impl ConnectionArgs {
         }
         if let (Some(cert), Some(key)) = (&self.cert, &self.key) {
             let shown = tls.with_certificate_pem(&read(cert)?, &read(key)?);
-            tls = shown.map_err(|error| Failure::input(format!("--cert {}: {error}", cert.display())))?;
+            tls = shown.map_err(|error| match error {
+                TlsOptionsError::Key(_) => Failure::input(format!("--key {}: {error}", key.display())),
+                _ => Failure::input(format!("--cert {}: {error}", cert.display())),
+            })?;
         }
         Ok(tls)
     }
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
-    files::read_pem(path).map_err(|error| Failure::input(format!("cannot read {}: {error}", path.display())))
+    let bytes = File::open(path).and_then(|file| files::read(file, files::MAX_TEXT_BYTES));
+    bytes.map_err(|error| Failure::input(format!("cannot read {}: {error}", pem::file_name(&path.to_string_lossy()))))
 }
 
 /// Parses a header as in an HTTP request: `Name: value`.

@@ -32,12 +32,6 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
     decode(&read(File::open(path)?, MAX_TEXT_BYTES)?)
 }
 
-/// Reads a PEM file. Bytes that are not text are returned unchanged, so that the PEM parser reports the error.
-pub(crate) fn read_pem(path: &Path) -> io::Result<Vec<u8>> {
-    let bytes = read(File::open(path)?, MAX_TEXT_BYTES)?;
-    Ok(decode(&bytes).map_or(bytes, String::into_bytes))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

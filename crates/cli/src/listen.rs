@@ -27,7 +27,7 @@ pub(crate) struct Listen {
     /// Enables TLS with the certificate chain in this PEM file; the server reads it again on SIGHUP
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     tls_cert: Option<PathBuf>,
-    /// PEM file with the certificate's private key
+    /// PEM file with the certificate's private key; may be the file of --tls-cert
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_key: Option<PathBuf>,
     /// Enables TLS with a new self-signed certificate for localhost, 127.0.0.1 and ::1

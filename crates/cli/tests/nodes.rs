@@ -53,7 +53,7 @@ fn broker_ca_is_trusted_for_nats_and_redis() {
 fn nats_credentials_are_read_from_the_file() {
     let Some(nats) = Server::nats("") else { return };
     let options = ["--nats", &nats.url(), "--nats-credentials", "/nowhere/user.creds"];
-    logs(&options, "cannot read the credentials file /nowhere/user.creds");
+    logs(&options, "cannot read /nowhere/user.creds");
 }
 
 #[test]

@@ -12,6 +12,7 @@ mod link;
 mod names;
 mod outbox;
 mod packet;
+mod pem_file;
 mod session;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -24,6 +25,7 @@ pub use link::{Calls, Link};
 pub use names::{Cluster, InvalidName, random_node_name};
 pub use outbox::QueueLimits;
 pub use packet::{Outgoing, Packet};
+pub use pem_file::PemFile;
 pub use session::{ConnectError, Fault, Session};
 pub use unusable::UnusableLog;
 pub use urls::parse_urls;

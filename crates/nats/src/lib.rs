@@ -11,6 +11,7 @@
 
 mod client;
 mod log;
+mod login;
 mod reader;
 mod server;
 mod stream;
@@ -30,6 +31,7 @@ use wingbeat_channels::pubsub::{
 use wingbeat_engine::{Cluster, Fault, Link, Outgoing, QueueLimits, UnusableLog, random_node_name};
 
 use crate::log::JetStreamLog;
+use crate::login::LoginFiles;
 use crate::server::Servers;
 use crate::subjects::Subjects;
 use crate::urls::Urls;
@@ -54,8 +56,7 @@ pub struct Nats {
 struct Options {
     servers: String,
     connect: ConnectOptions,
-    #[cfg(feature = "credentials")]
-    credentials_file: Option<PathBuf>,
+    files: LoginFiles,
     cluster: String,
     node: String,
     queue: QueueLimits,
@@ -84,8 +85,7 @@ impl Nats {
         let options = Options {
             servers: servers.into(),
             connect: ConnectOptions::new(),
-            #[cfg(feature = "credentials")]
-            credentials_file: None,
+            files: LoginFiles::default(),
             cluster: "default".into(),
             node: random_node_name(),
             queue: QueueLimits::default(),
@@ -127,20 +127,22 @@ impl Nats {
     #[cfg(feature = "credentials")]
     #[must_use]
     pub fn with_credentials_file(mut self, path: impl Into<PathBuf>) -> Self {
-        self.options.credentials_file = Some(path.into());
+        self.options.files.credentials = Some(path.into());
         self
     }
 
     /// Trusts the certificate authorities in this PEM file instead of those of the system. Requires TLS.
     #[must_use]
-    pub fn with_root_certificates(self, path: impl Into<PathBuf>) -> Self {
-        self.change(|connect| connect.add_root_certificates(path.into()))
+    pub fn with_root_certificates(mut self, path: impl Into<PathBuf>) -> Self {
+        self.options.files.root_certificates = Some(path.into());
+        self
     }
 
     /// Authenticates with this client certificate and its key, both as PEM files. Requires TLS.
     #[must_use]
-    pub fn with_client_certificate(self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
-        self.change(|connect| connect.add_client_certificate(certificate.into(), key.into()))
+    pub fn with_client_certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        self.options.files.client_certificate = Some((certificate.into(), key.into()));
+        self
     }
 
     /// Limits the queue of broadcasts to NATS. Beyond either limit, a broadcast returns an error and reaches only this
@@ -202,8 +204,7 @@ impl Options {
         let cluster = Cluster::parse(&self.cluster)?;
         Ok(Servers {
             urls: Urls::parse(&self.servers, self.connect.clone())?,
-            #[cfg(feature = "credentials")]
-            credentials_file: self.credentials_file.clone(),
+            files: self.files.clone(),
             subjects: Subjects::new(&cluster),
             node: self.node.clone(),
             max_envelope_bytes: self.max_envelope_bytes,

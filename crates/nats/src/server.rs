@@ -2,31 +2,36 @@
 //! one subscription. Whenever the client has connected, `connect` checks the limits and permissions of its server.
 
 use std::fmt;
-#[cfg(feature = "credentials")]
-use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use async_nats::{ConnectOptions, RequestErrorKind, Subject, Subscriber, jetstream};
+use async_nats::{RequestErrorKind, Subject, Subscriber, jetstream};
 use futures_util::StreamExt as _;
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Session};
 
 use crate::OVERHEAD_BYTES;
 use crate::client::Client;
+use crate::login::{Login, LoginFiles};
 use crate::reader::Reader;
 use crate::subjects::Subjects;
 use crate::urls::Urls;
 
+/// How often a node without a connection looks for new credentials and certificates.
+const FILES_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The reason for an attempt that ends because the node needs another client.
+const FILES_CHANGED: &str = "the credentials or certificates have changed";
+
 /// The servers of one cluster, and how to log in.
 pub(crate) struct Servers {
     pub(crate) urls: Urls,
-    #[cfg(feature = "credentials")]
-    pub(crate) credentials_file: Option<PathBuf>,
+    pub(crate) files: LoginFiles,
     pub(crate) subjects: Subjects,
     pub(crate) node: String,
     pub(crate) max_envelope_bytes: usize,
-    /// The client, once it has been connected, and the content of the credentials file with which it logs in.
-    pub(crate) client: Mutex<Option<(Client, Option<String>)>>,
+    /// The client, once it has been connected, and what it logs in with.
+    pub(crate) client: Mutex<Option<(Client, Login)>>,
 }
 
 /// Prints no credentials.
@@ -62,8 +67,11 @@ impl Engine for Servers {
     type Connection = Connection;
 
     async fn connect(&self, session: Session) -> Result<Connection, ConnectError> {
-        let shared = self.client().await?;
-        shared.take_connection().await?;
+        let (shared, login) = self.client().await?;
+        tokio::select! {
+            taken = shared.take_connection() => taken?,
+            () = self.files_changed(&login) => return Err(ConnectError::Unreachable(FILES_CHANGED.into())),
+        }
         let (client, jetstream, lost) = (shared.nats.clone(), shared.jetstream.clone(), session.clone());
         tokio::spawn(async move { lost.end(shared.lost().await) });
         let (max, expected) = (client.max_payload(), self.max_envelope_bytes.saturating_add(OVERHEAD_BYTES));
@@ -121,35 +129,34 @@ impl Engine for Servers {
 }
 
 impl Servers {
-    /// Returns the client. The first call that reaches a server creates it.
-    async fn client(&self) -> Result<Client, ConnectError> {
-        let (options, credentials) = self.log_in().map_err(ConnectError::Refused)?;
+    /// Returns the client and what it logs in with. The first call that reaches a server creates it.
+    async fn client(&self) -> Result<(Client, Login), ConnectError> {
+        let login = self.files.read().map_err(ConnectError::Refused)?;
+        let options = self.files.apply(&login, self.urls.options.clone()).map_err(ConnectError::Refused)?;
         let known = lock(&self.client).clone();
         match known {
-            Some((client, used)) if used == credentials => Ok(client),
-            // A client cannot change its credentials. It ends with the runtime, and the next attempt creates another.
+            Some((client, used)) if used == login => Ok((client, login)),
+            // A client cannot change its login. It ends with the runtime, and the next attempt creates another.
             Some(_) => {
                 *lock(&self.client) = None;
-                Err(ConnectError::Unreachable("the credentials file has changed".into()))
+                Err(ConnectError::Unreachable(FILES_CHANGED.into()))
             }
             None => {
                 let options = options.name(format!("wingbeat {}", self.node));
                 let client = Client::connect(&self.urls, options, &self.subjects).await?;
-                *lock(&self.client) = Some((client.clone(), credentials));
-                Ok(client)
+                Ok(lock(&self.client).insert((client, login)).clone())
             }
         }
     }
 
-    /// Returns the options with which to log in now, and the content of the credentials file if there is one.
-    fn log_in(&self) -> Result<(ConnectOptions, Option<String>), Fault> {
-        #[cfg(feature = "credentials")]
-        if let Some(path) = &self.credentials_file {
-            let unreadable = |error| format!("cannot read the credentials file {}: {error}", path.display());
-            let credentials = std::fs::read_to_string(path).map_err(unreadable)?;
-            return Ok((self.urls.options.clone().credentials(&credentials).map_err(unreadable)?, Some(credentials)));
+    /// Waits until the files have another login. A client whose certificates are outdated would try for ever.
+    async fn files_changed(&self, used: &Login) {
+        loop {
+            tokio::time::sleep(FILES_INTERVAL).await;
+            if self.files.read().is_ok_and(|login| login != *used) {
+                return;
+            }
         }
-        Ok((self.urls.options.clone(), None))
     }
 }
 

@@ -7,7 +7,7 @@ use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_engine::testing::{Server, a_log_keeps_its_order, a_node_serves_alone_and_comes_back};
 use wingbeat_nats::Nats;
 
-use crate::node::{Folder, Node, free_port};
+use crate::node::{Folder, Node, eventually, free_port};
 
 /// The permissions that docs/guide/nodes.md recommends.
 const RIGHTS: &str = r#"
@@ -49,6 +49,30 @@ async fn tls_needs_an_authority_that_is_trusted() {
     let url = format!("tls://{}", server.address());
     assert_eq!(start(Nats::connect(&url).with_root_certificates(&certificate)), Ok(true));
     assert_eq!(start(Nats::connect(&url)), Ok(false), "the system does not know the authority");
+}
+
+/// Writes a new certificate and its key into one file, as a quoted line of an environment variable. Returns that file,
+/// and the configuration of a server that has the same certificate and asks clients for it.
+fn renew_in_one_line(folder: &Folder) -> (std::path::PathBuf, String) {
+    let (certificate, tls) = folder.certificate("127.0.0.1");
+    let both = ["key.pem", "certificate.pem"].map(|name| std::fs::read_to_string(folder.path(name)).expect("a file"));
+    let file = folder.write("both.pem", &format!("\u{FEFF}{:?}", both.concat()));
+    (file, format!("tls {{ {tls}, ca_file: {certificate:?}, verify: true }}"))
+}
+
+#[tokio::test]
+async fn pem_in_one_line_is_read_and_read_again_after_a_renewal() {
+    let folder = Folder::new("one-line");
+    let (file, config) = renew_in_one_line(&folder);
+    let Some(mut server) = Server::nats(&config) else { return };
+    let nats = Nats::connect(format!("tls://{}", server.address())).with_root_certificates(&file);
+    let node = Node::start(nats.with_client_certificate(&file, &file));
+    assert!(node.adapter.is_connected());
+    server.kill();
+    eventually("the node notices", async || (!node.adapter.is_connected()).then_some(())).await;
+    renew_in_one_line(&folder);
+    server.start();
+    eventually("the node has the new certificate", async || node.adapter.is_connected().then_some(())).await;
 }
 
 #[tokio::test]

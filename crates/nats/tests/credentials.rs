@@ -55,6 +55,8 @@ async fn a_node_that_is_refused_after_a_restart_reads_its_credentials_again() {
     fs::write(&included, config(&new)).expect("it can be written");
     server.start();
     assert!(!Node::start(Nats::connect(server.url()).with_credentials_file(&file)).adapter.is_connected());
-    fs::write(&file, credentials(&new)).expect("it can be written");
+    // As Windows PowerShell 5 saves it, and without the last line end.
+    let saved = format!("\u{FEFF}{}", credentials(&new).trim_end().replace('\n', "\r\n"));
+    fs::write(&file, saved.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).expect("it can be written");
     node.reaches(&Node::start(Nats::connect(server.url()).with_credentials_file(&file))).await;
 }

@@ -18,17 +18,19 @@ mod server;
 mod settings;
 mod slots;
 
+use std::fmt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
-use std::{fmt, fs};
 
 use bytes::Bytes;
 use redis::{ClientTlsConfig, ConnectionInfo, IntoConnectionInfo as _, ProtocolVersion, TlsCertificates};
 use wingbeat_channels::pubsub::{
     Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, LogLimits, SharedLog,
 };
-use wingbeat_engine::{Cluster, Fault, Link, Outgoing, QueueLimits, UnusableLog, parse_urls, random_node_name};
+use wingbeat_engine::{
+    Cluster, Fault, Link, Outgoing, PemFile, QueueLimits, UnusableLog, parse_urls, random_node_name,
+};
 
 use crate::log::RedisLog;
 use crate::names::Names;
@@ -193,13 +195,12 @@ impl Options {
 
     /// Reads the certificates. Returns `None` if the program has set none.
     fn certificates(&self) -> Result<Option<TlsCertificates>, Fault> {
-        let read = |path: &PathBuf| {
-            fs::read(path).map_err(|error| Fault::from(format!("cannot read {}: {error}", path.display())))
-        };
-        let root_cert = self.root_certificates.as_ref().map(read).transpose()?;
+        let certificates = |path: &PathBuf| PemFile::read(path)?.certificates().map(String::into_bytes);
+        let root_cert = self.root_certificates.as_ref().map(certificates).transpose()?;
         let client_tls = match &self.client_certificate {
-            Some((certificate, key)) => {
-                Some(ClientTlsConfig { client_cert: read(certificate)?, client_key: read(key)? })
+            Some((chain, key)) => {
+                let client_key = PemFile::read(key)?.private_key()?.into_bytes();
+                Some(ClientTlsConfig { client_cert: certificates(chain)?, client_key })
             }
             None => None,
         };

@@ -1,6 +1,8 @@
 //! Tests permissions, login and TLS with a real Redis server, and that errors show no credentials. Users have copied
 //! the permissions from the guide: if the adapter needs more, their nodes fail after an update.
 
+use std::fs;
+
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_engine::testing::{Server, a_log_keeps_its_order, a_node_serves_alone_and_comes_back};
 use wingbeat_redis::Redis;
@@ -36,6 +38,24 @@ async fn tls_needs_an_authority_that_is_trusted() {
     let url = format!("rediss://{}", server.address());
     assert_eq!(start(Redis::connect(&url).with_root_certificates(&certificate)), Ok(true));
     assert_eq!(start(Redis::connect(&url)), Ok(false), "the system does not know the authority");
+}
+
+#[tokio::test]
+async fn pem_in_one_line_is_read_and_an_encrypted_key_is_named() {
+    let folder = Folder::new("one-line");
+    let (certificate, config) = folder.certificate();
+    let Some(server) = Server::redis(&config.replace("tls-auth-clients no", "tls-auth-clients yes")) else { return };
+    let file = certificate.with_file_name("both.pem");
+    let both =
+        [certificate.with_file_name("key.pem"), certificate].map(|path| fs::read_to_string(path).expect("a file"));
+    let start_with = |pem: String| {
+        fs::write(&file, format!("\u{FEFF}{pem:?}")).expect("it can be written");
+        let redis = Redis::connect(format!("rediss://{}", server.address())).with_root_certificates(&file);
+        start(redis.with_client_certificate(&file, &file))
+    };
+    assert_eq!(start_with(both.concat()), Ok(true));
+    let error = start_with(both.concat().replace("PRIVATE", "ENCRYPTED PRIVATE")).expect_err("it needs a password");
+    assert!(error.contains("both.pem: expected a private key in PEM, found an encrypted key"), "{error}");
 }
 
 #[tokio::test]

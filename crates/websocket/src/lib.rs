@@ -47,6 +47,8 @@ mod utf8_check;
 #[cfg(feature = "deflate")]
 pub mod deflate;
 pub mod handshake;
+#[doc(hidden)]
+pub mod pem;
 
 pub use close::{CloseCode, CloseFrame, MAX_REASON_BYTES};
 pub use connection::{Connection, Role};

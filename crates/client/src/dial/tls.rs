@@ -13,6 +13,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, InvalidMessage, RootCertStore, SignatureScheme};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use wingbeat_websocket::pem;
 
 use super::stream::Io;
 use crate::debug_as_sentence;
@@ -68,7 +69,8 @@ impl TlsOptions {
         Self { trust: Trust::System, identity: None, server_name: None }
     }
 
-    /// Trusts only the authorities in `pem`.
+    /// Trusts only the authorities in `pem`. It may be UTF-8 or UTF-16, and its line ends may be CRLF, missing, or
+    /// written as `\n`.
     ///
     /// # Errors
     /// `pem` contains no certificate, or an invalid one.
@@ -81,13 +83,13 @@ impl TlsOptions {
     }
 
     /// Sets the client certificate for servers that ask for one: the certificate chain, starting with the client's own
-    /// certificate, and the private key.
+    /// certificate, and the private key, which must not be encrypted. Both may be the same text, in the forms of
+    /// [`with_authorities_pem`](Self::with_authorities_pem).
     ///
     /// # Errors
     /// One of the two is not valid PEM. Whether they match is only checked when connecting.
     pub fn with_certificate_pem(self, certificate: &[u8], key: &[u8]) -> Result<Self, TlsOptionsError> {
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| TlsOptionsError::Key(error.to_string()))?;
-        let identity = Identity { certificates: certificates(certificate)?, key };
+        let identity = Identity { key: private_key(key)?, certificates: certificates(certificate)? };
         Ok(Self { identity: Some(Arc::new(identity)), ..self })
     }
 
@@ -211,13 +213,15 @@ pub(crate) fn is_transient(error: &io::Error) -> bool {
     }
 }
 
-fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsOptionsError> {
-    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    match certificates {
-        Ok(certificates) if certificates.is_empty() => Err(TlsOptionsError::Certificates("none".to_owned())),
-        Ok(certificates) => Ok(certificates),
-        Err(error) => Err(TlsOptionsError::Certificates(error.to_string())),
-    }
+fn certificates(input: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsOptionsError> {
+    let strict = pem::certificates(input).map_err(|found| TlsOptionsError::Certificates(found.to_string()))?;
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(strict.as_bytes()).collect();
+    certificates.map_err(|error| TlsOptionsError::Certificates(error.to_string()))
+}
+
+fn private_key(input: &[u8]) -> Result<PrivateKeyDer<'static>, TlsOptionsError> {
+    let strict = pem::private_key(input).map_err(|found| TlsOptionsError::Key(found.to_string()))?;
+    PrivateKeyDer::from_pem_slice(strict.as_bytes()).map_err(|error| TlsOptionsError::Key(error.to_string()))
 }
 
 /// The certificates are loaded once: some systems store them in hundreds of files.

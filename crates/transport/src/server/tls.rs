@@ -10,6 +10,7 @@ use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ProducesTickets;
 use rustls::{ServerConfig, SupportedProtocolVersion};
+use wingbeat_websocket::pem;
 
 /// The certificate and key of a listener. All clones share them, so [`reload`](Self::reload) on one clone changes all.
 ///
@@ -42,6 +43,9 @@ const VERSIONS: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13, &rustl
 impl TlsConfig {
     /// Reads two PEM files: the certificate chain, which begins with the server's own certificate, and the private key
     /// (PKCS #8, PKCS #1 or SEC1). [`reload`](Self::reload) reads them again.
+    ///
+    /// Both paths may name the same file. A file may be UTF-8 or UTF-16, and its line ends may be CRLF, missing, or
+    /// written as `\n`. The key must not be encrypted. No error shows a part of a file.
     ///
     /// # Errors
     /// A file cannot be read, does not contain the expected PEM, or the key does not match the certificate.
@@ -107,7 +111,7 @@ fn tickets() -> Result<Arc<dyn ProducesTickets>, TlsError> {
 impl Files {
     fn load(&self) -> Result<Current, TlsError> {
         let read = |path: &PathBuf| std::fs::read(path).map_err(|source| TlsError::File { path: path.clone(), source });
-        let places = (self.certificates.display().to_string(), self.key.display().to_string());
+        let places = (name(&self.certificates), name(&self.key));
         let (certificates, key) = (read(&self.certificates)?, read(&self.key)?);
         Current::from_pem((&places.0, &certificates), (&places.1, &key), self.tickets.clone())
     }
@@ -120,13 +124,7 @@ impl Current {
         (key_place, key): (&str, &[u8]),
         tickets: Arc<dyn ProducesTickets>,
     ) -> Result<Self, TlsError> {
-        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain).collect();
-        let chain = chain.map_err(|source| TlsError::Pem { place: chain_place.to_owned(), source })?;
-        if chain.is_empty() {
-            return Err(TlsError::NoCertificate { place: chain_place.to_owned() });
-        }
-        let key = PrivateKeyDer::from_pem_slice(key)
-            .map_err(|source| TlsError::Pem { place: key_place.to_owned(), source })?;
+        let (chain, key) = (parse_chain(chain_place, chain)?, parse_key(key_place, key)?);
         let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
         let builder = builder.with_protocol_versions(VERSIONS).map_err(TlsError::Unusable)?;
         let mut config = builder.with_no_client_auth().with_single_cert(chain, key).map_err(TlsError::Unusable)?;
@@ -163,7 +161,7 @@ impl fmt::Debug for TlsConfig {
 #[non_exhaustive]
 pub enum TlsError {
     /// A file cannot be read.
-    #[error("cannot read {}: {source}", path.display())]
+    #[error("cannot read {}: {source}", name(path))]
     File {
         /// The path of the file.
         path: PathBuf,
@@ -192,8 +190,36 @@ pub enum TlsError {
 fn explain(error: &PemError) -> String {
     match error {
         PemError::NoItemsFound => "there is no private key in it".to_owned(),
+        PemError::Io(error) => error.to_string(),
         error => format!("this is no PEM: {error}"),
     }
+}
+
+fn name(path: &Path) -> String {
+    pem::file_name(&path.to_string_lossy()).to_owned()
+}
+
+fn parse_chain(place: &str, input: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let place = place.to_owned();
+    let chain = match pem::certificates(input) {
+        Ok(strict) => CertificateDer::pem_slice_iter(strict.as_bytes()).collect(),
+        Err(pem::PemError::Missing) => return Err(TlsError::NoCertificate { place }),
+        Err(found) => Err(unexpected("certificates", found)),
+    };
+    chain.map_err(|source| TlsError::Pem { place, source })
+}
+
+fn parse_key(place: &str, input: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
+    let key = match pem::private_key(input) {
+        Ok(strict) => PrivateKeyDer::from_pem_slice(strict.as_bytes()),
+        Err(pem::PemError::Missing) => Err(PemError::NoItemsFound),
+        Err(found) => Err(unexpected("a private key", found)),
+    };
+    key.map_err(|source| TlsError::Pem { place: place.to_owned(), source })
+}
+
+fn unexpected(expected: &str, found: pem::PemError) -> PemError {
+    PemError::Io(io::Error::new(io::ErrorKind::InvalidData, format!("expected {expected} in PEM, found {found}")))
 }
 
 #[cfg(test)]
@@ -217,8 +243,17 @@ mod tests {
         assert_eq!(error(&key, &key), "the certificates: there is no certificate in it");
         assert_eq!(error(&certificate, ""), "the key: there is no private key in it");
         assert_eq!(error(&certificate, &certificate), "the key: there is no private key in it");
-        assert!(error(&certificate[..99], &key).starts_with("the certificates: this is no PEM: "));
+        assert!(error(&certificate[..99], &key).contains("expected certificates in PEM, found a BEGIN line"));
+        let encrypted = error(&certificate, &key.replace("PRIVATE", "ENCRYPTED PRIVATE"));
+        assert!(encrypted.starts_with("the key: expected a private key in PEM, found an encrypted key"), "{encrypted}");
         assert!(error(&certificate, &other_key).starts_with("the certificate cannot be used: "));
+    }
+
+    #[test]
+    fn key_and_certificate_may_share_one_line_of_an_environment_variable() {
+        let (certificate, key) = pem();
+        let both = format!("\u{FEFF}{:?}", key + &certificate);
+        TlsConfig::from_pem(both.as_bytes(), both.as_bytes()).expect("a pair");
     }
 
     #[test]
