@@ -90,7 +90,7 @@ fn ch_k5_k6_k7_k8_each_verdict_has_a_status() {
     // This token is dated in the year 2096, and so in the future.
     let output = with_secret(&["sign", "7", "--signed-at", "4000000000"]);
     let ahead = printed(&output);
-    assert_refused(&with_secret(&["verify", ahead]), 3, "token is invalid");
+    assert_refused(&with_secret(&["verify", ahead]), 3, "the clock of the server that signed it is ahead");
     assert_eq!(printed(&with_secret(&["verify", ahead, "--leeway", "3000000000"])), "7");
 }
 

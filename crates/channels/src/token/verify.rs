@@ -1,6 +1,7 @@
 //! Verifies tokens: checks the signature first, then decodes the terms, then checks the age. So only data that was
 //! signed with the secret is decoded.
 
+use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
 use base64::Engine as _;
@@ -14,6 +15,11 @@ use subtle::ConstantTimeEq;
 use super::etf::{Term, from_term};
 use super::payload::{Payload, millis, time};
 use super::{MAX_TOKEN_BYTES, MaxAge, Tokens};
+use crate::limits::{LogThrottle, rate};
+
+/// How far the clock of the server that signs a token may always be ahead. A client connects right after its login, so
+/// without this even a few milliseconds between two nodes refuse it.
+const MIN_AHEAD_LEEWAY: Duration = Duration::from_secs(60);
 
 /// Encodes without padding, and decodes with or without it, as the BEAM does.
 pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -29,8 +35,8 @@ pub struct VerifyOptions {
     pub max_age: Option<MaxAge>,
     /// The current time. Default: `None`, that of the system's clock.
     pub now: Option<SystemTime>,
-    /// How much the clocks of the signing and the verifying server may differ. A token may be from the future by this
-    /// much, and is valid for this much longer. Default: zero, as in Phoenix.
+    /// How much the clocks of the signing and the verifying server may differ. A token is valid for this much
+    /// longer, and may be from the future by this much, but always by 60 s. Default: zero.
     pub leeway: Duration,
 }
 
@@ -70,13 +76,15 @@ pub enum TokenError {
     /// There is no token.
     #[error("token is missing")]
     Missing,
-    /// It is not a token, has another secret or salt, was changed, was signed in the future, or has data of another
-    /// type.
+    /// It is not a token, has another secret or salt, was changed, or has data of another type.
     #[error("token is invalid")]
     Invalid,
     /// It was valid before.
     #[error("token has expired")]
     Expired,
+    /// It was signed in the future, by more than 60 s and more than [`VerifyOptions::leeway`].
+    #[error("token was signed in the future: the clock of the server that signed it is ahead of this server's clock")]
+    Future,
 }
 
 /// The data of a token, and from when until when it is valid.
@@ -169,17 +177,33 @@ pub(super) fn verify_age(payload: Payload, options: VerifyOptions) -> Result<Ver
     Ok(VerifiedPayload { data, signed_at_ms, max_age })
 }
 
-/// An infinite age is always valid, an age of zero never. A token from the future is invalid (rows K7, K8).
+/// An infinite age is always valid, an age of zero never. A token from the far future is refused (rows K7, K8).
 fn check_age(signed_at_ms: i128, max_age: MaxAge, now_ms: i128, leeway: Duration) -> Result<(), TokenError> {
     let leeway_ms = leeway.as_millis() as i128;
+    let ahead_ms = signed_at_ms.saturating_sub(now_ms);
     match max_age {
         MaxAge::Infinite => Ok(()),
         MaxAge::Within(age) if age.is_zero() => Err(TokenError::Expired),
-        MaxAge::Within(_) if signed_at_ms > now_ms.saturating_add(leeway_ms) => Err(TokenError::Invalid),
+        MaxAge::Within(_) if ahead_ms > leeway.max(MIN_AHEAD_LEEWAY).as_millis() as i128 => {
+            warn_of_clocks(ahead_ms);
+            Err(TokenError::Future)
+        }
         MaxAge::Within(age) if signed_at_ms.saturating_add(age.as_millis() as i128 + leeway_ms) < now_ms => {
             Err(TokenError::Expired)
         }
         MaxAge::Within(_) => Ok(()),
+    }
+}
+
+/// A browser does not show why it was refused, so only the log can name the clocks.
+fn warn_of_clocks(ahead_ms: i128) {
+    static THROTTLE: LazyLock<LogThrottle> = LazyLock::new(|| LogThrottle::new(Duration::from_secs(10)));
+    if let Some(suppressed) = THROTTLE.admit(rate::now()) {
+        let seconds = ahead_ms / 1000;
+        tracing::warn!(
+            suppressed,
+            "refused a token that was signed {seconds} s in the future: check the clocks of all nodes"
+        );
     }
 }
 
