@@ -398,7 +398,9 @@ function changes(run) {
     const seen = next(channel, "presence", { event: "join" });
     assert.deepEqual(await subscribe(channel), subscribed);
     const { message, ...rest } = await told;
-    assert.deepEqual(rest, { extension: "postgres_changes", status: "error", channel: "changes" });
+    // Only clients of protocol 2 can read bytes.
+    const status = run.can.bytes ? "error" : "warning";
+    assert.deepEqual(rest, { extension: "postgres_changes", status, channel: "changes" });
     assert.match(message, /postgres_changes is not supported/);
     assert.equal(await channel.send({ type: "broadcast", event: "e", payload: {} }), "ok");
     assert.equal(await channel.track({}), "ok");

@@ -115,15 +115,18 @@ pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::of(&workspace.run(&mut npm)?))
 }
 
-/// Runs the clients of Supabase in Node and Chromium.
+/// Runs the clients of Supabase in Node, Chromium and Python.
 pub(crate) fn supabase(workspace: &Workspace) -> Result<Tally, Failure> {
     let folder = workspace.root.join("conformance/supabase");
     install::npm_packages(workspace, &folder)?;
+    install::python_packages(workspace, &folder)?;
     let app = workspace.build("supabase-app")?;
     let binary = workspace.build("wingbeat")?;
-    let mut npm = workspace.command("npm");
-    npm.args(["test", "--silent"]).current_dir(folder).env("WINGBEAT_SUPABASE_APP", app).env("WINGBEAT_BINARY", binary);
-    Ok(Tally::of(&workspace.run(&mut npm)?))
+    let run =
+        |command: &mut Command| workspace.try_run(command.current_dir(&folder).env("WINGBEAT_SUPABASE_APP", &app));
+    let npm = run(workspace.command("npm").args(["test", "--silent"]).env("WINGBEAT_BINARY", binary))?;
+    let python = run(workspace.command(folder.join(".venv/bin/python")).arg("python_client.py"))?;
+    together([npm, python])
 }
 
 /// Combines the results of two test runners. Both have already run, even if the first one failed.

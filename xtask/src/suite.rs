@@ -126,7 +126,7 @@ const TESTS: Lane = lane(&[
     },
     Step {
         name: "supabase",
-        about: "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium",
+        about: "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime",
         run: conformance::supabase,
     },
     Step { name: "peers", about: "ws, Python's websockets and Chromium, compressed", run: conformance::peers },

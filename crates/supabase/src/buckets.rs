@@ -43,7 +43,7 @@ impl Buckets {
                 return true;
             }
         }
-        buckets.entry(key).or_default().take(rate, count, now)
+        buckets.entry(key).or_insert_with(|| Bucket::new(now)).take(rate, count, now)
     }
 }
 

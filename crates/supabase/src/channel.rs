@@ -20,7 +20,7 @@ use crate::policy::Grants;
 use crate::presence::ClientPresence;
 use crate::replay::{Replay, ReplayRequest};
 use crate::socket::RealtimeSocket;
-use crate::system::{NO_POSTGRES_CHANGES, NO_REPLICATION, SYSTEM, System};
+use crate::system::{ERROR, NO_POSTGRES_CHANGES, NO_REPLICATION, SYSTEM, System, WARNING};
 use crate::topic::{MAX_TOPIC_BYTES, is_private, name_of, unscope};
 use crate::user_broadcast::BROADCAST;
 
@@ -217,7 +217,7 @@ fn bearer<A: Send + Sync + 'static>(token: Option<&str>, cx: &Cx<A>) -> Result<(
     let socket = cx.socket();
     let own = token.map(str::trim).filter(|token| !token.is_empty() && !token.starts_with("sb_"));
     let hash = own.map_or(socket.key_hash, |token| socket.dialect.hash(token));
-    let keys = &socket.dialect.keys;
+    let keys = socket.dialect.keys.current();
     match own {
         Some(token) if hash != socket.key_hash => keys.verify(token).map(|claims| (claims, hash)),
         // The signature was verified when the client connected, but the token may have expired since.
@@ -256,14 +256,19 @@ fn with_ids(changes: Vec<serde_json::Map<String, Value>>) -> Vec<serde_json::Map
 
 /// Sends the client a `system` message with an error. The channel continues.
 pub(crate) fn push_error<A: Send + Sync + 'static>(cx: &mut Cx<A>, extension: &'static str, message: &str) {
+    let status = if cx.socket().is_v1 { WARNING } else { ERROR };
+    push_system(cx, extension, status, message);
+}
+
+fn push_system<A: Send + Sync + 'static>(cx: &mut Cx<A>, extension: &'static str, status: &'static str, message: &str) {
     let topic = cx.topic().clone();
-    cx.push(SYSTEM, &System { extension, status: "error", message, channel: name_of(&topic) });
+    cx.push(SYSTEM, &System { extension, status, message, channel: name_of(&topic) });
 }
 
 /// Sends the client the reason, then ends the channel. The client receives `phx_close`, after which it does not rejoin.
 pub(crate) fn shut_down<A: Send + Sync + 'static>(cx: &mut Cx<A>, message: &str) -> Outcome {
     tracing::debug!(topic = ?cx.topic(), message, "ChannelShutdown");
-    push_error(cx, "system", message);
+    push_system(cx, "system", ERROR, message);
     Outcome::stop(Reason::Normal)
 }
 
@@ -280,7 +285,7 @@ struct ExpiryTimer {
 impl ExpiryTimer {
     /// Starts the timer. Returns `None` if the claims never expire.
     fn of<A: Send + Sync + 'static>(claims: &Claims, token_hash: u64, cx: &Cx<A>) -> Option<Self> {
-        let at = Instant::now().checked_add(cx.socket().dialect.keys.remaining(claims)?)?;
+        let at = Instant::now().checked_add(cx.socket().dialect.keys.current().remaining(claims)?)?;
         let channel: ChannelHandle = cx.handle();
         let task = tokio::spawn(async move {
             sleep_until(at).await;

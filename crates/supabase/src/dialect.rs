@@ -24,6 +24,7 @@ use crate::limits::{Bucket, Limits, Rate};
 use crate::policy::{AnyPolicy, Denied, NoPolicy, Policy};
 use crate::presence;
 use crate::serializer::{SupabaseV1, SupabaseV2};
+use crate::shared_keys::SharedKeys;
 use crate::socket::RealtimeSocket;
 use crate::topic::{private_topic, public_topic};
 
@@ -56,7 +57,7 @@ pub struct Supabase {
 
 /// The state that all clients share.
 pub(crate) struct Dialect {
-    pub(crate) keys: Keys,
+    pub(crate) keys: SharedKeys,
     pub(crate) policy: Box<dyn AnyPolicy>,
     pub(crate) limits: Limits,
     pub(crate) is_private_only: bool,
@@ -76,7 +77,7 @@ impl Supabase {
     /// private ones need a [policy](Self::with_policy).
     pub fn new(keys: Keys) -> Self {
         let dialect = Dialect {
-            keys,
+            keys: SharedKeys::new(keys),
             policy: Box::new(NoPolicy),
             limits: Limits::default(),
             is_private_only: false,
@@ -88,6 +89,11 @@ impl Supabase {
             hasher: RandomState::new(),
         };
         Self { dialect, path: "/realtime/v1".into(), check_origin: CheckOrigin::Any, histories: Vec::new() }
+    }
+
+    /// Returns a handle with which the application replaces the keys while the server runs.
+    pub fn keys(&self) -> SharedKeys {
+        self.dialect.keys.clone()
     }
 
     /// Sets the policy, which decides who may connect and what each client may do in private channels. Default:
@@ -181,7 +187,7 @@ impl std::fmt::Debug for Supabase {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Supabase")
             .field("path", &self.path)
-            .field("keys", &self.dialect.keys)
+            .field("keys", &self.dialect.keys.current())
             .field("limits", &self.dialect.limits)
             .finish_non_exhaustive()
     }
@@ -204,7 +210,7 @@ impl Dialect {
     }
 
     /// The time since the start, which rate limits use as their clock.
-    fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         self.started.elapsed()
     }
 

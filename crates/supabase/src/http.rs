@@ -94,7 +94,7 @@ impl BroadcastHandler {
             _ => "",
         });
         let token = bearer.or_else(|| text("apikey")).ok_or_else(|| unauthorized("API key is missing"))?;
-        self.dialect.keys.verify(token).map_err(|error| unauthorized(&error.to_string()))
+        self.dialect.keys.current().verify(token).map_err(|error| unauthorized(&error.to_string()))
     }
 
     /// Checks the access to all topics before anything is sent. A client could not repeat a request that was sent in

@@ -7,8 +7,9 @@ use wingbeat_phoenix::events;
 
 use crate::flag::{flag, privacy};
 
-/// The payload of a join.
-#[derive(Clone, Debug, Default, PartialEq)]
+/// The payload of a join. It holds a token, so only tests can print it.
+#[derive(Clone, Default, PartialEq)]
+#[cfg_attr(test, derive(Debug))]
 pub(crate) struct Join {
     /// Whether the server replies to the client's broadcasts.
     pub(crate) acks: bool,

@@ -5,21 +5,21 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jsonwebtoken::jwk::Jwk;
+use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{AlgorithmFamily, DecodingKey, Header, decode_header};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::{Map, Value};
 use subtle::ConstantTimeEq as _;
 use wingbeat_phoenix::from_json;
 
 use crate::claims::{Claims, number};
-use crate::signature;
+use crate::{jwks, signature};
 
 /// The shortest allowed secret, in bytes: as long as the hash of HS256 (RFC 7518 §3.2).
 pub const MIN_SECRET_BYTES: usize = 32;
 
-/// The minimum tolerance for `nbf`, in seconds, because the issuer's clock may be ahead. Realtime ignores `nbf`.
-const NBF_LEEWAY_SECONDS: i64 = 60;
+/// The minimum tolerance for `nbf` and `iat`, in seconds, because the issuer's clock may be ahead.
+const AHEAD_LEEWAY_SECONDS: i64 = 60;
 
 /// The secret, public keys and API keys that verify clients.
 #[derive(Clone)]
@@ -54,19 +54,15 @@ impl Keys {
     /// Accepts tokens that are signed with a key of this JSON Web Key Set, such as ES256, RS256 or EdDSA. The token's
     /// `kid` selects the key; keys without `kid` verify tokens whose `kid` names no key of the set. The server logs a
     /// warning for each key that it cannot use, such as a secret shorter than [`MIN_SECRET_BYTES`], and ignores it (RFC
-    /// 7517 §5).
+    /// 7517 §5). `jwks` may also be a list of keys, as the Supabase CLI writes it, or a single key.
     ///
     /// # Errors
     /// `jwks` is not a key set, or none of its keys can be used. The error gives the reason for the first key.
     pub fn with_jwks(mut self, jwks: &str) -> Result<Self, KeyError> {
-        #[derive(Deserialize)]
-        struct Set {
-            keys: Vec<Value>,
-        }
-        let Set { keys } = serde_json::from_str(jwks).map_err(KeyError::NoSet)?;
+        let keys = jwks::list(jwks)?;
         let (mut is_usable, mut first_error) = (keys.is_empty(), None);
         for jwk in &keys {
-            match read(jwk) {
+            match jwks::read(jwk) {
                 Ok(key) => {
                     self.set.push(key);
                     is_usable = true;
@@ -84,20 +80,21 @@ impl Keys {
         }
     }
 
-    /// Accepts `key`, which is not a token, as an API key for clients with this role, for example Supabase's
-    /// publishable key. It never expires. A blank key is ignored.
+    /// Accepts `key`, which is not a token, as an API key for clients with this role, such as `anon` for
+    /// Supabase's publishable key (`sb_publishable_..`) and `service_role` for a secret key (`sb_secret_..`). It never
+    /// expires. Spaces around the key are removed, and a blank key is ignored.
     #[must_use]
     pub fn with_api_key(mut self, key: impl Into<String>, role: &str) -> Self {
         let key = key.into();
         if !key.trim().is_empty() {
-            self.api_keys.push((key, Claims::of_role(role)));
+            self.api_keys.push((key.trim().to_owned(), Claims::of_role(role)));
         }
         self
     }
 
     /// Sets how much clocks may differ. A token is valid for this much longer than its `exp`, and this much earlier
-    /// than its `nbf`. Default: 0 for `exp`. For `nbf` it is always at least 60 s, because the issuer's clock may be
-    /// ahead.
+    /// than its `nbf` and `iat`. Default: 0 for `exp`. For `nbf` and `iat` it is always at least 60 s, because the
+    /// issuer's clock may be ahead.
     #[must_use]
     pub fn with_leeway(self, leeway: Duration) -> Self {
         Self { leeway, ..self }
@@ -111,6 +108,9 @@ impl Keys {
         let is_same = |key: &str| bool::from(key.as_bytes().ct_eq(token.as_bytes()));
         if let Some((_, claims)) = self.api_keys.iter().find(|(key, _)| is_same(key)) {
             return Ok(claims.clone());
+        }
+        if token.starts_with("sb_") {
+            return Err(TokenError::UnknownApiKey);
         }
         let header = decode_header(token).map_err(|_| TokenError::Malformed)?;
         let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
@@ -151,10 +151,11 @@ impl Keys {
     /// Checks the times of claims whose signature was verified before.
     pub(crate) fn check_times(&self, claims: &Claims) -> Result<(), TokenError> {
         let (now, leeway) = (unix_time(), i64::try_from(self.leeway.as_secs()).unwrap_or(i64::MAX));
-        let early = leeway.max(NBF_LEEWAY_SECONDS);
-        match (claims.exp(), claims.get("nbf").and_then(number)) {
+        let early = leeway.max(AHEAD_LEEWAY_SECONDS);
+        let begins = ["nbf", "iat"].into_iter().filter_map(|name| claims.get(name).and_then(number)).max();
+        match (claims.exp(), begins) {
             (Some(exp), _) if exp.saturating_add(leeway) <= now => Err(TokenError::Expired(now.saturating_sub(exp))),
-            (_, Some(nbf)) if nbf > now.saturating_add(early) => Err(TokenError::NotYet),
+            (_, Some(begins)) if begins > now.saturating_add(early) => Err(TokenError::NotYet),
             _ => Ok(()),
         }
     }
@@ -200,32 +201,6 @@ pub fn sign(secret: impl AsRef<[u8]>, claims: &impl Serialize) -> Result<String,
     Ok(format!("{signed}.{signature}"))
 }
 
-/// Parses a key of a set. Returns it with its `kid`.
-fn read(jwk: &Value) -> Result<(Option<String>, DecodingKey), KeyError> {
-    let jwk = Jwk::deserialize(jwk).map_err(KeyError::NoSet)?;
-    let kid = jwk.common.key_id.clone();
-    let unusable = |error| KeyError::Unusable(kid.clone().unwrap_or_default(), error);
-    let key = DecodingKey::from_jwk(&jwk).map_err(unusable)?;
-    check(&jwk, &key).map_err(|()| unusable(unsupported()))?;
-    match key.try_get_as_bytes() {
-        Ok(secret) if key.family() == AlgorithmFamily::Hmac && secret.len() < MIN_SECRET_BYTES => {
-            Err(KeyError::Short(secret.len()))
-        }
-        _ => Ok((kid, key)),
-    }
-}
-
-/// Refuses a key whose `alg` does not fit its type.
-fn check(jwk: &Jwk, key: &DecodingKey) -> Result<(), ()> {
-    let Some(algorithm) = jwk.common.key_algorithm else { return Ok(()) };
-    let algorithm: jsonwebtoken::Algorithm = algorithm.to_string().parse().map_err(drop)?;
-    if algorithm.family() == key.family() { Ok(()) } else { Err(()) }
-}
-
-fn unsupported() -> jsonwebtoken::errors::Error {
-    jsonwebtoken::errors::ErrorKind::UnsupportedAlgorithm.into()
-}
-
 pub(crate) fn unix_time() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
@@ -248,8 +223,19 @@ pub enum KeyError {
     #[error("the claims cannot be signed: {0}")]
     Claims(jsonwebtoken::errors::Error),
     /// The type or algorithm of the key is not supported. Holds its `kid`.
-    #[error("the key {0:?} cannot be used: {1}")]
+    #[error("the key {:?} cannot be used: {}", .0, why_unusable(.1))]
     Unusable(String, jsonwebtoken::errors::Error),
+}
+
+fn why_unusable(error: &jsonwebtoken::errors::Error) -> String {
+    match error.kind() {
+        ErrorKind::UnsupportedAlgorithm => {
+            "expected the kty RSA, EC, OKP or oct with all its fields, and an alg that fits it, such as ES256"
+                .to_owned()
+        }
+        ErrorKind::Base64(_) => "expected base64url without padding in its fields".to_owned(),
+        _ => error.to_string(),
+    }
 }
 
 /// Prints a sentence, because a `main` that returns an error prints its `Debug` form.
@@ -278,9 +264,12 @@ pub enum TokenError {
     /// The token has expired. Holds how many seconds ago.
     #[error("Token has expired {0} seconds ago")]
     Expired(i64),
-    /// The token's `nbf` is in the future.
-    #[error("Token is not valid yet")]
+    /// The token's `nbf` or `iat` is further in the future than [`Keys::with_leeway`] allows.
+    #[error("Token is not valid yet: its nbf or iat is ahead of this server's clock")]
     NotYet,
+    /// The text begins with `sb_`, like the API keys of Supabase, but is none of this server.
+    #[error("Invalid API key: this server has no such publishable or secret key")]
+    UnknownApiKey,
 }
 
 fn of_key(name: &Option<String>) -> String {
@@ -291,7 +280,7 @@ impl TokenError {
     /// Returns Realtime's error code, with which the reason of a refused join starts.
     pub(crate) fn code(&self) -> &'static str {
         match self {
-            Self::Malformed => "MalformedJWT",
+            Self::Malformed | Self::UnknownApiKey => "MalformedJWT",
             Self::Signature => "JwtSignatureError",
             Self::NoKey(_) => "JwtSignerError",
             Self::MissingClaims | Self::Expired(_) | Self::NotYet => "InvalidJWTToken",

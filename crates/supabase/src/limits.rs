@@ -3,12 +3,18 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+/// For how long a client saves the events that it does not send. A connection that stalls for longer is closed anyway,
+/// because its heartbeats are missing.
+const MAX_STALL: Duration = Duration::from_secs(60);
+
 /// The limits on clients. The defaults suit a public server.
 ///
 /// Names are Supabase's where the limit exists there. Supabase counts some of them per project; here they count per
 /// client, so that one client cannot use up the limit of all.
 ///
-/// A limit per second or window allows that many at once, and then refills evenly.
+/// A limit per second or window allows that many at once, and then refills evenly. For broadcasts and presence events,
+/// a client also saves what it has not used in the last 60 s. So the messages that arrive together after a stall of the
+/// network do not end a channel, and the average since the client connected still stays within the limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
@@ -157,11 +163,15 @@ impl Limits {
     }
 
     pub(crate) fn events(&self) -> Rate {
-        Rate::per_second(self.max_events_per_second)
+        Rate { saved: MAX_STALL, ..Rate::per_second(self.max_events_per_second) }
     }
 
     pub(crate) fn presence(&self) -> Rate {
-        Rate { count: self.max_client_presence_events_per_window, within: self.client_presence_window }
+        Rate {
+            count: self.max_client_presence_events_per_window,
+            within: self.client_presence_window,
+            saved: MAX_STALL,
+        }
     }
 
     pub(crate) fn http(&self) -> Rate {
@@ -185,11 +195,13 @@ impl Limits {
 pub(crate) struct Rate {
     count: u32,
     within: Duration,
+    /// For how long a full bucket goes on filling.
+    saved: Duration,
 }
 
 impl Rate {
     pub(crate) fn per_second(count: u32) -> Self {
-        Self { count, within: Duration::from_secs(1) }
+        Self { count, within: Duration::from_secs(1), saved: Duration::ZERO }
     }
 }
 
@@ -198,15 +210,19 @@ impl Rate {
 pub(crate) struct Bucket(AtomicU64);
 
 impl Bucket {
+    /// Creates a full bucket that has saved nothing yet. Otherwise each new connection could begin with a flood.
+    pub(crate) fn new(now: Duration) -> Self {
+        Self(nanos(now).into())
+    }
+
     /// Whether `count` more events are allowed now. Counts either all of them or none.
     pub(crate) fn take(&self, rate: Rate, count: usize, now: Duration) -> bool {
-        let nanos = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
         let (now, within) = (nanos(now), nanos(rate.within));
         let each = within / u64::from(rate.count.max(1));
         let cost = each.saturating_mul(count as u64);
         let taken = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |full_at| {
-            let full_at = full_at.max(now).saturating_add(cost);
-            (rate.count > 0 && full_at - now <= within).then_some(full_at)
+            let full_at = full_at.max(now.saturating_sub(nanos(rate.saved))).saturating_add(cost);
+            (rate.count > 0 && full_at.saturating_sub(now) <= within).then_some(full_at)
         });
         taken.is_ok()
     }
@@ -217,13 +233,17 @@ impl Bucket {
     }
 }
 
+fn nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_bucket_gives_a_burst_and_then_its_rate() {
-        let (bucket, rate) = (Bucket::default(), Rate { count: 4, within: Duration::from_secs(1) });
+        let (bucket, rate) = (Bucket::default(), Rate::per_second(4));
         let at = Duration::from_millis;
         let taken: Vec<bool> = (0..6).map(|_| bucket.take(rate, 1, at(5))).collect();
         assert_eq!(taken, [true, true, true, true, false, false]);
@@ -234,5 +254,13 @@ mod tests {
         assert!(bucket.take(rate, 4, at(9_000)), "no more than a burst is saved");
         assert!(!bucket.take(rate, 1, at(9_000)));
         assert!(!Bucket::default().take(Rate { count: 0, ..rate }, 1, at(0)), "none is none");
+    }
+
+    #[test]
+    fn a_client_saves_events_and_presence_events_for_a_minute_at_most() {
+        for (rate, most) in [(Limits::new().events(), 6_100), (Limits::new().presence(), 90)] {
+            let (bucket, later) = (Bucket::new(Duration::ZERO), Duration::from_secs(3_600));
+            assert_eq!((0..).take_while(|_| bucket.take(rate, 1, later)).count(), most);
+        }
     }
 }

@@ -15,6 +15,7 @@ use wingbeat_phoenix::{
     DecodeError, EncodeError, Message, Name, Outgoing, Payload, PayloadRef, Ref, Serializer, V1Json, V2Json,
 };
 
+use crate::system::WARNING;
 use crate::topic::{name_of, unscope};
 use crate::user_broadcast::{BROADCAST, Content, UserBroadcast};
 
@@ -25,7 +26,7 @@ const USER_BROADCAST: u8 = 4;
 const NAMES: usize = 5;
 
 /// Version 1 of the protocol (`~> 1.0.0`): [`V1Json`]. It has no binary frames, so a client receives a `system` message
-/// with an error in place of a broadcast of bytes.
+/// with a warning in place of a broadcast of bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct SupabaseV1;
 
@@ -159,7 +160,7 @@ fn unreadable(topic: &str, event: &str) -> Result<Payload, EncodeError> {
     let message =
         format!("A broadcast of bytes ({event:?}) cannot be read with protocol 1.0.0, connect with vsn 2.0.0");
     Ok(Payload::json(&json!({
-        "extension": BROADCAST, "status": "error", "message": message, "channel": name_of(topic),
+        "extension": BROADCAST, "status": WARNING, "message": message, "channel": name_of(topic),
     }))?)
 }
 
@@ -301,7 +302,7 @@ mod tests {
         );
         let bytes = binary_broadcast("cursor", &[1, 2]).unwrap();
         let told = broadcast(&bytes);
-        assert!(told.contains(r#""event":"system""#) && told.contains(r#""status":"error""#), "{told}");
+        assert!(told.contains(r#""event":"system""#) && told.contains(r#""status":"warning""#), "{told}");
         assert!(told.contains(r#""channel":"room""#) && told.contains("connect with vsn 2.0.0"), "{told}");
     }
 

@@ -31,6 +31,8 @@ pub struct RealtimeSocket<A> {
     pub(crate) claims: Claims,
     /// The hash of that key or token.
     pub(crate) key_hash: u64,
+    /// Whether the client speaks version 1 of the protocol.
+    pub(crate) is_v1: bool,
     joins: Bucket,
     events: Bucket,
     renewals: Bucket,
@@ -54,7 +56,7 @@ impl<A: Send + Sync + 'static> Socket for RealtimeSocket<A> {
         let header = cx.x_headers().find(|(name, _)| *name == "x-api-key").map(|(_, key)| key);
         let key = header.or_else(|| params.get("apikey")).map(str::trim).filter(|key| !key.is_empty());
         let key = key.ok_or_else(|| Denied::unauthorized("API key is missing"))?;
-        let claims = dialect.keys.verify(key).map_err(|error| {
+        let claims = dialect.keys.current().verify(key).map_err(|error| {
             tracing::debug!(%error, "refused a token or API key");
             match error {
                 TokenError::Expired(_) => Denied::unauthorized("Token has expired"),
@@ -73,8 +75,9 @@ impl<A: Send + Sync + 'static> Socket for RealtimeSocket<A> {
         Ok(Self {
             claims,
             key_hash,
+            is_v1: params.get("vsn").is_none_or(|vsn| vsn.starts_with("1.")),
             joins: Bucket::default(),
-            events: Bucket::default(),
+            events: Bucket::new(dialect.now()),
             renewals: Bucket::default(),
             presences: OnceLock::new(),
             dialect,

@@ -326,6 +326,49 @@ async fn a_bad_token_ends_a_live_channel() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn messages_that_arrive_together_after_a_stall_do_not_end_the_channel() {
+    let endpoint = serve(supabase().with_limits(Limits::new().with_max_events_per_second(10)));
+    let socket = connect(&endpoint, "sb_publishable_1").await;
+    let channel = join(&socket, "a", json!({ "broadcast": { "ack": true } })).await;
+    for seconds in [5, 30] {
+        endpoint.run(tokio::time::sleep(Duration::from_secs(seconds))).await;
+        let sent: Vec<_> = (0..10 * seconds).map(|n| channel.push(BROADCAST, broadcast(n))).collect();
+        for sent in sent {
+            assert_reply!(channel, sent, "ok", {});
+        }
+    }
+    refute_push!(channel, "system");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_stays_over_the_rate_loses_its_channel() {
+    let endpoint = serve(supabase().with_limits(Limits::new().with_max_events_per_second(10)));
+    // A new client has saved nothing, however old the server is.
+    endpoint.run(tokio::time::sleep(Duration::from_secs(100))).await;
+    let socket = connect(&endpoint, "sb_publishable_1").await;
+    let channel = join(&socket, "a", json!({})).await;
+    for n in 0..30 {
+        channel.push(BROADCAST, broadcast(n));
+        endpoint.run(tokio::time::sleep(Duration::from_millis(50))).await;
+    }
+    assert_push!(channel, "system", { "message": "Too many messages per second" });
+    assert_push!(channel, "phx_close", {});
+}
+
+#[tokio::test(start_paused = true)]
+async fn replaced_keys_verify_new_connections_and_leave_open_ones() {
+    let supabase = supabase();
+    let keys = supabase.keys();
+    let endpoint = serve(supabase);
+    let open = connect(&endpoint, "sb_publishable_1").await;
+    keys.replace(Keys::new().with_api_key("sb_publishable_2", "anon"));
+    connect(&endpoint, "sb_publishable_2").await;
+    assert!(endpoint.connect::<RealtimeSocket<()>>(json!({ "apikey": "sb_publishable_1" })).await.is_err());
+    join(&open, "a", json!({})).await;
+    assert!(refusal(&open, "b", params(json!({}), Some(&token("7", 600)))).await.starts_with("JwtSignerError"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn limits_of_size_and_rate_are_reported_to_the_client() {
     let limits = Limits::new()
         .with_max_events_per_second(3)

@@ -32,10 +32,13 @@ fn tokens_need_a_role_and_a_valid_time() {
         (json!({ "role": "anon", "exp": far, "nbf": now() - 1 }), Ok(())),
         // The clock of the server that signs the token may be ahead.
         (json!({ "role": "anon", "exp": far, "nbf": now() + 30 }), Ok(())),
+        (json!({ "role": "anon", "exp": far, "iat": now() + 30 }), Ok(())),
+        (json!({ "role": "anon", "exp": far, "iat": far - 100 }), Err(TokenError::NotYet)),
     ] {
         let token = sign(SECRET, &claims).unwrap();
         assert_eq!(keys().verify(&token).map(drop), expected, "{claims}");
     }
+    assert!(TokenError::NotYet.to_string().contains("clock"));
 }
 
 #[test]
@@ -82,10 +85,10 @@ fn a_short_secret_is_refused() {
 
 #[test]
 fn an_api_key_stands_for_a_role_and_never_expires() {
-    let keys = keys().with_api_key("sb_publishable_1", "anon").with_api_key("sb_secret_1", "service_role");
+    let keys = keys().with_api_key("sb_publishable_1", "anon").with_api_key("sb_secret_1\r\n", "service_role");
     let claims = keys.verify("sb_secret_1").unwrap();
     assert_eq!((claims.role(), claims.sub(), claims.exp()), ("service_role", None, None));
-    assert_eq!(keys.verify("sb_publishable_2").map(drop), Err(TokenError::Malformed));
+    assert_eq!(keys.verify("sb_publishable_2").map(drop), Err(TokenError::UnknownApiKey));
 }
 
 #[test]
@@ -108,6 +111,26 @@ fn a_short_secret_in_a_set_is_refused() {
     let of = |k: &str| json!({ "keys": [{ "kty": "oct", "kid": "k1", "alg": "HS256", "k": k }] }).to_string();
     assert!(matches!(Keys::new().with_jwks(&of(&format!("{}eA", "eHh4".repeat(10)))), Err(KeyError::Short(31))));
     assert!(Keys::new().with_jwks(&of(&format!("{}eHg", "eHh4".repeat(10)))).is_ok());
+}
+
+#[test]
+fn the_error_of_an_unusable_key_says_what_was_expected() {
+    for (key, expected) in [
+        (json!({ "kty": "OCT", "kid": "k1", "k": "eHh4" }), "expected the kty RSA, EC, OKP or oct"),
+        (json!({ "kty": "oct", "kid": "k1", "k": "e+h/" }), "expected base64url"),
+    ] {
+        let error = Keys::new().with_jwks(&key.to_string()).unwrap_err().to_string();
+        assert!(error.starts_with("the key \"k1\" cannot be used") && error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn a_set_may_be_a_list_or_one_key_and_have_a_byte_order_mark() {
+    let key = json!({ "kty": "oct", "k": "eHh4".repeat(11) });
+    let token = sign("xxx".repeat(11), &json!({ "role": "anon", "exp": now() + 600 })).unwrap();
+    for jwks in [format!("\u{FEFF}{}", json!({ "keys": [key] })), json!([key]).to_string(), key.to_string()] {
+        assert!(Keys::new().with_jwks(&jwks).unwrap().verify(&token).is_ok(), "{jwks}");
+    }
 }
 
 /// A token that is signed with a key of a set.

@@ -183,6 +183,21 @@ fn refused_clients_get_the_reason_as_json() {
 }
 
 #[test]
+fn protocol_1_gets_an_error_only_when_its_channel_ends() {
+    let running = serve(Limits::new());
+    let mut old = Client::connect(running.local_addr(), "1.0.0");
+    let mut ask = |event: &str, payload: Value, answers: usize| {
+        old.send(&json!({ "topic": "realtime:a", "event": event, "payload": payload, "ref": "1" }));
+        (0..answers).map(|_| old.recv().unwrap()["payload"]["status"].take()).collect::<Vec<_>>()
+    };
+    let config = json!({ "presence": { "enabled": false }, "postgres_changes": [{ "event": "*" }] });
+    assert_eq!(ask("phx_join", json!({ "config": config }), 2), ["ok", "warning"]);
+    assert_eq!(ask("broadcast", json!({ "no": "event" }), 1), ["warning"]);
+    assert_eq!(ask("access_token", json!({ "access_token": "forged" }), 1), ["error"]);
+    assert_eq!(old.recv().unwrap()["event"], "phx_close");
+}
+
+#[test]
 fn a_broadcast_in_bytes_reaches_both_versions() {
     let running = serve(Limits::new());
     let mut new = Client::connect(running.local_addr(), "2.0.0");
@@ -203,7 +218,7 @@ fn a_broadcast_in_bytes_reaches_both_versions() {
     assert_eq!(new.recv(), Err(b"\x04\x0a\x01\0\0realtime:ae\0\xff".to_vec()));
     assert!(new.recv().is_ok_and(|answer| answer[4]["status"] == "ok"));
     let told = old.recv().unwrap();
-    assert_eq!((&told["event"], &told["payload"]["status"]), (&json!("system"), &json!("error")));
+    assert_eq!((&told["event"], &told["payload"]["status"]), (&json!("system"), &json!("warning")));
     for (frame, reason) in [
         (&b"\x03\x01\x01\x0a\x01\0\x0114realtime:ae{"[..], "invalid_payload"),
         (
