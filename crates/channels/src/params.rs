@@ -6,7 +6,7 @@
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use wingbeat_phoenix::from_utf8;
-use wingbeat_transport::Request;
+use wingbeat_transport::{Redaction, Request};
 
 /// The deepest nesting of brackets. Deeper keys are an error. Known clients use at most three levels.
 const MAX_DEPTH: usize = 16;
@@ -16,8 +16,17 @@ const MAX_DEPTH: usize = 16;
 const MAX_PAIRS: usize = 256;
 
 /// The parameters of a connection. All values are strings; brackets nest them (row C5): `o[x][0]=1`, `list[]=a`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Params(Vec<(String, Param)>);
+
+/// Masks the values whose names [`Redaction::default`] counts as secret.
+impl std::fmt::Debug for Params {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (redaction, mask) = (Redaction::default(), Param::Text("***".into()));
+        let masked = self.iter().map(|(name, param)| (name, if redaction.is_secret(name) { &mask } else { param }));
+        f.debug_map().entries(masked).finish()
+    }
+}
 
 /// One parameter.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -65,6 +65,11 @@ pub(crate) fn connect_error(error: RedisError) -> ConnectError {
     if error.kind() == ErrorKind::RESP3NotSupported {
         return ConnectError::Refused(format!("expected Redis 6.2 or later, or Valkey: {error}").into());
     }
+    // The answer to an unknown command repeats its arguments, and those of `HELLO` include the password.
+    if error.detail().is_some_and(|detail| detail.contains("with args beginning with")) {
+        let error = "expected Redis 6.2 or later, or Valkey: the server does not know a command, such as HELLO";
+        return ConnectError::Refused(error.into());
+    }
     let is_refusal = matches!(error.kind(), ErrorKind::AuthenticationFailed | ErrorKind::InvalidClientConfig)
         || error.code().is_some_and(|code| ["NOAUTH", "NOPERM", "WRONGPASS"].contains(&code));
     if is_refusal { ConnectError::Refused(error.into()) } else { ConnectError::Unreachable(error.into()) }

@@ -53,13 +53,19 @@ pub(crate) enum Stage {
 
 /// An open connection with asynchronous methods to receive and send. Dropping it closes the connection with 1000, or
 /// with 1011 if the task panics.
-#[derive(Debug)]
 pub struct WebSocket {
     pub(crate) handle: ConnectionHandle,
     messages: mpsc::Receiver<Incoming>,
     closed: oneshot::Receiver<Closed>,
     pub(crate) stage: Stage,
     subprotocol: Option<Box<str>>,
+}
+
+/// Does not show the subprotocol, which may be a token.
+impl std::fmt::Debug for WebSocket {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("WebSocket").field("handle", &self.handle).field("stage", &self.stage).finish_non_exhaustive()
+    }
 }
 
 impl WebSocket {

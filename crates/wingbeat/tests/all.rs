@@ -8,3 +8,6 @@ mod examples;
 mod gossip;
 #[cfg(feature = "client")]
 mod old_names;
+#[cfg(all(feature = "client", feature = "inspector", feature = "nats", feature = "redis"))]
+#[cfg(all(feature = "supabase", feature = "testing"))]
+mod secrets;

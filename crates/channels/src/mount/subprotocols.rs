@@ -16,8 +16,9 @@ const TOKEN_PREFIX: &str = "base64url.bearer.phx.";
 /// The subprotocol that is selected if the mount accepts tokens.
 const PHOENIX: &str = "phoenix";
 
-/// The result of a client's offer.
-#[derive(Debug, Default, PartialEq, Eq)]
+/// The result of a client's offer. It holds a token, so only tests can print it.
+#[derive(Default, PartialEq, Eq)]
+#[cfg_attr(test, derive(Debug))]
 pub(crate) struct Agreed {
     pub(crate) subprotocol: Option<String>,
     pub(crate) auth_token: Option<String>,
@@ -43,8 +44,9 @@ pub(crate) fn agree(headers: &mut HeaderMap, options: &MountOptions) -> Result<A
     match chosen {
         Some(chosen) => agreed.subprotocol = Some(chosen.to_owned()),
         None => {
-            let offered: Vec<_> = offers(headers).filter(|offered| !is_token(offered)).collect();
-            tracing::warn!(?offered, "a client offers none of the subprotocols of MountOptions::with_subprotocols");
+            // The offer is not logged, because any part of it may be a token.
+            let expected = options.subprotocols.as_deref().unwrap_or_default();
+            tracing::warn!(?expected, "a client offers none of the subprotocols of MountOptions::with_subprotocols");
             return Err(StatusCode::FORBIDDEN);
         }
     }

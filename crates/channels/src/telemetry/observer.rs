@@ -1,10 +1,12 @@
 //! Observers of sockets and channels, to test or inspect an application.
 
+use std::fmt;
 use std::time::Duration;
 
 use wingbeat_phoenix::{Payload, Topic};
-use wingbeat_transport::{Closed, ConnectionId, DrainRound};
+use wingbeat_transport::{Closed, ConnectionId, DrainRound, Redaction};
 
+use super::filter;
 use crate::limits::Limit;
 use crate::params::Params;
 use crate::reason::Reason;
@@ -135,7 +137,7 @@ pub struct ObservedConnect<'a> {
 }
 
 /// A client that has tried to join a topic.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[non_exhaustive]
 pub struct ObservedJoin<'a> {
     /// The client's connection.
@@ -188,7 +190,7 @@ pub struct ObservedLimit<'a> {
 }
 
 /// A message that a client has pushed to a channel.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[non_exhaustive]
 pub struct ObservedPush<'a> {
     /// The client's connection.
@@ -205,4 +207,33 @@ pub struct ObservedPush<'a> {
     pub duration: Duration,
     /// How it ended.
     pub result: Verdict<'a>,
+}
+
+/// Shows the payload as the log does, without secrets.
+impl fmt::Debug for ObservedJoin<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ObservedJoin")
+            .field("connection", &self.connection)
+            .field("channel", &self.channel)
+            .field("topic", &self.topic)
+            .field("payload", &format_args!("{}", filter::payload(self.payload, &Redaction::default())))
+            .field("duration", &self.duration)
+            .field("result", &self.result)
+            .finish()
+    }
+}
+
+/// Shows the payload as the log does, without secrets.
+impl fmt::Debug for ObservedPush<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ObservedPush")
+            .field("connection", &self.connection)
+            .field("channel", &self.channel)
+            .field("topic", &self.topic)
+            .field("event", &self.event)
+            .field("payload", &format_args!("{}", filter::payload(self.payload, &Redaction::default())))
+            .field("duration", &self.duration)
+            .field("result", &self.result)
+            .finish()
+    }
 }

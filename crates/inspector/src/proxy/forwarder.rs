@@ -55,7 +55,7 @@ impl Forwarder {
     pub(super) async fn answer(&self, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
         let target = &self.context.target;
         if request.method() == Method::CONNECT {
-            let text = format!("This proxy only forwards requests to {target}.\n");
+            let text = format!("This proxy only forwards requests to {target:?}.\n");
             return Ok(plain(StatusCode::METHOD_NOT_ALLOWED, text));
         }
         if let Some(answer) = self.refuse(&request) {
@@ -182,8 +182,8 @@ impl Forwarder {
 
     fn unreachable(&self, error: &dyn std::fmt::Display) -> Response<Body> {
         let target = &self.context.target;
-        tracing::warn!(%target, %error, "the target of the proxy does not answer");
-        plain(StatusCode::BAD_GATEWAY, format!("The proxy got no answer from {target}: {error}\n"))
+        tracing::warn!(?target, %error, "the target of the proxy does not answer");
+        plain(StatusCode::BAD_GATEWAY, format!("The proxy got no answer from {target:?}: {error}\n"))
     }
 }
 

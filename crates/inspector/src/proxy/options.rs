@@ -41,7 +41,7 @@ impl fmt::Debug for RefusalCallback {
 }
 
 /// Options of a [`Proxy`](super::Proxy).
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[non_exhaustive]
 pub struct ProxyOptions {
     /// How to connect to the target: TLS, further proxies and timeouts.
@@ -69,6 +69,24 @@ pub struct ProxyOptions {
     /// KiB.
     pub max_refusal_bytes: usize,
     pub(super) refused: RefusalCallback,
+}
+
+/// Shows only the names of the headers, because their values identify a user.
+impl fmt::Debug for ProxyOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ProxyOptions")
+            .field("dial", &self.dial)
+            .field("tls", &self.tls)
+            .field("names", &self.names)
+            .field("headers", &self.headers.keys().collect::<Vec<_>>())
+            .field("faults", &self.faults)
+            .field("max_connections", &self.max_connections)
+            .field("head_timeout", &self.head_timeout)
+            .field("close_timeout", &self.close_timeout)
+            .field("max_refusal_bytes", &self.max_refusal_bytes)
+            .field("refused", &self.refused)
+            .finish()
+    }
 }
 
 impl ProxyOptions {

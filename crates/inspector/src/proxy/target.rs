@@ -10,6 +10,7 @@ use http::header::{HOST, HeaderName, HeaderValue, ORIGIN, REFERER};
 use http::uri::{Authority, PathAndQuery};
 use http::{HeaderMap, Uri};
 use wingbeat_client::InvalidUri;
+use wingbeat_transport::Redaction;
 use wingbeat_websocket::handshake::WebSocketUri;
 
 use super::response_rewriter::ResponseRewriter;
@@ -17,7 +18,7 @@ use super::response_rewriter::ResponseRewriter;
 /// The server behind a proxy: a URL with `ws://`, `http://`, `wss://` or `https://`.
 ///
 /// Without a path, requests keep their own path. With a path, all requests go to that one.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Target {
     uri: WebSocketUri,
     resource: Option<PathAndQuery>,
@@ -57,6 +58,14 @@ impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let resource = self.resource.as_ref().map_or("", PathAndQuery::as_str);
         write!(f, "{}{resource}", self.websocket_origin())
+    }
+}
+
+/// As a WebSocket URL, with the secrets in its query masked.
+impl fmt::Debug for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let resource = self.resource.clone().map(|resource| Redaction::default().target(&resource.into(), &[]));
+        write!(f, "{}{}", self.websocket_origin(), resource.unwrap_or_default())
     }
 }
 

@@ -17,7 +17,7 @@ use crate::record::{Handshake, Side};
 /// - `token=abc`: `token` gets the value `abc`, in the URL and in JSON messages.
 /// - `session_id`: the server creates a new value for each session. Where the client repeats the recorded one, the
 ///   replay sends the new one.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Variable {
     name: String,
     value: Option<String>,
@@ -25,6 +25,13 @@ pub struct Variable {
     member: Regex,
     /// Finds a parameter in a URL query.
     parameter: Regex,
+}
+
+/// Does not show the value, which is usually a token.
+impl std::fmt::Debug for Variable {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Variable").field("name", &self.name).finish_non_exhaustive()
+    }
 }
 
 /// A text is not a valid variable.

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
 use crate::handler::Handler;
+use crate::observer::redaction::Redaction;
 use crate::options::SocketOptions;
 
 /// Fields that only the handshake may set. Those of the application are ignored.
@@ -103,9 +104,10 @@ impl<H: Handler> From<H> for Accept {
 
 impl fmt::Debug for Accept {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let redaction = Redaction::default();
         f.debug_struct("Accept")
-            .field("subprotocol", &self.subprotocol)
-            .field("headers", &self.headers)
+            .field("subprotocol", &self.subprotocol.as_deref().map(|name| redaction.agreed(name)))
+            .field("headers", &redaction.headers(&self.headers, None))
             .finish_non_exhaustive()
     }
 }

@@ -9,10 +9,17 @@ use crate::mount::refusal::refuse;
 
 /// A request that may be accepted as a WebSocket: an upgrade of HTTP/1.1 (RFC 6455 §4.2) or an extended CONNECT of
 /// HTTP/2 (RFC 8441).
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Handshake(Kind);
 
-#[derive(Clone, Debug)]
+/// Shows no subprotocols, because browsers send tokens as such.
+impl std::fmt::Debug for Handshake {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Handshake").field("is_http2", &matches!(self.0, Kind::Connect(_))).finish_non_exhaustive()
+    }
+}
+
+#[derive(Clone)]
 enum Kind {
     Upgrade(UpgradeRequest),
     Connect(ConnectRequest),

@@ -25,6 +25,7 @@ use crate::handler::Handler;
 use crate::mount::handshake::{Handshake, OpeningError};
 use crate::mount::http_mount::HttpMount;
 use crate::observer::RequestHead;
+use crate::observer::redaction::Redaction;
 use crate::options::SocketOptions;
 use crate::worker::inbox::Workers;
 use bytes::Bytes;
@@ -46,7 +47,7 @@ pub trait Mount: Send + Sync + 'static {
 pub type PathParams = Vec<(String, String)>;
 
 /// A request's head, and where it came from.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 #[non_exhaustive]
 pub struct Request {
     /// Method, target, version and header fields.
@@ -69,6 +70,21 @@ impl Request {
     #[must_use]
     pub fn protocol(&self) -> Option<&str> {
         crate::mount::handshake::protocol(&self.head)
+    }
+}
+
+/// Masks what [`Redaction::default`] masks.
+impl fmt::Debug for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let redaction = Redaction::default();
+        f.debug_struct("Request")
+            .field("method", &self.head.method)
+            .field("target", &redaction.target(&self.head.uri, &self.path_params))
+            .field("version", &self.head.version)
+            .field("headers", &redaction.headers(&self.head.headers, None))
+            .field("peer_addr", &self.peer_addr)
+            .field("scheme", &self.scheme)
+            .finish_non_exhaustive()
     }
 }
 
@@ -131,7 +147,11 @@ impl Upgrade {
 
 impl fmt::Debug for Upgrade {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Upgrade").field("response", &self.response).finish_non_exhaustive()
+        let headers = Redaction::default().headers(self.response.headers(), None);
+        f.debug_struct("Upgrade")
+            .field("status", &self.response.status())
+            .field("headers", &headers)
+            .finish_non_exhaustive()
     }
 }
 

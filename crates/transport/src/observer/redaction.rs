@@ -19,6 +19,12 @@ const WORDS: &[&str] = &[
     "apikey",
     "api_key",
     "api-key",
+    "accesskey",
+    "access_key",
+    "access-key",
+    "privatekey",
+    "private_key",
+    "private-key",
     "auth",
     "cookie",
     "credential",
@@ -30,7 +36,11 @@ const WORDS: &[&str] = &[
 ];
 
 /// A value is a secret if its whole name is one of these.
-const NAMES: &[&str] = &["key", "code", "sig", "sid", "otp", "pin"];
+const NAMES: &[&str] = &["key", "code", "sig", "sid", "otp", "pin", "pass"];
+
+/// Header fields that hold a URL, whose query may have a secret. With the last ones, proxies pass on the request target.
+const URL_FIELDS: &[&str] =
+    &["referer", "location", "origin", "x-forwarded-uri", "x-original-uri", "x-original-url", "x-envoy-original-path"];
 
 /// Well-known subprotocols. Other values may be tokens, because browsers can send them only in this field.
 const SUBPROTOCOLS: &[&str] = &[
@@ -135,10 +145,15 @@ impl Redaction {
             let shown: Vec<_> = offers.iter().map(|offer| self.subprotocol(offer, agreed)).collect();
             return HeaderValue::from_bytes(&shown.join(&b", "[..])).unwrap_or(masked);
         }
-        if *name == header::REFERER || *name == header::LOCATION || *name == header::ORIGIN {
+        if URL_FIELDS.contains(&name.as_str()) {
             return self.url(value).unwrap_or(masked);
         }
         if self.is_secret(name.as_str()) { masked } else { value.clone() }
+    }
+
+    /// The subprotocol that was agreed on, or the mask if it may be a token.
+    pub(crate) fn agreed<'a>(&self, subprotocol: &'a str) -> &'a str {
+        if subprotocol.len() < LONG_BYTES && !self.is_secret(subprotocol) { subprotocol } else { MASK }
     }
 
     fn subprotocol<'a>(&self, offer: &'a [u8], agreed: Option<&HeaderValue>) -> &'a [u8] {
@@ -146,8 +161,7 @@ impl Redaction {
         let is_known = SUBPROTOCOLS.iter().any(is) || self.subprotocols.iter().any(|name| is(&name.as_str()));
         // The server may have agreed on a token as the subprotocol. Mask that, too.
         let is_agreed = agreed.is_some_and(|agreed| agreed.as_bytes() == offer)
-            && offer.len() < LONG_BYTES
-            && !self.is_secret(&String::from_utf8_lossy(offer));
+            && self.agreed(&String::from_utf8_lossy(offer)) != MASK;
         if is_known || is_agreed { offer } else { MASK.as_bytes() }
     }
 
@@ -250,6 +264,7 @@ mod tests {
             ("referer", "https://u:p@h/", "***"),
             ("location", "/login?code=abc", "/login?code=***"),
             ("origin", "https://h", "https://h"),
+            ("x-original-uri", "/?private_key=abc&pass=d&passes=e", "/?private_key=***&pass=***&passes=e"),
         ] {
             let mut headers = HeaderMap::new();
             headers.append(HeaderName::from_static(name), HeaderValue::from_static(value));
