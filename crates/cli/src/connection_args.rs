@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::http::{HeaderName, HeaderValue};
 use clap::Args;
 use wingbeat::client::{ConnectOptions, Limits, PingOptions, Proxy, TlsOptions, TlsOptionsError};
+use wingbeat::transport::Redaction;
 use wingbeat::websocket::pem;
 
 use crate::exit::Failure;
@@ -103,8 +104,12 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
 /// Parses a header as in an HTTP request: `Name: value`.
 fn field(text: &str) -> Result<(HeaderName, HeaderValue), String> {
     let (name, value) = text.split_once(':').ok_or("expected a name and a value, as in 'Authorization: Bearer ..'")?;
-    let name = name.trim().parse().map_err(|_| format!("{name:?} is not a valid header name"))?;
-    let value = value.trim().parse().map_err(|_| format!("{value:?} is not a valid header value"))?;
+    // Without the colon after the name, both parts may be a secret. So the errors repeat neither.
+    let name: HeaderName =
+        name.trim().parse().map_err(|_| "expected a header name, without spaces, before the colon")?;
+    let mut value: HeaderValue =
+        value.trim().parse().map_err(|_| format!("the value of {name} has a line end or another control character"))?;
+    value.set_sensitive(Redaction::default().is_secret(name.as_str()));
     Ok((name, value))
 }
 

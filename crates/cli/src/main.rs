@@ -18,6 +18,7 @@ mod output;
 mod page;
 mod record;
 mod seconds;
+mod secret;
 mod serve;
 mod supabase;
 mod system;
@@ -59,7 +60,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli = Cli::try_parse().unwrap_or_else(|error| secret::mask(error).exit());
     system::allow_many_connections();
     let outcome = match cli.command.unwrap_or(Command::Serve(cli.serve)) {
         Command::Serve(serve) => serve.run().map(|()| ExitCode::SUCCESS),

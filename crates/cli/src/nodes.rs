@@ -11,25 +11,28 @@ use wingbeat::nats::Nats;
 use wingbeat::prelude::*;
 use wingbeat::redis::Redis;
 
+use crate::secret::Secret;
+
 /// How to reach the other nodes.
 #[derive(Args, Debug, Default)]
 #[command(group(ArgGroup::new("broker").args(["nats", "redis"]).multiple(true)))]
 pub(crate) struct Nodes {
     /// Connects this server to others through NATS, such as nats://127.0.0.1:4222; several servers with commas between them
     #[arg(long, value_name = "URL", env = "WINGBEAT_NATS", hide_env_values = true, conflicts_with = "redis")]
-    nats: Option<String>,
+    nats: Option<Secret>,
     /// Connects this server to others through Redis or Valkey, such as redis://127.0.0.1:6379; for Sentinel add ?sentinel=NAME
     #[arg(long, value_name = "URL", env = "WINGBEAT_REDIS", hide_env_values = true)]
-    redis: Option<String>,
+    redis: Option<Secret>,
     /// Name of the group of servers that share their clients [default: default]
     #[arg(long, value_name = "NAME", env = "WINGBEAT_CLUSTER")]
     cluster: Option<String>,
     /// Trusts only the certificate authorities (CAs) in this PEM file for NATS or Redis
-    #[arg(long, value_name = "FILE", env = "WINGBEAT_BROKER_CA", requires = "broker")]
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_BROKER_CA", hide_env_values = true, requires = "broker")]
     broker_ca: Option<PathBuf>,
     /// Logs in to NATS with this credentials file
     #[cfg(feature = "nats-credentials")]
-    #[arg(long, value_name = "FILE", env = "WINGBEAT_NATS_CREDENTIALS", requires = "nats", conflicts_with = "redis")]
+    #[arg(long, value_name = "FILE", env = "WINGBEAT_NATS_CREDENTIALS", hide_env_values = true)]
+    #[arg(requires = "nats", conflicts_with = "redis")]
     nats_credentials: Option<PathBuf>,
     /// Number of NATS servers that keep the history, at least; 3 survive the loss of one [default: 1]
     #[arg(long, value_name = "N", env = "WINGBEAT_NATS_REPLICAS", requires = "nats", conflicts_with = "redis")]
@@ -42,7 +45,7 @@ impl Nodes {
     pub(crate) fn connect(self, endpoint: Endpoint) -> Endpoint {
         let cluster = self.cluster.unwrap_or_else(|| "default".to_owned());
         match (self.nats, self.redis) {
-            (Some(servers), _) => {
+            (Some(Secret(servers)), _) => {
                 let mut nats = Nats::connect(servers).with_cluster(cluster);
                 if let Some(path) = self.broker_ca {
                     nats = nats.with_root_certificates(path);
@@ -56,7 +59,7 @@ impl Nodes {
                 }
                 endpoint.with_adapter(nats)
             }
-            (None, Some(servers)) => {
+            (None, Some(Secret(servers))) => {
                 let mut redis = Redis::connect(servers).with_cluster(cluster);
                 if let Some(path) = self.broker_ca {
                     redis = redis.with_root_certificates(path);

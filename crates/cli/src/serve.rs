@@ -18,7 +18,8 @@ use crate::metrics;
 use crate::nodes::{self, Nodes};
 use crate::output;
 use crate::page;
-use crate::supabase::{Realtime, Supabase};
+use crate::secret::Secret;
+use crate::supabase::{JwksFile, Realtime, Supabase};
 
 /// How long connections have to close after a signal to stop. A second signal closes them at once. The process ends
 /// within 5 s, which is the time that Windows gives it when its console is closed.
@@ -50,8 +51,9 @@ const HISTORY: History = History::new().with_max_messages(500).with_max_age(Dura
   WINGBEAT_RATE_LIMITS
                     turns all rate limits on or off; with dry_run the server
                     logs what exceeds a limit, but does not refuse it
-  SUPABASE_JWT_SECRET, SUPABASE_ANON_KEY
-                    like --supabase-jwt-secret and --supabase-anon-key")]
+  SUPABASE_JWT_SECRET, SUPABASE_ANON_KEY, SUPABASE_SECRET_KEY
+                    like --supabase-jwt-secret, --supabase-anon-key and
+                    --supabase-secret-key")]
 pub(crate) struct Serve {
     #[command(flatten)]
     listen: Listen,
@@ -60,7 +62,7 @@ pub(crate) struct Serve {
     metrics: Option<String>,
     /// Shows every frame on a page at /inspector; without TOKEN only browsers on this machine can open it
     #[arg(long, value_name = "TOKEN", num_args = 0..=1, default_missing_value = "", require_equals = true)]
-    inspect: Option<String>,
+    inspect: Option<Secret>,
     #[command(flatten)]
     nodes: Nodes,
     #[command(flatten)]
@@ -73,7 +75,7 @@ impl Serve {
         wingbeat::log::init();
         let metrics = self.metrics.as_deref().map(metrics::parse).transpose()?;
         let realtime = self.supabase.realtime()?;
-        let inspect = self.inspect.as_deref().map(inspect::access).transpose()?;
+        let inspect = self.inspect.as_ref().map(|Secret(token)| inspect::access(token)).transpose()?;
         let nodes = std::mem::take(&mut self.nodes);
         let config = self.config()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -109,9 +111,9 @@ async fn serve(
     let endpoint =
         Endpoint::new(config).socket_with::<CharacterSocket>("/socket", options).presence("chat:*", presence);
     let endpoint = nodes.connect(endpoint.with_history("chat:*", HISTORY));
-    let (endpoint, client_example) = match realtime {
+    let (endpoint, client_example, jwks) = match realtime {
         Some(realtime) => realtime.mount(endpoint),
-        None => (endpoint, None),
+        None => (endpoint, None, None),
     };
     let endpoint = match &inspect {
         Some(access) => Inspector::of_server(RecorderOptions::default())
@@ -142,10 +144,7 @@ async fn serve(
     loop {
         tokio::select! {
             _ = signals.recv() => break,
-            _ = reload.recv() => match running.reload_tls() {
-                Ok(()) => tracing::info!("reloaded the TLS certificates"),
-                Err(error) => tracing::error!(%error, "cannot reload the TLS certificates; the old ones stay"),
-            },
+            _ = reload.recv() => reload_files(&running, &transport, jwks.as_ref()),
         }
     }
     tracing::info!(connections = running.connections(), "shutting down: closing all connections");
@@ -159,6 +158,20 @@ async fn serve(
     // The other nodes should receive the last messages. If that fails, the server still stops.
     let _ = tokio::time::timeout(FLUSH, handle.flush()).await;
     Ok(())
+}
+
+/// Reads the certificates and the keys of Supabase again. A bad file of one does not keep the other from changing.
+fn reload_files(running: &wingbeat::Running, config: &wingbeat::transport::Config, jwks: Option<&JwksFile>) {
+    let has_tls = config.listeners.iter().any(wingbeat::transport::Listener::has_tls);
+    match has_tls.then(|| running.reload_tls()) {
+        Some(Ok(())) => tracing::info!("reloaded the TLS certificates"),
+        Some(Err(error)) => tracing::error!(%error, "cannot reload the TLS certificates; the old ones stay"),
+        None if jwks.is_none() => tracing::info!("ignoring SIGHUP: this server has no files to read again"),
+        None => {}
+    }
+    if let Some(jwks) = jwks {
+        jwks.reload();
+    }
 }
 
 pub(crate) fn random_secret() -> Result<String, getrandom::Error> {

@@ -1,21 +1,25 @@
 //! `wingbeat serve --supabase`: serves clients of Supabase Realtime beside the chat.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use serde_json::json;
-use wingbeat::supabase::{Keys, Supabase as Dialect, sign};
+use wingbeat::supabase::{Grants, Keys, SharedKeys, Supabase as Dialect, policy_fn, sign};
 use wingbeat::{Endpoint, Running, transport};
 
 use crate::exit::Failure;
 use crate::files;
 use crate::listen::places;
 use crate::output;
+use crate::secret::Secret;
 use crate::serve::random_secret;
 
 /// How long the API key is valid that the server creates for development.
 const DEVELOPMENT_KEY_AGE: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+/// The role of a backend. As on Supabase, it may use every private channel.
+const SERVICE_ROLE: &str = "service_role";
 
 /// Options for Supabase clients and their tokens.
 #[derive(Args, Debug)]
@@ -26,20 +30,33 @@ pub(crate) struct Supabase {
     /// Secret that signs the tokens of Supabase clients, at least 32 bytes; if it is not set, the server creates a
     /// random one and prints an API key
     #[arg(long, value_name = "SECRET", env = "SUPABASE_JWT_SECRET", hide_env_values = true)]
-    supabase_jwt_secret: Option<String>,
+    supabase_jwt_secret: Option<Secret>,
     /// Also accepts tokens signed with the keys in this JWKS file, which a project serves at
-    /// /auth/v1/.well-known/jwks.json
+    /// /auth/v1/.well-known/jwks.json; the server reads it again on SIGHUP
     #[arg(long, value_name = "FILE")]
     supabase_jwks: Option<PathBuf>,
     /// Accepts anonymous clients with this API key, which does not have to be a token
     #[arg(long, value_name = "KEY", env = "SUPABASE_ANON_KEY", hide_env_values = true)]
-    supabase_anon_key: Option<String>,
+    supabase_anon_key: Option<Secret>,
+    /// Accepts backends with this API key (sb_secret_..) as the service role, which may use every private channel;
+    /// several keys with commas between them
+    #[arg(long, value_name = "KEY", env = "SUPABASE_SECRET_KEY", hide_env_values = true, value_delimiter = ',')]
+    supabase_secret_key: Vec<Secret>,
 }
 
 /// The Supabase server before it is mounted.
 pub(crate) struct Realtime {
     dialect: Dialect,
     example: ClientExample,
+    jwks: Option<JwksFile>,
+}
+
+/// The file of `--supabase-jwks`, and the server that uses its keys.
+pub(crate) struct JwksFile {
+    path: PathBuf,
+    /// The keys of the other options.
+    others: Keys,
+    in_use: SharedKeys,
 }
 
 /// Example code for a client, which the server prints when it starts.
@@ -53,7 +70,8 @@ impl Supabase {
             return Ok(None);
         }
         // An empty value counts as not set: containers often define empty environment variables.
-        let given = |value: &Option<String>| value.clone().filter(|value| !value.trim().is_empty());
+        let given =
+            |value: &Option<Secret>| value.clone().map(|Secret(value)| value).filter(|value| !value.trim().is_empty());
         let (secret, key) = match given(&self.supabase_jwt_secret) {
             Some(secret) => (secret, None),
             None => {
@@ -63,22 +81,44 @@ impl Supabase {
             }
         };
         let keys = Keys::new().with_secret(secret).map_err(|error| format!("--supabase-jwt-secret: {error}"))?;
-        let keys = self.with_jwks(keys)?;
-        let given_key = given(&self.supabase_anon_key);
-        let keys = match &given_key {
-            Some(key) => keys.with_api_key(key, "anon"),
-            None => keys,
+        let given_key = given(&self.supabase_anon_key).map(|key| key.trim().to_owned());
+        let others = self.with_api_keys(keys, given_key.as_deref().unwrap_or_default())?;
+        let keys = match &self.supabase_jwks {
+            Some(path) => with_jwks(others.clone(), path)?,
+            None => others.clone(),
         };
-        let key = given_key.or(key);
-        Ok(Some(Realtime { dialect: Dialect::new(keys), example: ClientExample { key } }))
+        let policy = policy_fn(|claims, _| if claims.role() == SERVICE_ROLE { Grants::ALL } else { Grants::NONE });
+        let dialect = Dialect::new(keys).with_policy(policy);
+        let jwks = self.supabase_jwks.clone().map(|path| JwksFile { path, others, in_use: dialect.keys() });
+        Ok(Some(Realtime { dialect, example: ClientExample { key: given_key.or(key) }, jwks }))
     }
 
-    fn with_jwks(&self, keys: Keys) -> Result<Keys, String> {
-        let Some(path) = &self.supabase_jwks else { return Ok(keys) };
-        let failed = |error: &dyn std::fmt::Display| format!("--supabase-jwks {}: {error}", path.display());
-        let jwks = files::read_text(path).map_err(|error| failed(&error))?;
-        keys.with_jwks(&jwks).map_err(|error| failed(&error))
+    /// Refuses keys that are swapped: the server prints the anonymous key, and every page has it.
+    fn with_api_keys(&self, keys: Keys, anon_key: &str) -> Result<Keys, &'static str> {
+        if anon_key.starts_with("sb_secret_") {
+            return Err(
+                "--supabase-anon-key: expected a publishable key, found a secret key; use --supabase-secret-key",
+            );
+        }
+        self.supabase_secret_key.iter().try_fold(keys.with_api_key(anon_key, "anon"), |keys, Secret(key)| {
+            if key.trim().starts_with("sb_publishable_") {
+                return Err(
+                    "--supabase-secret-key: expected a secret key, found a publishable key; use --supabase-anon-key",
+                );
+            }
+            Ok(keys.with_api_key(key, SERVICE_ROLE))
+        })
     }
+}
+
+fn with_jwks(keys: Keys, path: &Path) -> Result<Keys, String> {
+    let name = path.to_string_lossy();
+    if name.contains("\"kty\"") {
+        return Err("--supabase-jwks: expected the name of a file, found JSON; write it into a file".into());
+    }
+    let failed = |error: &dyn std::fmt::Display| format!("--supabase-jwks {name}: {error}");
+    let jwks = files::read_text(path).map_err(|error| failed(&error))?;
+    keys.with_jwks(&jwks).map_err(|error| failed(&error))
 }
 
 fn anon_key(secret: &str) -> Result<String, Box<dyn std::error::Error>> {
@@ -88,8 +128,21 @@ fn anon_key(secret: &str) -> Result<String, Box<dyn std::error::Error>> {
 }
 
 impl Realtime {
-    pub(crate) fn mount(self, endpoint: Endpoint) -> (Endpoint, Option<ClientExample>) {
-        (self.dialect.mount(endpoint), Some(self.example))
+    pub(crate) fn mount(self, endpoint: Endpoint) -> (Endpoint, Option<ClientExample>, Option<JwksFile>) {
+        (self.dialect.mount(endpoint), Some(self.example), self.jwks)
+    }
+}
+
+impl JwksFile {
+    /// Reads the file again, and logs the result.
+    pub(crate) fn reload(&self) {
+        match with_jwks(self.others.clone(), &self.path) {
+            Ok(keys) => {
+                self.in_use.replace(keys);
+                tracing::info!("reloaded the keys of --supabase-jwks");
+            }
+            Err(error) => tracing::error!(%error, "cannot reload the keys; the old ones stay"),
+        }
     }
 }
 

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use wingbeat::token::{Dated, MAX_TOKEN_BYTES, MaxAge, SignOptions, TokenError, Tokens, VerifyOptions};
 
 use crate::seconds::seconds;
+use crate::secret::Secret;
 use crate::{files, output};
 
 type Failure = Box<dyn std::error::Error>;
@@ -39,7 +40,7 @@ enum Command {
   1  the token could not be checked, for example without a secret
   2  the command line is wrong
   3  the token is invalid: it was changed, signed with another secret or salt,
-     or dated in the future
+     or dated more than 60 s in the future
   4  the token has expired
   5  no token was given")]
     Verify(Verify),
@@ -51,7 +52,7 @@ struct Key {
     /// The secret key base, at least 20 bytes; other users of this machine can see it in the process list [env:
     /// WINGBEAT_SECRET]
     #[arg(long, value_name = "SECRET", conflicts_with = "secret_file")]
-    secret: Option<String>,
+    secret: Option<Secret>,
     /// Reads the secret from a file, or with `-` from standard input, without line breaks at its end
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
@@ -88,14 +89,15 @@ struct Verify {
     /// Maximum age of the token [default: the age that was set when it was signed]
     #[arg(long, value_name = "SECONDS|infinity", value_parser = max_age, allow_negative_numbers = true)]
     max_age: Option<MaxAge>,
-    /// Allowed difference between the signer's clock and the clock of this machine
+    /// Allowed difference between the signer's clock and the clock of this machine; the signer's may always be 60 s
+    /// ahead
     #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = seconds)]
     leeway: Duration,
     /// Prints {"data": ..., "signed_at_ms": ..., "expires_at_ms": ...}, or {"error": ...}
     #[arg(long)]
     json: bool,
     /// The token; `-` reads it from standard input
-    token: Option<String>,
+    token: Option<Secret>,
 }
 
 impl Token {
@@ -111,7 +113,7 @@ impl Token {
 impl Key {
     fn tokens(&self) -> Result<Tokens, Failure> {
         let (source, secret) = match (&self.secret, &self.secret_file) {
-            (Some(secret), _) => ("--secret".to_owned(), secret.clone()),
+            (Some(Secret(secret)), _) => ("--secret".to_owned(), secret.clone()),
             (None, Some(path)) => (format!("--secret-file {}", path.display()), read(path)?),
             (None, None) => {
                 let secret = std::env::var("WINGBEAT_SECRET")
@@ -160,7 +162,8 @@ impl Sign {
 impl Verify {
     fn run(self) -> Result<ExitCode, Failure> {
         let tokens = self.key.tokens()?;
-        let token = self.token.map(|token| self.key.argument(token)).transpose()?.filter(|token| !token.is_empty());
+        let token =
+            self.token.map(|Secret(token)| self.key.argument(token)).transpose()?.filter(|token| !token.is_empty());
         let mut options = VerifyOptions::DEFAULT.with_leeway(self.leeway);
         options.max_age = self.max_age;
         match open(&tokens, &self.key.salt, token.as_deref(), options) {

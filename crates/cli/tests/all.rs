@@ -13,6 +13,8 @@ mod metrics;
 mod new;
 mod nodes;
 mod rolling;
+mod secrets;
 mod serve;
+mod supabase;
 mod support;
 mod token;

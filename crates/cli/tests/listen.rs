@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
-use std::process::{Child, ChildStderr, Command, Stdio};
+use std::process::{Child, ChildStderr, ChildStdout, Command, Stdio};
 use std::sync::Arc;
 
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -13,37 +13,39 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
 
 /// A running server, which is killed at the end of the test.
-struct Server {
+pub(crate) struct Server {
     child: Child,
     stderr: BufReader<ChildStderr>,
     /// The addresses that it has printed.
-    places: Vec<String>,
+    pub(crate) places: Vec<String>,
+    /// It stays open, because the server ends if it cannot print its other lines.
+    _stdout: BufReader<ChildStdout>,
 }
 
 impl Server {
-    fn start(places: usize, args: &[&str]) -> Self {
+    pub(crate) fn start(places: usize, args: &[&str]) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_wingbeat"));
         command.arg("serve").args(args).env_clear().env("WINGBEAT_SECRET", "a secret of the tests, long enough");
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary");
-        let stdout = BufReader::new(child.stdout.take().expect("piped"));
-        let lines = stdout.lines().take(places).map(|line| line.expect("text"));
+        let mut stdout = BufReader::new(child.stdout.take().expect("piped"));
+        let lines = stdout.by_ref().lines().take(places).map(|line| line.expect("text"));
         let place = |line: String| line.strip_prefix("listening on ").expect("a place").to_owned();
         let places = lines.map(place).collect();
         let stderr = BufReader::new(child.stderr.take().expect("piped"));
-        Self { child, stderr, places }
+        Self { child, stderr, places, _stdout: stdout }
     }
 
-    fn signal(&self, signal: &str) {
+    pub(crate) fn signal(&self, signal: &str) {
         assert!(Command::new("kill").args([signal, &self.child.id().to_string()]).status().expect("kill").success());
     }
 
-    /// Reads the log up to the next line that contains `what`.
-    fn expect_log(&mut self, what: &str) {
-        let mut line = String::new();
-        while !line.contains(what) {
-            line.clear();
-            assert!(self.stderr.read_line(&mut line).expect("text") > 0, "it ended before it said {what:?}");
+    /// Reads the log up to the next line that contains `what`, and returns these lines.
+    pub(crate) fn expect_log(&mut self, what: &str) -> String {
+        let mut lines = String::new();
+        while !lines.contains(what) {
+            assert!(self.stderr.read_line(&mut lines).expect("text") > 0, "it ended before it said {what:?}");
         }
+        lines
     }
 }
 
@@ -64,16 +66,16 @@ fn status(mut stream: impl Read + Write) -> std::io::Result<String> {
 }
 
 /// A temporary folder, which is deleted at the end of the test.
-struct Folder(PathBuf);
+pub(crate) struct Folder(PathBuf);
 
 impl Folder {
-    fn new(name: &str) -> Self {
+    pub(crate) fn new(name: &str) -> Self {
         let path = std::env::temp_dir().join(format!("wingbeat-cli-{name}-{}", std::process::id()));
         std::fs::create_dir_all(&path).expect("a folder");
         Self(path)
     }
 
-    fn path(&self, name: &str) -> String {
+    pub(crate) fn path(&self, name: &str) -> String {
         self.0.join(name).to_str().expect("text").to_owned()
     }
 }
@@ -119,8 +121,10 @@ fn sighup_reads_the_tls_files_again() {
     let (chain, key) = (folder.path("chain.pem"), folder.path("key.pem"));
     let renew = || {
         let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
-        std::fs::write(&chain, own.cert.pem()).expect("a file");
-        std::fs::write(&key, own.signing_key.serialize_pem()).expect("a file");
+        // As Windows PowerShell 5 saves a file, and as an environment variable holds one.
+        let utf16: Vec<_> = format!("\u{FEFF}{}", own.cert.pem()).encode_utf16().flat_map(u16::to_le_bytes).collect();
+        std::fs::write(&chain, utf16).expect("a file");
+        std::fs::write(&key, format!("{:?}", own.signing_key.serialize_pem())).expect("a file");
         own.cert.der().clone()
     };
     let first = renew();

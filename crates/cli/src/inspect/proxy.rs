@@ -1,7 +1,7 @@
 //! Runs the proxy between clients and a server, and shows the frames that pass.
 
 use wingbeat::inspector::faults::Faults;
-use wingbeat::inspector::proxy::{Proxy, ProxyOptions, Target};
+use wingbeat::inspector::proxy::{InvalidTarget, Proxy, ProxyOptions, Target};
 use wingbeat::inspector::{Follower, Inspector, Recorder, RecorderOptions};
 
 use super::lines::Printer;
@@ -16,7 +16,7 @@ const ENTRIES_AT_ONCE: usize = 1_000;
 impl Inspect {
     /// Runs the proxy until Ctrl-C, or until standard output has no reader.
     pub(super) async fn run_proxy(&self) -> Result<(), Failure> {
-        let target: Target = self.what.parse().map_err(|error| Failure::usage(format!("{}: {error}", self.what)))?;
+        let target: Target = self.what.parse().map_err(|error: InvalidTarget| Failure::usage(error.to_string()))?;
         let connect = self.connection_args.options(&self.what)?;
         let faults = Faults::new(self.faults.rules()?);
         let mut options = ProxyOptions::default()
@@ -33,7 +33,7 @@ impl Inspect {
         let mut follower = recorder.follow();
         let proxy = Proxy::bind(self.listen, target.clone(), recorder.clone(), options).await;
         let proxy = proxy.map_err(|error| Failure::input(format!("cannot listen at {}: {error}", self.listen)))?;
-        output::remark(format_args!("http://{0} and ws://{0} lead to {target}", proxy.local_addr()));
+        output::remark(format_args!("http://{0} and ws://{0} lead to {target:?}", proxy.local_addr()));
         let inspector = || Inspector::of_proxy(recorder.clone(), faults.clone()).with_title(&self.what);
         let _page = self.show.wants_page().then(|| page::serve(inspector, self.show.page)).transpose()?;
         let serve = proxy.serve_until(async { drop(tokio::signal::ctrl_c().await) });

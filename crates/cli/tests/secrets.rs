@@ -1,0 +1,147 @@
+//! Gives the program a marked secret in every place that takes one, and in places where users put one by mistake. No
+//! error, help text or log line may show it.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+
+use wingbeat_engine::testing::Server;
+
+use crate::listen::Folder;
+use crate::support::{Ended, wingbeat};
+
+/// It is base64, so that it can be the content of a key.
+const MARKER: &str = "MarkedSecret0MarkedSecret0Marked";
+
+#[track_caller]
+fn assert_hidden(ended: &Ended, case: &str) {
+    let said = format!("{}{}", ended.stdout, ended.stderr);
+    let as_numbers = format!("{:?}", &MARKER.as_bytes()[..6]);
+    assert!(!said.to_lowercase().contains("markedsecret"), "{case}: {said}");
+    assert!(!said.contains(as_numbers.trim_matches(['[', ']'])), "{case}: {said}");
+}
+
+#[test]
+fn no_error_repeats_a_secret_of_the_command_line_or_a_file() {
+    let folder = Folder::new("secrets");
+    let pem = format!("-----BEGIN PRIVATE KEY-----\n{MARKER}\n-----END PRIVATE KEY-----");
+    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
+    for (name, content) in [
+        ("cert", own.cert.pem()),
+        ("cut", format!("-----BEGIN PRIVATE KEY-----\\n{MARKER}\\n")),
+        ("label", format!("-----BEGIN PRIVATE KEY {MARKER} -----END PRIVATE KEY-----")),
+        ("string", format!("\"{MARKER}\"")),
+        ("keys", format!(r#"{{"keys":"{MARKER}"}}"#)),
+        (
+            "key",
+            format!(r#"{{"keys":["{MARKER}",{{"kty":"oct","key_ops":"{MARKER}"}},{{"kty":"oct","k":"{MARKER}!"}}]}}"#),
+        ),
+    ] {
+        std::fs::write(folder.path(name), content).expect("a file");
+    }
+    // `$` is the secret, `PEM` the text of a key, and `~` a space within an argument.
+    for (line, expected) in [
+        ("serve --tls-cert cert --tls-key cut", "a BEGIN line without its END line"),
+        ("serve --tls-cert cert --tls-key label", "no private key"),
+        ("serve --tls-cert cut --tls-key cut", "no certificate"),
+        ("serve --tls-cert cert --tls-key=PEM", "in place of a file name"),
+        ("serve --tls-cert cert --tls-key PEM", "unexpected argument '***'"),
+        ("serve --inspect $", "unexpected argument '***'"),
+        ("serve --supabase=$", "unexpected value '***'"),
+        ("serve --supabase-secret=$", "unexpected argument '--supabase-secret'"),
+        ("serve --supabase-jwt-secrets", "unexpected argument '--supabase-jwt-secrets'"),
+        ("$", "'***'"),
+        ("serve --supabase --supabase-jwks string", "found a string"),
+        ("serve --supabase --supabase-jwks keys", "without a list"),
+        ("serve --supabase --supabase-jwks key", "not a set of keys"),
+        (r#"serve --supabase --supabase-jwks {"kty":"oct","k":"$"}"#, "expected the name of a file"),
+        ("serve --supabase --supabase-anon-key sb_secret_$", "found a secret key"),
+        ("serve --supabase --supabase-secret-key sb_publishable_$", "found a publishable key"),
+        ("serve --nats nats://shop:$@127.0.0.1:port", "expected URLs"),
+        ("serve --redis redis://:$/x@127.0.0.1", "percent-encode"),
+        ("serve --redis rediss://127.0.0.1:1 --broker-ca=PEM", "in place of a file name"),
+        ("connect ws://127.0.0.1:1 --cert cert --key cut", "--key cut: expected a private key"),
+        ("connect ws://127.0.0.1:1 --cert cert --key=PEM", "in place of a file name"),
+        ("connect ws://127.0.0.1:1 -H Authorization~Bearer~$", "expected a name and a value"),
+        ("connect ws://127.0.0.1:1 -H Authorization~$:password", "expected a header name"),
+        ("connect ws://127.0.0.1:1 -H Authorization:~$\n$", "the value of authorization"),
+        ("connect ws://127.0.0.1:1 -H Authorization: Bearer $", "unexpected argument"),
+        ("connect ws://127.0.0.1:1 --proxy ftp://ada:$@127.0.0.1:1", "invalid value '***'"),
+        ("inspect ws://ada:$@127.0.0.1:1", "user information"),
+        ("token verify --secret $ $ $", "unexpected argument '***'"),
+        ("token verify --secret $ $", "token is invalid"),
+    ] {
+        let expand = |word: &str| word.replace('~', " ").replace('$', MARKER).replace("PEM", &pem);
+        let words: Vec<_> = line.split(' ').map(expand).collect();
+        let ended = Ended::of(wingbeat(&[]).args(words).current_dir(folder.path("")).spawn().expect("the binary"));
+        assert!(ended.status != Some(0) && ended.stderr.contains(expected), "{line}: {ended:?}");
+        assert_hidden(&ended, line);
+    }
+}
+
+#[test]
+fn the_help_shows_no_secret_of_the_environment() {
+    let ours = ["SECRET", "NATS", "REDIS", "BROKER_CA", "NATS_CREDENTIALS"].map(|name| format!("WINGBEAT_{name}"));
+    let supabase = ["JWT_SECRET", "ANON_KEY", "SECRET_KEY"].map(|name| format!("SUPABASE_{name}"));
+    for args in [&["--help"][..], &["serve", "--help"], &["token", "verify", "--help"]] {
+        let variables = ours.iter().chain(&supabase).map(|name| (name, MARKER));
+        let ended = Ended::of(wingbeat(args).envs(variables).spawn().expect("the binary"));
+        assert!(ended.stdout.contains("Usage"), "{ended:?}");
+        assert_hidden(&ended, "--help");
+    }
+}
+
+/// Starts a server that logs everything, sends it the requests, and returns its log.
+fn log_of(args: &[&str], requests: &[String]) -> Ended {
+    let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0"]);
+    command.args(args).env("RUST_LOG", "trace").env("WINGBEAT_SECRET", MARKER);
+    let mut child = command.spawn().expect("the binary");
+    let mut stderr = child.stderr.take().expect("piped");
+    let log = std::thread::spawn(move || std::io::read_to_string(&mut stderr).expect("text"));
+    let mut line = String::new();
+    BufReader::new(child.stdout.as_mut().expect("piped")).read_line(&mut line).expect("text");
+    for request in requests {
+        let address = line.trim_end().strip_prefix("listening on http://").expect("an address");
+        let mut stream = TcpStream::connect(address).expect("it listens");
+        stream.write_all(request.as_bytes()).expect("it reads");
+        stream.read_exact(&mut [0; 12]).expect("an answer");
+    }
+    child.kill().expect("it runs");
+    Ended { stderr: log.join().expect("the log"), ..Ended::of(child) }
+}
+
+#[test]
+fn the_log_shows_no_secret_of_a_request() {
+    let headers = format!(
+        "host: localhost\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
+         sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\nsec-websocket-protocol: {MARKER}\r\ncookie: a={MARKER}\r\n\
+         authorization: Bearer {MARKER}\r\nx-original-uri: /?token={MARKER}\r\n\r\n"
+    );
+    let requests = [
+        "GET /socket/websocket?vsn=2.0.0&token=$",
+        "GET /socket/longpoll?vsn=2.0.0&token=$",
+        "GET /realtime/v1/websocket?apikey=$",
+        "GET /realtime/v1/websocket?apikey=sb_secret_$",
+        "POST /realtime/v1/api/broadcast?apikey=$",
+    ];
+    let requests = requests.map(|start| format!("{} HTTP/1.1\r\n{headers}", start.replace('$', MARKER)));
+    let secret_key = format!("sb_secret_{MARKER}");
+    let ended =
+        log_of(&["--supabase", "--supabase-jwt-secret", MARKER, "--supabase-secret-key", &secret_key], &requests);
+    assert!(ended.stderr.contains("CONNECTED TO") && ended.stderr.contains("a handshake was refused"), "{ended:?}");
+    assert_hidden(&ended, "requests");
+}
+
+#[test]
+fn the_log_shows_no_password_of_a_broker() {
+    // A Redis without HELLO repeats the arguments of that command.
+    for (option, server) in [
+        ("--nats", Server::nats("authorization { token: another }")),
+        ("--redis", Server::redis("requirepass another")),
+        ("--redis", Server::redis("rename-command HELLO \"\"")),
+    ] {
+        let Some(server) = server else { continue };
+        let ended = log_of(&[option, &server.url().replace("://", &format!("://default:{MARKER}@"))], &[]);
+        assert!(ended.stderr.contains("refuses this node"), "{ended:?}");
+        assert_hidden(&ended, option);
+    }
+}
