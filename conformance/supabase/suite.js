@@ -131,9 +131,17 @@ function broadcasting(run) {
     const told = next(channel, "system", {});
     await subscribe(channel);
     channel.send({ type: "broadcast", event: "e", payload: { text: "x".repeat(300_000) } });
-    assert.deepEqual(await told, { extension: "broadcast", status: "error", message: "payload_size_exceeded", channel: "large" });
+    assert.deepEqual(await told, {
+      extension: "broadcast",
+      status: survivable(run),
+      message: "payload_size_exceeded",
+      channel: "large",
+    });
   });
 }
+
+/** The status of an error after which the channel continues. Only clients of protocol 2 can read bytes. */
+const survivable = (run) => (run.can.bytes ? "error" : "warning");
 
 function bytes(run) {
   if (!run.can.bytes) return;
@@ -398,9 +406,7 @@ function changes(run) {
     const seen = next(channel, "presence", { event: "join" });
     assert.deepEqual(await subscribe(channel), subscribed);
     const { message, ...rest } = await told;
-    // Only clients of protocol 2 can read bytes.
-    const status = run.can.bytes ? "error" : "warning";
-    assert.deepEqual(rest, { extension: "postgres_changes", status, channel: "changes" });
+    assert.deepEqual(rest, { extension: "postgres_changes", status: survivable(run), channel: "changes" });
     assert.match(message, /postgres_changes is not supported/);
     assert.equal(await channel.send({ type: "broadcast", event: "e", payload: {} }), "ok");
     assert.equal(await channel.track({}), "ok");

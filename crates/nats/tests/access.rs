@@ -70,6 +70,8 @@ async fn pem_in_one_line_is_read_and_read_again_after_a_renewal() {
     assert!(node.adapter.is_connected());
     server.kill();
     eventually("the node notices", async || (!node.adapter.is_connected()).then_some(())).await;
+    // The node begins its next attempt within 250 ms, and reports nothing of it. The renewal must come after that.
+    tokio::time::sleep(Duration::from_millis(500)).await;
     renew_in_one_line(&folder);
     server.start();
     eventually("the node has the new certificate", async || node.adapter.is_connected().then_some(())).await;
