@@ -18,6 +18,7 @@ mod output;
 mod page;
 mod record;
 mod seconds;
+mod secret;
 mod serve;
 mod supabase;
 mod system;
@@ -59,7 +60,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli = Cli::try_parse().unwrap_or_else(|error| secret::mask(error).exit());
     // If this fails, the default stays, and the server warns when it gets near it.
     let _ = wingbeat::transport::raise_open_files_limit();
     let outcome = match cli.command.unwrap_or(Command::Serve(cli.serve)) {

@@ -12,3 +12,6 @@ mod gossip;
 mod old_names;
 #[cfg(all(unix, feature = "axum", feature = "log"))]
 mod process;
+#[cfg(all(feature = "client", feature = "inspector", feature = "nats", feature = "redis"))]
+#[cfg(all(feature = "supabase", feature = "testing"))]
+mod secrets;
