@@ -22,7 +22,7 @@ use crate::inbox::{Command, Inbox, Responder};
 use crate::listeners::{ChannelListeners, SocketListener};
 use crate::options::{ClientSocketOptions, Transport};
 use crate::param_source::ParamSource;
-use crate::session::{Action, ChannelId, Fallback, OutgoingMessage, Policy, Session};
+use crate::session::{Action, ChannelId, Fallback, MIN_GRACE, OutgoingMessage, Policy, Session};
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
 use crate::system::{BoxFuture, Instant, Timer, now, random_seed};
 
@@ -75,6 +75,7 @@ impl Driver {
             reconnects_after_normal_close: options.reconnects_after_normal_close,
             rejoin: options.rejoin.clone(),
             max_buffered_pushes: options.max_buffered_pushes,
+            min_grace: MIN_GRACE,
         };
         let by_long_poll = options.transport == Transport::LongPoll;
         let fallback = options.long_poll_fallback.filter(|_| !by_long_poll);

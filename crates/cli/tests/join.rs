@@ -2,11 +2,14 @@
 //! kind of end.
 
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::Command;
+use std::time::Duration;
 
 use crate::support::reference::Reference;
 use crate::support::screen::Screen;
-use crate::support::{Ended, run, wingbeat};
+use crate::support::{Ended, Peer, listen, run, wingbeat};
 use serde_json::{Value, json};
+use wingbeat::websocket::Received;
 
 /// The lines without their times, sorted, because replies and events can arrive in any order.
 fn sorted(stdout: &str) -> Vec<String> {
@@ -222,4 +225,34 @@ fn a_topic_without_a_history_is_reported() {
     assert!(ended.status == Some(0) && ended.stderr.contains("keeps no history"), "{ended:?}");
     let ended = run(&["join", &server.url("/socket"), "log:1", "--last", "2", "--params", "[]"], b"");
     assert!(ended.status == Some(2) && ended.stderr.contains("must be a JSON object"), "{ended:?}");
+}
+
+/// After SIGCONT, the timers fire before the program knows that its socket is readable.
+#[test]
+fn replies_that_arrive_while_the_program_is_stopped_are_in_time() {
+    for stopped_at in ["phx_join", "phx_leave"] {
+        let (listener, url) = listen();
+        let mut child = wingbeat(&["join", &url, "room:1", "--timeout", "1"]).spawn().expect("the binary");
+        child.stdin.take().expect("piped").write_all(b"say\n").expect("room");
+        let id = child.id().to_string();
+        let signal = |name: &str| assert!(Command::new("kill").args([name, &id]).status().expect("kill").success());
+        let mut peer = Peer::accept_on(&listener);
+        while let Some(Received::Text(text)) = peer.recv() {
+            let [join_ref, message_ref, topic, event, _]: [Value; 5] = serde_json::from_str(&text).expect("a message");
+            let reply = json!([join_ref, message_ref, topic, "phx_reply", { "status": "ok", "response": {} }]);
+            if event == stopped_at {
+                signal("-STOP");
+            }
+            peer.send_text(&reply.to_string());
+            if event == stopped_at {
+                // The timeout must pass, which no event shows.
+                std::thread::sleep(Duration::from_millis(1_500));
+                signal("-CONT");
+            }
+        }
+        drop(peer);
+        let ended = Ended::of(child);
+        assert_eq!((ended.status, &*ended.stderr), (Some(0), ""), "{stopped_at}");
+        assert_eq!(sorted(&ended.stdout), ["phx_join ok {} T", "say ok {} T"]);
+    }
 }

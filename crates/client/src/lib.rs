@@ -33,6 +33,8 @@ pub mod callback;
 pub mod connection;
 mod dial;
 mod error;
+#[doc(hidden)]
+pub mod grace;
 mod headers;
 mod random;
 #[doc(hidden)]

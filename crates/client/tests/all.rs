@@ -5,5 +5,6 @@ mod callback;
 mod closing;
 mod connection;
 mod hostile;
+mod pauses;
 mod support;
 mod websocket;

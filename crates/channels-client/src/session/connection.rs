@@ -121,14 +121,14 @@ impl<A> Session<A> {
         self.heartbeat = self.timers.set(now, self.policy.heartbeat_interval, Deadline::Heartbeat);
     }
 
-    /// Call this when messages have arrived.
+    /// Call this when input has arrived, even if it is only part of a message.
     pub(crate) fn note_heard(&mut self) {
-        self.has_heard = true;
+        (self.has_heard, self.has_heard_in_trial) = (true, true);
     }
 
     pub(super) fn handle_heartbeat_due(&mut self, now: Instant) {
         self.has_heard = false;
-        self.heartbeat = self.timers.set(now, self.policy.heartbeat_timeout, Deadline::HeartbeatOverdue);
+        self.heartbeat = self.timers.set_timeout(now, self.policy.heartbeat_timeout, Deadline::HeartbeatOverdue);
         self.send_heartbeat(Purpose::Heartbeat);
     }
 
@@ -163,10 +163,19 @@ impl<A> Session<A> {
         }));
     }
 
+    pub(super) fn handle_trial_overdue(&mut self, now: Instant) {
+        // On a slow link the reply waits behind other messages.
+        if self.has_heard_in_trial {
+            return self.await_trial(now);
+        }
+        self.hang_up(CloseCode::GOING_AWAY, "", now);
+    }
+
     fn await_trial(&mut self, now: Instant) {
+        self.has_heard_in_trial = false;
         self.timers.cancel(&mut self.trial);
         if let Some(fallback) = &self.fallback {
-            self.trial = self.timers.set(now, fallback.time_limit(), Deadline::TrialOverdue);
+            self.trial = self.timers.set_timeout(now, fallback.time_limit(), Deadline::TrialOverdue);
         }
     }
 

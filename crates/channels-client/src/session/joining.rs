@@ -79,7 +79,7 @@ impl<A> Session<A> {
         }
         self.set_state(channel, ChannelState::Leaving);
         let message_ref = self.send_leave(channel);
-        let overdue = self.timers.set(now, timeout, Deadline::Overdue(message_ref));
+        let overdue = self.timers.set_timeout(now, timeout, Deadline::Overdue(message_ref));
         let pending = PendingMessage { channel: Some(channel), purpose: Purpose::Leave, unsent: None, overdue };
         self.messages.insert(message_ref, pending);
     }
@@ -233,7 +233,7 @@ impl<A> Session<A> {
             self.messages.remove(&join_ref);
         }
         self.timers.cancel(&mut record.overdue);
-        record.overdue = self.timers.set(now, timeout, Deadline::JoinOverdue(channel));
+        record.overdue = self.timers.set_timeout(now, timeout, Deadline::JoinOverdue(channel));
         // The server allows one channel per topic and socket, so an older channel leaves.
         if let Some(older) = self.topics.insert(topic, channel)
             && older != channel

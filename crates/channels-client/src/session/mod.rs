@@ -28,6 +28,7 @@ use wingbeat_websocket::CloseCode;
 use self::cursor::HistoryCursor;
 pub(crate) use self::fallback::Fallback;
 pub use self::fallback::FallbackMemory;
+pub(crate) use self::timers::MIN_GRACE;
 use self::timers::{Timer, Timers};
 use crate::delays::{Delays, Random};
 use crate::error::{ChannelError, PushError};
@@ -48,6 +49,8 @@ pub(crate) struct Policy {
     pub(crate) reconnects_after_normal_close: bool,
     pub(crate) rejoin: Delays,
     pub(crate) max_buffered_pushes: usize,
+    /// The shortest grace period after a timeout; see `timers`.
+    pub(crate) min_grace: Duration,
 }
 
 /// What the driver must do, in this order. `A` is the receiver of a reply.
@@ -121,6 +124,8 @@ pub(crate) struct Session<A> {
     has_heard: bool,
     /// When a new WebSocket must have opened, and then answered; see [`Fallback`].
     trial: Option<Timer>,
+    /// Whether anything has arrived since `trial` was set.
+    has_heard_in_trial: bool,
     channels: BTreeMap<ChannelId, ChannelRecord<A>>,
     /// The channel that receives the events of a topic: the one that joined last.
     topics: BTreeMap<Topic, ChannelId>,
@@ -207,6 +212,7 @@ enum Deadline {
 impl<A> Session<A> {
     pub(crate) fn new(policy: Policy, seed: u64, by_long_poll: bool, fallback: Option<Fallback>) -> Self {
         Self {
+            timers: Timers::new(policy.min_grace),
             policy,
             random: Random::new(seed),
             refs: 0,
@@ -218,10 +224,10 @@ impl<A> Session<A> {
             heartbeat: None,
             has_heard: false,
             trial: None,
+            has_heard_in_trial: false,
             channels: BTreeMap::new(),
             topics: BTreeMap::new(),
             messages: BTreeMap::new(),
-            timers: Timers::default(),
             actions: VecDeque::new(),
         }
     }
@@ -247,7 +253,7 @@ impl<A> Session<A> {
                 Deadline::Reconnect => self.handle_reconnect(now),
                 Deadline::Heartbeat => self.handle_heartbeat_due(now),
                 Deadline::HeartbeatOverdue => self.handle_heartbeat_overdue(now),
-                Deadline::TrialOverdue => self.hang_up(CloseCode::GOING_AWAY, "", now),
+                Deadline::TrialOverdue => self.handle_trial_overdue(now),
                 Deadline::Rejoin(channel) => self.handle_rejoin(channel, now),
                 Deadline::JoinOverdue(channel) => self.handle_join_overdue(channel, now),
                 Deadline::Overdue(message_ref) => self.settle(message_ref, Err(PushError::Timeout), now),

@@ -34,7 +34,7 @@ impl<A> Session<A> {
             channel: Some(channel),
             purpose: Purpose::Push(answer),
             unsent: Some((message.event, message.payload)),
-            overdue: self.timers.set(now, message.timeout, Deadline::Overdue(message_ref)),
+            overdue: self.timers.set_timeout(now, message.timeout, Deadline::Overdue(message_ref)),
         };
         self.messages.insert(message_ref, pending);
         if is_sent_now {

@@ -1,9 +1,22 @@
 //! A queue of deadlines. It has no clock; the caller passes the time.
+//!
+//! A process can stand still: after SIGSTOP, in a frozen page, or while a callback blocks. Then its timers fire before
+//! it has read what arrived meanwhile, and a message may not be written yet. So a grace period follows each timeout, as
+//! long as the process was late. `grace.rs` of `wingbeat-client` has the same rule.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::system::Instant;
+
+/// Enough for the runtime to poll its sockets, and for the tasks between a socket and the session to run.
+pub(crate) const MIN_GRACE: Duration = Duration::from_millis(10);
+/// Enough for a round trip, if the message was only written after the pause.
+const MAX_GRACE: Duration = Duration::from_secs(5);
+/// A grace period that ends this late was interrupted by another pause, and another one follows.
+const PAUSE: Duration = Duration::from_millis(100);
+/// A process that is always late must still detect a dead server.
+const MAX_PERIODS: u8 = 3;
 
 /// Identifies a deadline, to cancel it.
 pub(super) type Timer = (Instant, u64);
@@ -11,49 +24,135 @@ pub(super) type Timer = (Instant, u64);
 /// All deadlines in order, each with the value to return when it is due.
 #[derive(Debug)]
 pub(super) struct Timers<T> {
-    waiting: BTreeMap<Timer, T>,
+    /// Deadlines at which the client acts.
+    delays: BTreeMap<Timer, T>,
+    /// Deadlines at which the client stops waiting for the server.
+    timeouts: BTreeMap<Timer, T>,
     /// How many deadlines were added. Tells apart deadlines at the same time.
     added: u64,
+    min_grace: Duration,
+    /// The latest grace period.
+    grace: Option<Grace>,
 }
 
-impl<T> Default for Timers<T> {
-    fn default() -> Self {
-        Self { waiting: BTreeMap::new(), added: 0 }
-    }
+/// The grace period of all timeouts that had passed when it began.
+#[derive(Clone, Copy, Debug)]
+struct Grace {
+    begin: Instant,
+    end: Instant,
+    number: u8,
 }
 
 impl<T> Timers<T> {
+    pub(super) const fn new(min_grace: Duration) -> Self {
+        Self { delays: BTreeMap::new(), timeouts: BTreeMap::new(), added: 0, min_grace, grace: None }
+    }
+
     /// Adds a deadline `wait` after `now`. Of two deadlines at the same time, the one that was added first is due first.
     /// Returns `None` if the deadline is too far away for an `Instant`: it is never due. Applications write
     /// [`Duration::MAX`] for that.
     pub(super) fn set(&mut self, now: Instant, wait: Duration, what: T) -> Option<Timer> {
-        let at = now.checked_add(wait)?;
-        self.added += 1;
-        let timer = (at, self.added);
-        self.waiting.insert(timer, what);
+        let timer = self.new_timer(now, wait)?;
+        self.delays.insert(timer, what);
         Some(timer)
+    }
+
+    /// The same as [`set`](Self::set), with a grace period after the deadline.
+    pub(super) fn set_timeout(&mut self, now: Instant, wait: Duration, what: T) -> Option<Timer> {
+        let timer = self.new_timer(now, wait)?;
+        self.timeouts.insert(timer, what);
+        Some(timer)
+    }
+
+    fn new_timer(&mut self, now: Instant, wait: Duration) -> Option<Timer> {
+        self.added += 1;
+        Some((now.checked_add(wait)?, self.added))
     }
 
     /// Cancels the deadline, if there is one.
     pub(super) fn cancel(&mut self, timer: &mut Option<Timer>) {
-        if let Some(timer) = timer.take() {
-            self.waiting.remove(&timer);
+        if let Some(timer) = timer.take()
+            && self.timeouts.remove(&timer).is_none()
+        {
+            self.delays.remove(&timer);
         }
     }
 
     pub(super) fn next(&self) -> Option<Instant> {
-        self.waiting.first_key_value().map(|((at, _), _)| *at)
+        let delay = self.delays.keys().next().copied();
+        delay.into_iter().chain(self.next_timeout()).min().map(|(at, _)| at)
+    }
+
+    /// The first timeout, delayed until the end of the latest grace period.
+    fn next_timeout(&self) -> Option<Timer> {
+        let (at, added) = *self.timeouts.keys().next()?;
+        Some((self.grace.map_or(at, |grace| grace.end.max(at)), added))
     }
 
     /// Returns one value that is due at `now`. Call it again for the next one, because handling the first may cancel
     /// others.
     pub(super) fn take_due(&mut self, now: Instant) -> Option<T> {
-        let first = self.waiting.first_entry()?;
-        (first.key().0 <= now).then(|| first.remove())
+        self.begin_grace(now);
+        let timeout = self.next_timeout().filter(|(at, _)| *at <= now);
+        match self.delays.first_entry().filter(|delay| delay.key().0 <= now) {
+            Some(delay) if timeout.is_none_or(|timeout| *delay.key() < timeout) => Some(delay.remove()),
+            _ => timeout.and_then(|_| self.timeouts.pop_first()).map(|(_, what)| what),
+        }
+    }
+
+    /// Begins a grace period if the first timeout is due and needs one.
+    fn begin_grace(&mut self, now: Instant) {
+        let Some(late) = self.next_timeout().and_then(|(at, _)| now.checked_duration_since(at)) else { return };
+        let covers_first = |grace: &Grace| self.timeouts.keys().next().is_some_and(|(at, _)| *at <= grace.begin);
+        let number = self.grace.filter(covers_first).map_or(0, |grace| grace.number);
+        if number == 0 || (number < MAX_PERIODS && late >= PAUSE) {
+            self.grace =
+                Some(Grace { begin: now, end: now + late.clamp(self.min_grace, MAX_GRACE), number: number + 1 });
+        }
     }
 
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
-        self.waiting.len()
+        self.delays.len() + self.timeouts.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    #[test]
+    fn a_timeout_waits_as_long_as_the_process_was_late_and_a_delay_does_not() {
+        // How late each wake-up is, and the periods that follow.
+        for (lates, periods) in [
+            (&[0, 0][..], &[10][..]),
+            (&[700, 2], &[700]),
+            (&[60_000, 99], &[5_000]),
+            (&[1, 3_000, 1], &[10, 3_000]),
+            (&[200, 200, 200, 200], &[200, 200, 200]),
+        ] {
+            let (mut timers, begin) = (Timers::new(MIN_GRACE), Instant::now());
+            timers.set_timeout(begin, MS, "timeout");
+            timers.set(begin, MS, "delay");
+            for (index, late) in lates.iter().enumerate() {
+                let now = timers.next().unwrap() + MS * *late;
+                if index == 0 {
+                    assert_eq!(timers.take_due(now), Some("delay"));
+                }
+                let period = periods.get(index).map(|period| now + MS * *period);
+                assert_eq!((timers.take_due(now), timers.next()), (period.is_none().then_some("timeout"), period));
+            }
+        }
+    }
+
+    #[test]
+    fn a_grace_period_does_not_count_as_lateness_of_later_timeouts() {
+        let (mut timers, begin) = (Timers::new(MIN_GRACE), Instant::now());
+        timers.set_timeout(begin, MS * 1_000, "first");
+        timers.set_timeout(begin, MS * 3_100, "second");
+        let due = [3_000, 5_000, 5_000, 5_010].map(|millis| timers.take_due(begin + MS * millis));
+        assert_eq!(due, [None, Some("first"), None, Some("second")]);
     }
 }

@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::time::{interval, sleep_until};
+use tokio::time::interval;
+use wingbeat::client::grace::{Grace, timeout};
 use wingbeat::client::{CloseCode, WebSocket};
 
 use super::measurements::{Measurements, lock};
@@ -42,7 +43,7 @@ impl Connection {
     pub(super) async fn open(mut socket: WebSocket, mut protocol: Protocol) -> Result<Self, Failure> {
         if let Some(join) = protocol.join() {
             socket.feed(join).map_err(|error| Failure::input(format!("cannot join: {error}")))?;
-            let incoming = tokio::time::timeout(TIMEOUT, answer(&mut socket, &mut protocol)).await;
+            let incoming = timeout(TIMEOUT, answer(&mut socket, &mut protocol)).await;
             match incoming.map_err(|_| Failure::refused("the server did not answer the join"))? {
                 Some(Incoming::Answer(_)) => {}
                 Some(_) => return Err(Failure::refused("the server refused the join")),
@@ -61,7 +62,7 @@ impl Connection {
         if let Trigger::Answered { .. } = trigger {
             self.send(Instant::now(), &measurements);
         }
-        let mut is_sending = true;
+        let (mut is_sending, mut silence) = (true, Grace::default());
         while is_sending || !self.waiting.is_empty() {
             let give_up = (self.active + TIMEOUT).into();
             tokio::select! {
@@ -88,7 +89,7 @@ impl Connection {
                     // If the connection is closed, `ready` above reports it.
                     let _ = self.socket.feed(message);
                 },
-                () = sleep_until(give_up), if !is_sending || matches!(trigger, Trigger::Answered { .. }) => break,
+                () = silence.until(Some(give_up)), if !is_sending || matches!(trigger, Trigger::Answered { .. }) => break,
             }
         }
         lock(&measurements).missing += self.waiting.iter().flatten().count() as u64;

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use wingbeat::client::grace::Grace;
 use wingbeat::client::{
     ClientSendError, CloseCode, CloseFrame, EndCause, Message, Progress, Received, WebSocket, WebSocketEnd,
 };
@@ -125,6 +126,7 @@ impl Session {
     pub(super) async fn run(&mut self, socket: &mut WebSocket) -> Result<(), Failure> {
         (self.sent_code, self.is_closed, self.is_accepted) = (None, false, false);
         let max_waiting_bytes = if self.pipe.sends_one_by_one { 1 } else { MAX_WAITING_BYTES };
+        let mut linger = Grace::default();
         loop {
             self.print_received(socket)?;
             if !self.is_closed
@@ -142,7 +144,7 @@ impl Session {
                     Progress::Written | Progress::Received => {}
                 },
                 input = self.console.next(has_room) => self.handle_input(input?, socket)?,
-                () = until(self.phase.deadline()) => self.close(socket, Phase::Closed, CloseCode::NORMAL, "")?,
+                () = linger.until(self.phase.deadline()) => self.close(socket, Phase::Closed, CloseCode::NORMAL, "")?,
             }
         }
     }

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use wingbeat::channels_client::{
     Channel, ChannelState, EventError, Events, Meta, Payload, Presence, Presences, PushError, RawEvent, Socket,
 };
+use wingbeat::client::grace::Grace;
 
 use super::Join;
 use super::flow::FlowControl;
@@ -22,7 +23,6 @@ use super::status::{StatusChange, refusal, subscribe};
 use super::transcript::{Entry, Transcript};
 use crate::console::{Console, Input, readable};
 use crate::exit::Failure;
-use crate::seconds::until;
 
 /// Maximum number of presences in the prompt, and of characters of each name.
 const MAX_NAMES: usize = 4;
@@ -120,6 +120,7 @@ impl Session {
         status: &mut Receiver<StatusChange>,
     ) -> Result<(), Failure> {
         let mut leaving_at = None;
+        let (mut silence, mut linger) = (Grace::default(), Grace::default());
         loop {
             self.console.flush()?;
             // Pushes while the channel is lost would expire, so input waits until it is joined again.
@@ -133,11 +134,11 @@ impl Session {
                 Some(status) = status.recv() => self.handle_status(status)?,
                 Some(answered) = self.pending.join_next() => self.handle_answer(answered.ok())?,
                 input = self.console.next(has_room) => self.handle_input(input?, socket, channel)?,
-                () = until(self.flow.silent_at()) => {
+                () = silence.until(self.flow.silent_at()) => {
                     self.flow.handle_silence();
                     Next::Stay
                 }
-                () = until(leaving_at) => Next::Leave,
+                () = linger.until(leaving_at) => Next::Leave,
             };
             match next {
                 Next::Stay if self.console.has_reader() => {}
@@ -191,6 +192,7 @@ impl Session {
     async fn leave(&mut self, channel: &Channel, status: &mut Receiver<StatusChange>) -> Result<(), Failure> {
         let mut leaving = channel.leave();
         let (mut has_left, mut is_unanswered, mut heard) = (false, false, Instant::now());
+        let mut silence = Grace::default();
         while !has_left || !self.pending.is_empty() {
             tokio::select! {
                 biased;
@@ -204,7 +206,7 @@ impl Session {
                 input = self.console.next(false) => if input? == Input::Interrupted {
                     return Err(Failure::interrupted());
                 },
-                () = until(heard.checked_add(self.timeout)) => return Err(Failure::lost(format!(
+                () = silence.until(heard.checked_add(self.timeout)) => return Err(Failure::lost(format!(
                     "the server has answered nothing for {:?}, and answers may be missing; --timeout SECONDS waits longer",
                     self.timeout
                 ))),

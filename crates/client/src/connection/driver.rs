@@ -15,6 +15,7 @@ use super::http1::{self, Http1Session};
 use super::http2::{self, Http2Session};
 use super::inner::{ConnectionInner, HttpSender, OpenConnection, Phase, Streams};
 use super::options::Protocols;
+use super::transfers::Transfers;
 use crate::dial::{H2, HTTP_11, dial, within};
 use crate::error::{ConnectError, Step};
 use crate::random::fraction;
@@ -154,13 +155,13 @@ async fn open(inner: &ConnectionInner) -> Result<(OpenConnection, Session, Close
         Protocols::Http1 => false,
         Protocols::Http2 => true,
     };
-    let close_timeout = CloseTimeout::new(options);
-    let stream = close_timeout.watch(dialed.stream);
+    let (stream, transfers) = Transfers::watch(dialed.stream);
+    let close_timeout = CloseTimeout::new(options, transfers.clone());
     let step = Step::Handshake;
     let opening = async {
         let failed = |source| ConnectError::Io { step, source };
         Ok(if is_http2 {
-            let (http2, session) = http2::open(stream, options).await.map_err(failed)?;
+            let (http2, session) = http2::open(stream, transfers.clone(), options).await.map_err(failed)?;
             (HttpSender::Http2(http2), Session::Http2(Box::new(session)))
         } else {
             let (http1, session) = http1::open(stream, options).await.map_err(failed)?;
@@ -168,6 +169,6 @@ async fn open(inner: &ConnectionInner) -> Result<(OpenConnection, Session, Close
         })
     };
     let (sender, session) = within(step, options.dial.connect_timeout, opening).await?;
-    let streams = Streams::new(options.observer.clone());
+    let streams = Streams::new(options.observer.clone(), transfers);
     Ok((OpenConnection { peer_addr: dialed.peer_addr, streams, sender }, session, close_timeout))
 }

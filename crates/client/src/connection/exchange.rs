@@ -3,13 +3,13 @@
 
 use std::fmt;
 use std::future::poll_fn;
-use std::task::{Context, Poll};
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use http::{HeaderMap, Response};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::Instant;
 
 use super::error::RequestError;
 use super::event::{ObserverEvent, StreamId};
@@ -17,7 +17,7 @@ use super::http1::{Http1Stream, Piece};
 use super::http2::Http2Stream;
 use super::inner::OpenStream;
 use super::options::ConnectionOptions;
-use crate::websocket::deadline_after;
+use crate::grace::{Grace, TimedOut, deadline_after, idle_timeout, timeout};
 
 /// A request whose response arrives piece by piece. Unread parts block the other requests on HTTP/1.1, but not on
 /// HTTP/2.
@@ -30,6 +30,7 @@ pub struct Exchange {
     limits: ExchangeLimits,
     /// When the caller began to wait for the next part.
     waits_since: Option<Instant>,
+    grace: Grace,
     has_head: bool,
 }
 
@@ -64,7 +65,7 @@ impl Exchange {
     pub(super) fn new(source: ExchangeStream, stream: OpenStream, options: &ConnectionOptions) -> Self {
         let ConnectionOptions { response_timeout, body_timeout, write_timeout, max_body_bytes, .. } = *options;
         let limits = ExchangeLimits { response_timeout, body_timeout, write_timeout, max_body_bytes };
-        Self { source: Some(source), stream, limits, waits_since: None, has_head: false }
+        Self { source: Some(source), stream, limits, waits_since: None, grace: Grace::default(), has_head: false }
     }
 
     /// The ID of the request in the events of its connection.
@@ -80,7 +81,13 @@ impl Exchange {
     pub async fn recv(&mut self) -> Result<Option<Part>, RequestError> {
         let limit = if self.has_head { self.limits.body_timeout } else { self.limits.response_timeout };
         let since = *self.waits_since.get_or_insert_with(Instant::now);
-        let Ok(received) = timeout_at(deadline_after(since, limit), poll_fn(|cx| self.poll_recv(cx))).await else {
+        let Self { source, grace, .. } = self;
+        let receiving = poll_fn(|cx| match source {
+            None => Poll::Ready(Ok(None)),
+            Some(ExchangeStream::Http1(source, _)) => source.poll_recv(cx),
+            Some(ExchangeStream::Http2(source)) => source.poll_recv(cx),
+        });
+        let Ok(received) = grace.timeout_at(deadline_after(since, limit), receiving).await else {
             self.cancel();
             return Err(RequestError::TimedOut(limit));
         };
@@ -88,17 +95,13 @@ impl Exchange {
         if !matches!(received, Ok(Some(Part::Interim(_)))) {
             self.waits_since = None;
         }
+        self.handle_received(&received);
         received
     }
 
-    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Part>, RequestError>> {
-        let received = match &mut self.source {
-            None => return Poll::Ready(Ok(None)),
-            Some(ExchangeStream::Http1(stream, _)) => std::task::ready!(stream.poll_recv(cx)),
-            Some(ExchangeStream::Http2(stream)) => std::task::ready!(stream.poll_recv(cx)),
-        };
+    fn handle_received(&mut self, received: &Result<Option<Part>, RequestError>) {
         let id = self.stream.id;
-        match &received {
+        match received {
             Ok(Some(Part::Interim(head))) => self.stream.handle_response_head(head),
             Ok(Some(Part::Head(head))) => {
                 self.has_head = true;
@@ -107,9 +110,8 @@ impl Exchange {
             Ok(Some(Part::Data(data))) => self.stream.notify(&ObserverEvent::Data(id, data.len())),
             Ok(Some(Part::Trailers(trailers))) => self.stream.notify(&ObserverEvent::Trailers(id, trailers)),
             Ok(None) => self.source = None,
-            Err(error) => self.handle_error(&error.clone()),
+            Err(error) => self.handle_error(error),
         }
-        Poll::Ready(received)
     }
 
     fn handle_error(&mut self, error: &RequestError) {
@@ -145,13 +147,15 @@ impl Exchange {
     ///
     /// # Errors
     /// The request has ended, the body was [finished](Self::finish), or the server did not read in time.
-    pub async fn send(&mut self, mut data: Bytes) -> Result<(), RequestError> {
+    pub async fn send(&mut self, data: Bytes) -> Result<(), RequestError> {
         let limit = self.limits.write_timeout;
         let sent = match &mut self.source {
             Some(ExchangeStream::Http1(_, Some(body))) => {
-                timeout(limit, body.send(Piece::Data(data))).await.map(|sent| sent.map_err(|_| body_finished()))
+                let sent =
+                    idle_timeout(limit, || self.stream.streams.transfers.last_write(), body.send(Piece::Data(data)));
+                sent.await.map(|sent| sent.map_err(|_| body_finished()))
             }
-            Some(ExchangeStream::Http2(stream)) => timeout(limit, poll_fn(|cx| stream.poll_send(cx, &mut data))).await,
+            Some(ExchangeStream::Http2(stream)) => send_http2(stream, data, limit).await,
             _ => return Err(body_finished()),
         };
         if sent.is_err() {
@@ -169,7 +173,8 @@ impl Exchange {
         match &mut self.source {
             Some(ExchangeStream::Http1(_, body)) => {
                 let body = body.take().ok_or_else(body_finished)?;
-                let sent = timeout(limit, body.send(Piece::End(trailers))).await;
+                let last_write = || self.stream.streams.transfers.last_write();
+                let sent = idle_timeout(limit, last_write, body.send(Piece::End(trailers))).await;
                 sent.map_err(|_| RequestError::TimedOut(limit))?.map_err(|_| body_finished())
             }
             Some(ExchangeStream::Http2(stream)) => stream.finish(Bytes::new(), trailers),
@@ -185,6 +190,20 @@ impl Exchange {
             Some(ExchangeStream::Http1(..)) | None => {}
         }
     }
+}
+
+/// Each part of `data` that the server accepts restarts the timeout.
+async fn send_http2(
+    stream: &mut Http2Stream,
+    mut data: Bytes,
+    limit: Duration,
+) -> Result<Result<(), RequestError>, TimedOut> {
+    while !data.is_empty() {
+        if let Err(error) = timeout(limit, poll_fn(|cx| stream.poll_send(cx, &mut data))).await? {
+            return Ok(Err(error));
+        }
+    }
+    Ok(Ok(()))
 }
 
 fn body_finished() -> RequestError {

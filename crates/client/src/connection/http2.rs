@@ -14,7 +14,7 @@ use h2::{Ping, PingPong, Reason, RecvStream, SendStream};
 use http::{Request, Response};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::close_timeout::CloseTimeout;
@@ -22,7 +22,9 @@ use super::error::{Lost, RequestError};
 use super::exchange::Part;
 use super::inner::NotSent;
 use super::options::ConnectionOptions;
+use super::transfers::Transfers;
 use crate::dial::Io;
+use crate::grace::idle_timeout;
 use crate::websocket::options::PingOptions;
 
 /// The largest flow-control window (RFC 9113 §6.9.1).
@@ -60,10 +62,15 @@ struct Pings {
     settings_received: CancellationToken,
     rtt: Arc<AtomicU64>,
     keep_alive: Option<PingOptions>,
+    transfers: Arc<Transfers>,
 }
 
 /// Starts HTTP/2 on `stream`.
-pub(super) async fn open(stream: Box<dyn Io>, options: &ConnectionOptions) -> io::Result<(Http2, Http2Session)> {
+pub(super) async fn open(
+    stream: Box<dyn Io>,
+    transfers: Arc<Transfers>,
+    options: &ConnectionOptions,
+) -> io::Result<(Http2, Http2Session)> {
     let mut builder = h2::client::Builder::new();
     let window = options.max_unread_bytes.clamp(1, MAX_WINDOW_BYTES);
     // The window of the connection covers the windows of all streams, so that an unread stream does not block the
@@ -76,8 +83,14 @@ pub(super) async fn open(stream: Box<dyn Io>, options: &ConnectionOptions) -> io
     let (ping_sender, ping_requests) = mpsc::channel(MAX_PING_REQUESTS);
     let (settings_received, no_new_streams, rtt) = (CancellationToken::new(), CancellationToken::new(), Arc::default());
     let keep_alive = options.keep_alive;
-    let pings =
-        Pings { pings, ping_requests, settings_received: settings_received.clone(), rtt: Arc::clone(&rtt), keep_alive };
+    let pings = Pings {
+        pings,
+        ping_requests,
+        settings_received: settings_received.clone(),
+        rtt: Arc::clone(&rtt),
+        keep_alive,
+        transfers,
+    };
     let session = Http2Session { connection, pings, no_new_streams: no_new_streams.clone() };
     let permits = Arc::new(Semaphore::new(options.max_streams.into()));
     Ok((Http2 { requests, permits, ping_requests: ping_sender, settings_received, no_new_streams, rtt }, session))
@@ -176,13 +189,14 @@ fn lost(error: &h2::Error) -> Lost {
 }
 
 impl Pings {
-    /// Sends Pings regularly and on request. Returns if one is not answered.
+    /// Sends Pings regularly and on request. Returns if the server sends nothing after one.
     async fn run(mut self) {
         let PingOptions { interval, timeout: answer_timeout, .. } = self.keep_alive.unwrap_or(PingOptions::DEFAULT);
         let mut waiting: Vec<PingRequest> = Vec::new();
         loop {
             let begin = Instant::now();
-            match timeout(answer_timeout, self.pings.ping(Ping::opaque())).await {
+            // On a slow link the answer waits behind other frames.
+            match idle_timeout(answer_timeout, || self.transfers.last_read(), self.pings.ping(Ping::opaque())).await {
                 Ok(Ok(_)) => {}
                 // The connection has failed, and returns the reason itself.
                 Ok(Err(_)) => return std::future::pending().await,
@@ -258,13 +272,10 @@ impl Http2Stream {
         }
     }
 
-    /// Sends as much of `data` as flow control allows. Ready when nothing is left.
+    /// Sends as much of `data` as flow control allows. Ready when something was sent.
     pub(super) fn poll_send(&mut self, cx: &mut Context<'_>, data: &mut Bytes) -> Poll<Result<(), RequestError>> {
-        while !data.is_empty() {
-            let count = ready!(poll_capacity(&mut self.output, cx, data.len())).map_err(failed)?;
-            self.output.send_data(data.split_to(count), false).map_err(failed)?;
-        }
-        Poll::Ready(Ok(()))
+        let count = ready!(poll_capacity(&mut self.output, cx, data.len())).map_err(failed)?;
+        Poll::Ready(self.output.send_data(data.split_to(count), false).map_err(failed))
     }
 
     /// Sends the end of the body. h2 buffers `data` if flow control does not allow it yet: it is in memory anyway.

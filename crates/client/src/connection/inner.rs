@@ -11,7 +11,7 @@ use http::header::COOKIE;
 use http::uri::Scheme;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, watch};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use wingbeat_websocket::handshake::WebSocketUri;
 
@@ -21,10 +21,11 @@ use super::event::{ObserverEvent, Protocol, StreamId};
 use super::http1::Http1;
 use super::http2::Http2;
 use super::options::{ConnectionOptions, Observer};
+use super::transfers::Transfers;
 use crate::error::{ConnectError, Step};
+use crate::grace::{Grace, deadline_after};
 use crate::headers::add_default_headers;
 use crate::uri::take_credentials;
-use crate::websocket::deadline_after;
 
 pub(super) struct ConnectionInner {
     pub(super) origin: WebSocketUri,
@@ -161,7 +162,14 @@ impl ConnectionInner {
         let place = self.waiting.try_acquire();
         let place = place.map_err(|_| RequestError::TooManyWaiting(self.options.max_waiting_requests))?;
         let deadline = deadline_after(Instant::now(), self.options.wait_timeout);
-        Ok(QueuedRequest { inner: self, phase: self.phase.subscribe(), deadline, tried: None, _place: place })
+        Ok(QueuedRequest {
+            inner: self,
+            phase: self.phase.subscribe(),
+            deadline,
+            grace: Grace::default(),
+            tried: None,
+            _place: place,
+        })
     }
 }
 
@@ -170,6 +178,7 @@ pub(super) struct QueuedRequest<'a> {
     inner: &'a ConnectionInner,
     phase: watch::Receiver<Phase>,
     deadline: Instant,
+    grace: Grace,
     /// The connection that `connection()` returned last, and that did not accept the request.
     tried: Option<Weak<OpenConnection>>,
     _place: SemaphorePermit<'a>,
@@ -188,7 +197,7 @@ impl QueuedRequest<'_> {
             Phase::Step(_) | Phase::Waiting => false,
         };
         let limit = self.inner.options.wait_timeout;
-        let phase = timeout_at(self.deadline, self.phase.wait_for(is_next)).await;
+        let phase = self.grace.timeout_at(self.deadline, self.phase.wait_for(is_next)).await;
         match phase.map_err(|_| RequestError::NotUp(limit))?.as_deref() {
             Ok(Phase::Up(connection)) => {
                 self.tried = Some(Arc::downgrade(connection));
@@ -200,9 +209,11 @@ impl QueuedRequest<'_> {
     }
 
     /// Runs `work`. Fails when the wait timeout is over or the connection is closed.
-    pub(super) async fn within<T>(&self, work: impl Future<Output = T>) -> Result<T, RequestError> {
+    pub(super) async fn within<T>(&mut self, work: impl Future<Output = T>) -> Result<T, RequestError> {
         let limit = self.inner.options.wait_timeout;
-        timeout_at(self.deadline, self.until_closing(work)).await.unwrap_or(Err(RequestError::NotUp(limit)))
+        let work = self.inner.closing.run_until_cancelled(work);
+        let done = self.grace.timeout_at(self.deadline, work).await;
+        done.map_err(|_| RequestError::NotUp(limit))?.ok_or(RequestError::Over(None))
     }
 
     /// Runs `work`. Fails when the connection is closed.
@@ -224,15 +235,17 @@ pub(super) struct Streams {
     /// Whether a request was cancelled over HTTP/1.1, which closes the connection.
     is_cancelled: AtomicBool,
     pub(super) observer: Option<Observer>,
+    pub(super) transfers: Arc<Transfers>,
 }
 
 impl Streams {
-    pub(super) fn new(observer: Option<Observer>) -> Arc<Self> {
+    pub(super) fn new(observer: Option<Observer>, transfers: Arc<Transfers>) -> Arc<Self> {
         Arc::new(Self {
             streams: Mutex::default(),
             has_response: AtomicBool::default(),
             is_cancelled: AtomicBool::default(),
             observer,
+            transfers,
         })
     }
 

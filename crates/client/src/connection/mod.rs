@@ -31,6 +31,7 @@ mod jar;
 mod observed_stream;
 mod options;
 mod reconnecting;
+mod transfers;
 mod tunnel;
 mod upgrade;
 

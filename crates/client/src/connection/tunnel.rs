@@ -13,7 +13,7 @@ use http::header::HOST;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::BodyExt as _;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::error::RequestError;
 use super::event::ObserverEvent;
@@ -23,7 +23,7 @@ use super::inner::{ConnectionInner, HttpSender, NotSent, OpenConnection, OpenStr
 use super::upgrade::refusal_body;
 use crate::dial::Io;
 use crate::error::{ConnectError, Step};
-use crate::websocket::deadline_after;
+use crate::grace::{deadline_after, timeout_at};
 
 /// A byte stream through a proxy, or in another protocol than HTTP; see
 /// [`Connection::tunnel`](super::Connection::tunnel). It ends with its connection.

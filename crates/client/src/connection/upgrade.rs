@@ -9,7 +9,7 @@ use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
 use h2::ext::Protocol as ProtocolName;
 use http::Response;
 use http_body_util::BodyExt as _;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::Instant;
 use wingbeat_websocket::handshake::{
     Accepted, Answer, ClientConnect, ClientHandshake, HeadLimits, WEBSOCKET_PROTOCOL, WebSocketUri, parse_head,
 };
@@ -22,10 +22,11 @@ use super::inner::{ConnectionInner, HttpSender, NotSent, OpenConnection, OpenStr
 use super::observed_stream::ObservedStream;
 use crate::dial::Io;
 use crate::error::{ConnectError, EndCause, Step, WebSocketEnd};
+use crate::grace::{Grace, deadline_after, timeout, timeout_at};
 use crate::headers::add_default_headers;
+use crate::websocket::WebSocket;
 use crate::websocket::options::WebSocketOptions;
 use crate::websocket::shared_connection::SharedConnection;
-use crate::websocket::{WebSocket, deadline_after};
 
 /// The largest body of a refusal that is kept, in bytes.
 const MAX_BODY_BYTES: usize = 64 << 10;
@@ -174,9 +175,9 @@ impl ConnectionInner {
 
 /// Reads the body of a refusal until the deadline, up to the limit.
 pub(super) async fn refusal_body<E>(deadline: Instant, data: impl Stream<Item = Result<Bytes, E>> + Send) -> Bytes {
-    let (mut data, mut body) = (pin!(data), BytesMut::new());
+    let (mut data, mut body, mut grace) = (pin!(data), BytesMut::new(), Grace::default());
     while body.len() < MAX_BODY_BYTES
-        && let Ok(Some(Ok(data))) = timeout_at(deadline, data.next()).await
+        && let Ok(Some(Ok(data))) = grace.timeout_at(deadline, data.next()).await
     {
         body.extend_from_slice(&data[..data.len().min(MAX_BODY_BYTES - body.len())]);
     }

@@ -17,7 +17,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 use wingbeat_websocket::handshake::WebSocketUri;
 
 pub(crate) use self::address_lock::AddressLock;
@@ -27,6 +26,7 @@ pub use self::stream::Io;
 pub(crate) use self::tls::is_transient as is_tls_transient;
 pub use self::tls::{TlsOptions, TlsOptionsError};
 use crate::error::{ConnectError, Step};
+use crate::grace::timeout;
 use crate::uri::parse_uri;
 
 /// The ALPN name of HTTP/2 (RFC 9113 §3.2).

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::options::{PingOptions, WebSocketOptions};
+use crate::grace::{Grace, deadline_after};
 
 /// The start of the payload of automatic Pings; a counter follows.
 const PING_PREFIX: [u8; 2] = *b"ka";
@@ -35,6 +36,7 @@ pub(super) struct Deadlines {
     close_timeout: Duration,
     delivery_timeout: Duration,
     closing: Option<Closing>,
+    grace: Grace,
     timer: Option<Pin<Box<Sleep>>>,
 }
 
@@ -80,6 +82,7 @@ impl Deadlines {
             close_timeout: options.close_timeout,
             delivery_timeout: options.delivery_timeout.unwrap_or(Duration::MAX),
             closing: None,
+            grace: Grace::default(),
             timer: None,
         }
     }
@@ -95,7 +98,7 @@ impl Deadlines {
         if let Some(closing) = self.closing.as_mut().filter(|closing| closing.counts_input) {
             closing.last_progress = self.last_activity;
         }
-        self.end().filter(|(at, _)| *at <= self.last_activity).map(|(_, due)| due)
+        self.end().filter(|(at, _)| self.grace.is_over(*at, self.last_activity)).map(|(_, due)| due)
     }
 
     /// Call this when a Pong has arrived. If it answers the latest automatic Ping, it gives the round-trip time.
@@ -113,7 +116,8 @@ impl Deadlines {
         let now = Instant::now();
         if let Some(since) = self.blocked_since.take() {
             self.last_activity = now;
-            self.longest_block = self.longest_block.max(now - since);
+            // A block beyond the write timeout was a pause of this process, and says nothing about the server.
+            self.longest_block = self.longest_block.max((now - since).min(self.write_timeout));
         }
         if let Some(closing) = &mut self.closing {
             closing.last_progress = now;
@@ -169,14 +173,16 @@ impl Deadlines {
     /// Waits until the next deadline passes.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Due> {
         loop {
-            let Some((at, due)) = self.next() else { return Poll::Pending };
+            let Some((deadline, due)) = self.next() else { return Poll::Pending };
+            let at = self.grace.end(deadline);
             let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(at)));
             if at < timer.deadline() || timer.is_elapsed() {
                 timer.as_mut().reset(at);
             }
             ready!(timer.as_mut().poll(cx));
             // The timer may have fired for a deadline that has moved since.
-            if at <= Instant::now() {
+            let now = Instant::now();
+            if at <= now && (due == Due::Ping || self.grace.is_over(deadline, now)) {
                 return Poll::Ready(due);
             }
         }
@@ -213,10 +219,4 @@ impl Deadlines {
     fn silence_limit(&self, timeout: Duration) -> Duration {
         timeout.max(self.longest_block.saturating_mul(BUFFERED_WAITS))
     }
-}
-
-/// `from + wait`, without an overflow for very long durations.
-pub(crate) fn deadline_after(from: Instant, wait: Duration) -> Instant {
-    const LIFETIME: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
-    from + wait.min(LIFETIME)
 }

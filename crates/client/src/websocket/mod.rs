@@ -18,13 +18,12 @@ use std::time::Duration;
 
 use http::{HeaderValue, Response};
 use tokio::io::AsyncWrite as _;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use wingbeat_websocket::deflate::{Compression, DeflateParams, DeflatePool};
 use wingbeat_websocket::handshake::{Accepted, ClientHandshake, WebSocketUri};
 use wingbeat_websocket::{CloseCode, Connection, Message, OwnedMessage, Received, Role};
 
 use self::buffer::{Input, Output};
-pub(crate) use self::deadlines::deadline_after;
 use self::deadlines::{Deadlines, Due};
 use self::opening::Opening;
 use self::options::{ConnectOptions, WebSocketOptions};
@@ -32,6 +31,7 @@ use self::protocol_state::{CloseState, ProtocolState};
 use self::shared_connection::SharedConnection;
 use crate::dial::{self, HTTP_11, Io, dial};
 use crate::error::{ClientSendError, ConnectError, EndCause, Step, WebSocketEnd};
+use crate::grace::{deadline_after, timeout_at};
 use crate::random::random;
 use crate::uri::parse_uri;
 

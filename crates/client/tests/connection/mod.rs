@@ -5,6 +5,7 @@
 mod cookies;
 mod dials;
 mod life;
+mod patience;
 mod proxies;
 mod requests;
 mod retries;

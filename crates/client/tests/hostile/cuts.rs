@@ -117,6 +117,9 @@ impl Route {
     }
 }
 
+/// The time after a timeout in which the client looks at what has arrived.
+const GRACE: Duration = Duration::from_millis(10);
+
 /// Checks that the client reports the true reason of the end. Returns the step that it had reached, if it failed.
 fn check(outcome: &Outcome, is_whole: bool, end: End, took: Duration) -> Option<Step> {
     let told = format!("{end:?}, whole: {is_whole}, after {took:?}: {outcome:?}");
@@ -124,7 +127,7 @@ fn check(outcome: &Outcome, is_whole: bool, end: End, took: Duration) -> Option<
     assert!(expected.starts_with(&outcome.messages), "{told}");
     match &outcome.end {
         Err(error) => {
-            assert!(!is_whole && took <= Duration::from_secs(10), "{told}");
+            assert!(!is_whole && took <= Duration::from_secs(10) + GRACE, "{told}");
             match (&**error, end) {
                 (ConnectError::TimedOut { step, .. }, End::Silence) => Some(*step),
                 (ConnectError::Io { step, source }, End::Fin) if source.kind() == ErrorKind::UnexpectedEof => {
@@ -143,7 +146,7 @@ fn check(outcome: &Outcome, is_whole: bool, end: End, took: Duration) -> Option<
                 (EndCause::Silent, End::Silence) => !is_whole,
                 _ => false,
             };
-            assert!(is_right && took <= Duration::from_secs(50), "{told}");
+            assert!(is_right && took <= Duration::from_secs(50) + GRACE, "{told}");
             None
         }
     }

@@ -11,6 +11,7 @@ pub(crate) use web_time::Instant;
 
 use super::global::{clear_timeout, set_timeout};
 use crate::error::BoxError;
+use crate::session::MIN_GRACE;
 
 pub(crate) fn now() -> Instant {
     Instant::now()
@@ -28,10 +29,15 @@ pub(crate) fn sleep(duration: Duration) -> Sleep {
 }
 
 pub(crate) async fn timeout<T>(duration: Duration, future: impl Future<Output = T>) -> Result<T, BoxError> {
+    let overdue = async {
+        sleep(duration).await;
+        // After a frozen page wakes up, the timer may fire before the events that arrived meanwhile.
+        sleep(MIN_GRACE).await;
+    };
     tokio::select! {
         biased;
         output = future => Ok(output),
-        () = sleep(duration) => Err(format!("the server did not answer within {duration:?}").into()),
+        () = overdue => Err(format!("the server did not answer within {duration:?}").into()),
     }
 }
 

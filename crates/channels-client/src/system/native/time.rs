@@ -4,14 +4,22 @@ use std::pin::Pin;
 use std::time::Duration;
 pub(crate) use std::time::Instant;
 
+pub(crate) use tokio::time::sleep;
 use tokio::time::{self, Sleep};
-pub(crate) use tokio::time::{sleep, timeout};
+
+use crate::error::BoxError;
 
 /// The timer's initial deadline, which the first real one replaces.
 const INITIAL_DEADLINE: Duration = Duration::from_secs(86_400);
 
 pub(crate) fn now() -> Instant {
     time::Instant::now().into_std()
+}
+
+pub(crate) async fn timeout<T>(duration: Duration, future: impl Future<Output = T>) -> Result<T, BoxError> {
+    wingbeat_client::grace::timeout(duration, future)
+        .await
+        .map_err(|_| format!("the server did not answer within {duration:?}").into())
 }
 
 /// One timer for deadlines that change often.

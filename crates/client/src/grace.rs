@@ -1,0 +1,140 @@
+//! Timeouts that first look at what has arrived. A process can stand still: after SIGSTOP, in a debugger, or while a
+//! task blocks the runtime. Then its timers fire before tokio knows which sockets are ready, and a request may not be
+//! written yet. So a short grace period follows each deadline, in which the runtime reads and writes.
+//!
+//! `wingbeat-channels-client` has the same rule in `session/timers.rs`, because it also runs without tokio.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until};
+
+/// Enough for the runtime to poll its sockets, and for the tasks between a socket and the caller to run.
+const MIN_GRACE: Duration = Duration::from_millis(10);
+/// Enough for a round trip, if the request was only written after the pause.
+const MAX_GRACE: Duration = Duration::from_secs(5);
+/// A grace period that ends this late was interrupted by another pause, and another one follows.
+const PAUSE: Duration = Duration::from_millis(100);
+/// A runtime that is always late must still detect a dead server.
+const MAX_PERIODS: u8 = 3;
+
+/// The grace period of one deadline. It lasts as long as the process was late, from 10 ms to 5 s. A call with another
+/// deadline starts anew.
+#[derive(Debug, Default)]
+pub struct Grace(Option<Period>);
+
+#[derive(Clone, Copy, Debug)]
+struct Period {
+    deadline: Instant,
+    end: Instant,
+    number: u8,
+}
+
+/// A deadline and its grace period have passed.
+#[derive(Debug)]
+pub struct TimedOut;
+
+impl Grace {
+    /// When to call [`is_over`](Self::is_over) next.
+    pub(crate) fn end(&self, deadline: Instant) -> Instant {
+        self.period(deadline).map_or(deadline, |period| period.end)
+    }
+
+    /// Whether `deadline` and its grace period have passed. The first call after the deadline starts the period.
+    pub(crate) fn is_over(&mut self, deadline: Instant, now: Instant) -> bool {
+        let Some(late) = now.checked_duration_since(self.end(deadline)) else { return false };
+        let number = self.period(deadline).map_or(0, |period| period.number);
+        if number == MAX_PERIODS || (number > 0 && late < PAUSE) {
+            return true;
+        }
+        self.0 = Some(Period { deadline, end: now + late.clamp(MIN_GRACE, MAX_GRACE), number: number + 1 });
+        false
+    }
+
+    fn period(&self, deadline: Instant) -> Option<Period> {
+        self.0.filter(|period| period.deadline == deadline)
+    }
+
+    /// Waits until `deadline` and its grace period have passed, or forever if there is no deadline. Cancel-safe.
+    pub async fn until(&mut self, deadline: Option<Instant>) {
+        let Some(deadline) = deadline else { return std::future::pending().await };
+        while !self.is_over(deadline, Instant::now()) {
+            sleep_until(self.end(deadline)).await;
+        }
+    }
+
+    /// Runs `work` until `deadline` and its grace period have passed. Cancel-safe if `work` is.
+    pub(crate) async fn timeout_at<T>(
+        &mut self,
+        deadline: Instant,
+        work: impl Future<Output = T>,
+    ) -> Result<T, TimedOut> {
+        tokio::select! {
+            biased;
+            done = work => Ok(done),
+            () = self.until(Some(deadline)) => Err(TimedOut),
+        }
+    }
+}
+
+/// The same as tokio's `timeout`, with a grace period.
+///
+/// # Errors
+/// `work` has not finished in time.
+pub async fn timeout<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, TimedOut> {
+    Grace::default().timeout_at(deadline_after(Instant::now(), limit), work).await
+}
+
+/// The same as tokio's `timeout_at`, with a grace period.
+pub(crate) async fn timeout_at<T>(deadline: Instant, work: impl Future<Output = T>) -> Result<T, TimedOut> {
+    Grace::default().timeout_at(deadline, work).await
+}
+
+/// Runs `work` until nothing has happened for `limit`. `latest` says when something last happened.
+pub(crate) async fn idle_timeout<T>(
+    limit: Duration,
+    latest: impl Fn() -> Instant,
+    work: impl Future<Output = T>,
+) -> Result<T, TimedOut> {
+    let (mut work, mut since) = (pin!(work), Instant::now());
+    loop {
+        match timeout_at(deadline_after(since, limit), &mut work).await {
+            Err(TimedOut) if latest() > since => since = latest(),
+            done => return done,
+        }
+    }
+}
+
+/// `from + wait`, without an overflow for very long durations.
+pub(crate) fn deadline_after(from: Instant, wait: Duration) -> Instant {
+    const LIFETIME: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+    from + wait.min(LIFETIME)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_grace_period_lasts_as_long_as_the_process_was_late() {
+        let ms = Duration::from_millis;
+        // How late each wake-up is, and the periods that follow.
+        for (lates, periods) in [
+            (&[0, 0][..], &[10][..]),
+            (&[700, 2], &[700]),
+            (&[60_000, 99], &[5_000]),
+            (&[1, 3_000, 1], &[10, 3_000]),
+            (&[200, 200, 200, 200], &[200, 200, 200]),
+        ] {
+            let (mut grace, deadline) = (Grace::default(), Instant::now() + ms(1));
+            assert!(!grace.is_over(deadline, deadline - ms(1)));
+            for (index, late) in lates.iter().enumerate() {
+                let now = grace.end(deadline) + ms(*late);
+                let period = (!grace.is_over(deadline, now)).then(|| grace.end(deadline) - now);
+                assert_eq!(period, periods.get(index).copied().map(ms), "{lates:?}");
+            }
+            let next = grace.end(deadline) + ms(1_000);
+            assert!(!grace.is_over(next, next), "another deadline has its own period");
+        }
+    }
+}
