@@ -29,9 +29,10 @@ impl Connection {
     /// Gets the params and the auth token from the application, then connects.
     pub(crate) fn open(address: Arc<Address>, options: Arc<ClientSocketOptions>, by_long_poll: bool) -> Connecting {
         Box::pin(async move {
-            let params = options.params.resolve().await.map_err(SocketError::Params)?;
+            let limit = options.function_timeout();
+            let params = options.params.resolve_within(limit).await.map_err(SocketError::Params)?;
             let token = match &options.auth_token {
-                Some(token) => Some(token.resolve().await.map_err(SocketError::Params)?),
+                Some(token) => Some(token.resolve_within(limit).await.map_err(SocketError::Params)?),
                 None => None,
             };
             let connected = if by_long_poll {

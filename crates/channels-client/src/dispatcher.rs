@@ -8,6 +8,7 @@ use std::mem;
 use std::ops::Range;
 use std::sync::Arc;
 
+use tokio::sync::oneshot;
 use wingbeat_phoenix::{ClientSerializer, Incoming, Payload, RawPayload};
 use wingbeat_websocket::Received;
 
@@ -62,6 +63,8 @@ impl RecentEvent {
 pub(crate) struct ChannelEntry {
     pub(crate) listeners: ChannelListeners,
     pub(crate) payload: ParamSource<Payload>,
+    /// Dropping this cancels the latest call to the function for the payload.
+    pub(crate) payload_call: Option<oneshot::Sender<()>>,
     pub(crate) state: StateCell,
 }
 

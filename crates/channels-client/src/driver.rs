@@ -37,7 +37,7 @@ pub(crate) struct Driver {
     connection: ConnectionState,
     dispatcher: Dispatcher,
     /// Calls to the application's functions for join payloads.
-    join_payloads: FuturesUnordered<BoxFuture<'static, JoinPayload>>,
+    join_payloads: FuturesUnordered<BoxFuture<'static, Option<JoinPayload>>>,
     /// Connections that were closed and replaced but still send their remaining output.
     released: FuturesUnordered<BoxFuture<'static, ()>>,
     /// Calls to `disconnect` that wait until no connection is left.
@@ -120,9 +120,9 @@ impl Driver {
                         self.dispatcher.session.disconnect(CloseCode::NORMAL, String::new(), now());
                     }
                 }
-                Some((channel, join, payload)) = self.join_payloads.next() => {
+                Some(resolved) = self.join_payloads.next() => if let Some((channel, join, payload)) = resolved {
                     self.dispatcher.session.handle_join_payload(channel, join, payload, now());
-                }
+                },
                 Some(()) = self.released.next() => {}
                 Some(()) = OptionFuture::from(due) => self.dispatcher.session.handle_due(now()),
             }
@@ -251,14 +251,23 @@ impl Driver {
     }
 
     fn request_payload(&mut self, channel: ChannelId, join: u64) {
-        let Some(entry) = self.dispatcher.channels.get(&channel) else { return };
+        let Some(entry) = self.dispatcher.channels.get_mut(&channel) else { return };
         match entry.payload.clone() {
             ParamSource::Value(payload) => {
                 self.dispatcher.session.handle_join_payload(channel, join, Ok(payload), now());
             }
-            payload => self.join_payloads.push(Box::pin(async move {
-                (channel, join, payload.resolve().await.map_err(|error| PushError::Params(error.into())))
-            })),
+            payload => {
+                // Cancels the call for the previous join, or calls that never return would pile up.
+                let (call, cancelled) = oneshot::channel();
+                entry.payload_call = Some(call);
+                self.join_payloads.push(Box::pin(async move {
+                    let payload = tokio::select! {
+                        payload = payload.resolve() => payload,
+                        _ = cancelled => return None,
+                    };
+                    Some((channel, join, payload.map_err(|error| PushError::Params(error.into()))))
+                }));
+            }
         }
     }
 
@@ -267,9 +276,10 @@ impl Driver {
         match command {
             Command::Add { channel, topic, payload, state } => {
                 session.add(channel, topic);
-                self.dispatcher
-                    .channels
-                    .insert(channel, ChannelEntry { listeners: ChannelListeners::default(), payload, state });
+                self.dispatcher.channels.insert(
+                    channel,
+                    ChannelEntry { listeners: ChannelListeners::default(), payload, payload_call: None, state },
+                );
             }
             Command::RequestHistory { channel, options } => session.request_history(channel, options),
             Command::Join { channel, timeout, answer } => {

@@ -34,6 +34,8 @@ pub struct ClientSocketOptions {
     #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
     pub connect: wingbeat_client::ConnectOptions,
     /// How long the server may take to reply to a push, a join or a leave. Default: 10 s.
+    ///
+    /// Your functions for the params, the auth token and the stream may each take 20 s, or this time if it is longer.
     pub timeout: Duration,
     /// The time from the reply to a heartbeat until the next heartbeat. Default: 30 s.
     pub heartbeat_interval: Duration,
@@ -129,7 +131,7 @@ impl ClientSocketOptions {
     }
 
     /// The same as [`with_params`](Self::with_params), with a function that is called for each attempt to connect. If
-    /// it fails, the attempt fails and the socket tries again.
+    /// it fails or [takes more than 20 s](Self::timeout), the attempt fails and the socket tries again.
     #[must_use]
     pub fn with_params_from<F, E>(self, params: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
     where
@@ -229,5 +231,10 @@ impl ClientSocketOptions {
     #[must_use]
     pub fn with_seed(self, seed: u64) -> Self {
         Self { seed: Some(seed), ..self }
+    }
+
+    /// How long a function of the application may take in an attempt to connect.
+    pub(crate) fn function_timeout(&self) -> Duration {
+        self.timeout.max(Duration::from_secs(20))
     }
 }

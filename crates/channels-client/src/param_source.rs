@@ -3,10 +3,11 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::callback::call_async;
 use crate::error::BoxError;
-use crate::system::{BoxFuture, MaybeSend, MaybeSync, Sendable};
+use crate::system::{BoxFuture, MaybeSend, MaybeSync, Sendable, timeout};
 
 type ParamFuture<T> = BoxFuture<'static, Result<T, BoxError>>;
 
@@ -34,6 +35,11 @@ impl<T: Clone> ParamSource<T> {
             Self::Value(value) => Ok(value.clone()),
             Self::Function(function) => call_async(|| function()).await,
         }
+    }
+
+    /// The same as [`resolve`](Self::resolve), but fails after `limit`.
+    pub(crate) async fn resolve_within(&self, limit: Duration) -> Result<T, BoxError> {
+        timeout(limit, self.resolve()).await.map_err(|_| format!("the function did not return within {limit:?}"))?
     }
 }
 

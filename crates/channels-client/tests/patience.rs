@@ -3,13 +3,17 @@
 
 mod support;
 
+use std::future::pending;
+use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use support::{Server, connect};
-use tokio::io::AsyncWriteExt as _;
-use tokio::time::{advance, sleep};
-use wingbeat_channels_client::SocketState;
+use tokio::io::{AsyncWriteExt as _, DuplexStream};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, advance, sleep, timeout};
+use wingbeat_channels_client::{SocketState, Transport};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -51,4 +55,63 @@ async fn each_byte_of_a_large_message_is_a_sign_of_life() {
         client.0.stream.write_all(b" ").await.unwrap();
     }
     assert_eq!((socket.state(), closed.try_recv().ok()), (SocketState::Open, None));
+}
+
+/// A function that never returns. It reports each call.
+fn hanging<T>(calls: &mpsc::UnboundedSender<()>) -> impl Fn() -> std::future::Pending<io::Result<T>> + use<T> {
+    let calls = calls.clone();
+    move || {
+        let _ = calls.send(());
+        pending()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_function_that_never_returns_fails_the_attempt_and_the_next_one_follows() {
+    for transport in [Transport::WebSocket, Transport::LongPoll] {
+        for function in ["params", "token", "dialer"] {
+            let (called, mut calls) = mpsc::unbounded_channel();
+            let options = Server::start().1.with_transport(transport);
+            let socket = connect(match function {
+                "params" => options.with_params_from(hanging(&called)),
+                "token" => options.with_auth_token_from(hanging(&called)),
+                _ => options.with_dialer(hanging::<DuplexStream>(&called)),
+            });
+            let (tell, mut errors) = mpsc::unbounded_channel();
+            socket.on_error(move |error| _ = tell.send(error.to_string()));
+            calls.recv().await;
+            let begin = Instant::now();
+            timeout(600 * SECOND, calls.recv()).await.expect("a second attempt");
+            assert_eq!(begin.elapsed().as_secs(), 20, "{transport:?} {function}");
+            assert!(errors.recv().await.unwrap().ends_with("within 20s"));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_does_not_answer_the_first_request_gets_another_attempt() {
+    for (transport, seconds) in [(Transport::WebSocket, 10), (Transport::LongPoll, 20)] {
+        let (mut server, options) = Server::start();
+        let _socket = connect(options.with_transport(transport));
+        let (_silent, begin) = (server.next_stream().await, Instant::now());
+        timeout(600 * SECOND, server.next_stream()).await.expect("a second attempt");
+        assert_eq!(begin.elapsed().as_secs(), seconds);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_for_a_join_payload_that_never_return_do_not_pile_up() {
+    let (_server, _client, socket) = Server::with_client().await;
+    let calls = Arc::new(());
+    let counted = Arc::downgrade(&calls);
+    let room = socket.channel_with("room:1", move || {
+        let call = counted.upgrade();
+        async move {
+            let _call = call;
+            pending::<io::Result<Value>>().await
+        }
+    });
+    room.join();
+    sleep(50 * SECOND).await;
+    assert_eq!(Arc::strong_count(&calls) - 1, 1);
 }

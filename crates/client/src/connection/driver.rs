@@ -169,6 +169,9 @@ async fn open(inner: &ConnectionInner) -> Result<(OpenConnection, Session, Close
         })
     };
     let (sender, session) = within(step, options.dial.connect_timeout, opening).await?;
+    if let Some(lock) = dialed.address_lock {
+        lock.handle_answer();
+    }
     let streams = Streams::new(options.observer.clone(), transfers);
     Ok((OpenConnection { peer_addr: dialed.peer_addr, streams, sender }, session, close_timeout))
 }

@@ -115,8 +115,10 @@ impl ConnectionInner {
             return Err(NotSent::Error(RequestError::Invalid("HTTP/2 has no upgrades but CONNECT".to_owned())));
         }
         let deadline = deadline_after(Instant::now(), self.options.response_timeout);
-        let (response, output, permit) =
-            http2.send(request.clone(), false).await.map_err(|not_sent| not_sent.map(|_| ()))?;
+        let Ok(sent) = timeout_at(deadline, http2.send(request.clone(), false)).await else {
+            return Ok(Err(self.timed_out()));
+        };
+        let (response, output, permit) = sent.map_err(|not_sent| not_sent.map(|_| ()))?;
         let open_stream = self.open(connection, Some(permit), "/");
         open_stream.notify(&ObserverEvent::Request(open_stream.id, request));
         let response = match timeout_at(deadline, response).await {

@@ -123,7 +123,8 @@ impl ConnectionInner {
         };
         let mut request = connect.request().clone();
         request.extensions_mut().insert(ProtocolName::from_static(WEBSOCKET_PROTOCOL));
-        let (response, output, permit) = http2.send(request, false).await.map_err(|not_sent| not_sent.map(|_| ()))?;
+        let Ok(sent) = timeout_at(deadline, http2.send(request, false)).await else { return Ok(Err(timed_out)) };
+        let (response, output, permit) = sent.map_err(|not_sent| not_sent.map(|_| ()))?;
         let stream = self.open(connection, Some(permit), uri.resource());
         stream.notify(&ObserverEvent::Request(stream.id, connect.request()));
         let response = match timeout_at(deadline, response).await {

@@ -1,35 +1,63 @@
 //! Allows one opening handshake at a time per address (RFC 6455 §4.1, item 2), so that a client with many connections
-//! does not flood a server after a restart. The lock is held until the handshake is over.
+//! does not flood a server after a restart. The lock is held until the handshake is over. The port is part of
+//! the address, so that a server that hangs does not block other servers on its host.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
+use std::time::Duration;
 
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
-type Locks = HashMap<IpAddr, Weak<AsyncMutex<()>>>;
+use crate::grace::{TimedOut, timeout};
+
+type Locks = HashMap<SocketAddr, Weak<Queue>>;
 
 static LOCKS: LazyLock<Mutex<Locks>> = LazyLock::new(Mutex::default);
 
 /// Unused locks are removed when the map has this many entries.
 const MAX_UNUSED_LOCKS: usize = 64;
 
+/// The tasks that connect to one address.
+#[derive(Debug, Default)]
+struct Queue {
+    lock: Arc<AsyncMutex<()>>,
+    /// The number of attempts that the server has answered.
+    answered: AtomicU64,
+}
+
 /// While this exists, no other task of this process opens a WebSocket to the address.
 #[derive(Debug)]
 pub(crate) struct AddressLock {
     _guard: OwnedMutexGuard<()>,
+    queue: Arc<Queue>,
 }
 
 impl AddressLock {
     /// Waits until no other task opens a WebSocket to `address`. Tasks get the lock in the order in which they asked.
+    /// Fails if the server answers none of them in a period of `limit`: a long queue that moves is no error.
     /// Cancel-safe.
-    pub(super) async fn acquire(address: IpAddr) -> Self {
-        let lock = lock_of(address);
-        Self { _guard: lock.lock_owned().await }
+    pub(super) async fn acquire(address: SocketAddr, limit: Duration) -> Result<Self, TimedOut> {
+        let queue = queue_of(address);
+        let mut locking = pin!(queue.lock.clone().lock_owned());
+        loop {
+            let answered = queue.answered.load(Relaxed);
+            match timeout(limit, &mut locking).await {
+                Err(TimedOut) if queue.answered.load(Relaxed) != answered => {}
+                guard => return Ok(Self { _guard: guard?, queue }),
+            }
+        }
+    }
+
+    /// Releases the lock after the server has answered. Dropping it releases it after a failure.
+    pub(crate) fn handle_answer(self) {
+        self.queue.answered.fetch_add(1, Relaxed);
     }
 }
 
-fn lock_of(address: IpAddr) -> Arc<AsyncMutex<()>> {
+fn queue_of(address: SocketAddr) -> Arc<Queue> {
     let mut locks = LOCKS.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(lock) = locks.get(&address).and_then(Weak::upgrade) {
         return lock;
@@ -37,7 +65,7 @@ fn lock_of(address: IpAddr) -> Arc<AsyncMutex<()>> {
     if locks.len() >= MAX_UNUSED_LOCKS {
         locks.retain(|_, lock| lock.strong_count() > 0);
     }
-    let lock = Arc::new(AsyncMutex::new(()));
+    let lock = Arc::default();
     locks.insert(address, Arc::downgrade(&lock));
     lock
 }
@@ -46,15 +74,34 @@ fn lock_of(address: IpAddr) -> Arc<AsyncMutex<()>> {
 mod tests {
     use super::*;
 
+    const LIMIT: Duration = Duration::from_secs(10);
+
     #[tokio::test]
     async fn ws_u5_one_at_a_time_to_an_address() {
-        let address = |last| IpAddr::from([192, 0, 2, last]);
-        let first = AddressLock::acquire(address(1)).await;
-        let second = tokio::spawn(AddressLock::acquire(address(1)));
-        AddressLock::acquire(address(2)).await;
+        let acquire = |last, port| AddressLock::acquire(([192, 0, 2, last], port).into(), LIMIT);
+        let first = acquire(1, 80).await.unwrap();
+        let second = tokio::spawn(acquire(1, 80));
+        acquire(2, 80).await.unwrap();
+        acquire(1, 81).await.unwrap();
         tokio::task::yield_now().await;
         assert!(!second.is_finished());
         drop(first);
-        second.await.unwrap();
+        second.await.unwrap().unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_waits_only_while_the_server_answers_others() {
+        for (is_answered, expected) in [(true, 10), (false, 3)] {
+            let attempt = async move || {
+                let lock = AddressLock::acquire(([192, 0, 2, 3], 80).into(), LIMIT).await.ok()?;
+                tokio::time::sleep(Duration::from_secs(4)).await;
+                if is_answered {
+                    lock.handle_answer();
+                }
+                Some(())
+            };
+            let attempts = futures_util::future::join_all((0..10).map(|_| attempt())).await;
+            assert_eq!(attempts.iter().flatten().count(), expected);
+        }
     }
 }

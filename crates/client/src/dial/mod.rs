@@ -61,9 +61,10 @@ pub struct DialOptions {
     pub proxy_timeout: Duration,
     /// The timeout of each TLS handshake. Default: 10 s.
     pub tls_timeout: Duration,
-    /// Whether this process opens only one WebSocket at a time to the same address, as RFC 6455 §4.1 requires. The time
-    /// spent waiting for other handshakes does not count towards any timeout; their own timeouts limit it. Default:
-    /// yes. Turn it off for load tests of your own server.
+    /// Whether this process opens only one WebSocket at a time to an address and port, as RFC 6455 §4.1 requires. An
+    /// attempt waits while the server answers the handshakes before it, and fails after a period of
+    /// [`connect_timeout`](Self::connect_timeout) without an answer. Default: yes. Turn it off for load tests of your
+    /// own server.
     pub takes_turns: bool,
 }
 
@@ -260,7 +261,11 @@ async fn first_hop(
     };
     let address_lock = match addresses.first() {
         // Through a proxy, the address of the server is unknown.
-        Some(address) if options.takes_turns && proxy.is_none() => Some(AddressLock::acquire(address.ip()).await),
+        Some(address) if options.takes_turns && proxy.is_none() => {
+            let limit = options.connect_timeout;
+            let lock = AddressLock::acquire(*address, limit).await;
+            Some(lock.map_err(|_| ConnectError::TimedOut { step: Step::Connect, limit })?)
+        }
         _ => None,
     };
     on_step(Step::Connect);

@@ -162,7 +162,9 @@ impl WebSocket {
         observer(ConnectEvent::Step(Step::Handshake));
         observer(ConnectEvent::Request(handshake.request()));
         let socket = Self::perform_handshake(dialed.stream, &handshake, &options.socket).await;
-        drop(dialed.address_lock);
+        if let (Some(lock), Ok(_) | Err(ConnectError::Refused(_))) = (dialed.address_lock, &socket) {
+            lock.handle_answer();
+        }
         if socket.is_ok() {
             tracing::debug!(host = uri.host(), port = uri.port(), "a WebSocket is open");
         }

@@ -1,4 +1,4 @@
-//! A `Connection` after a pause of the process, and on a slow link.
+//! A `Connection` after a pause of the process, on a slow link, and without a free stream.
 
 use std::time::Duration;
 
@@ -6,9 +6,10 @@ use bytes::Bytes;
 use http::Request;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep};
-use wingbeat_client::connection::{Event, Lost, State};
+use wingbeat_client::connection::{Connection, ConnectionOptions, Event, Lost, Protocols, State};
+use wingbeat_client::{ConnectError, WebSocketOptions};
 
-use super::dials::{open, open_http2, status};
+use super::dials::{in_time, open, open_http2, open_with, status};
 use crate::pauses::pause;
 use crate::support::read_request;
 
@@ -58,7 +59,7 @@ async fn any_byte_answers_a_ping_of_http2() {
 #[tokio::test(start_paused = true)]
 async fn an_upload_continues_while_the_server_reads() {
     const BYTES: usize = 1 << 20;
-    let upload = |connection: wingbeat_client::connection::Connection| async move {
+    let upload = |connection: Connection| async move {
         let mut exchange = connection.request_in_pieces(Request::post("/").body(()).unwrap()).await?;
         for _ in 0..8 {
             exchange.send(Bytes::from(vec![0; BYTES])).await?;
@@ -84,4 +85,17 @@ async fn an_upload_continues_while_the_server_reads() {
         let _ = body.flow_control().release_capacity(data.len());
     }
     sent.await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_websocket_or_a_tunnel_does_not_wait_forever_for_a_free_stream() {
+    let mut options = ConnectionOptions::default().with_protocols(Protocols::Http2);
+    options.max_streams = 1;
+    let (connection, _events, mut dials) = open_with(options);
+    let _server = dials.accept_http2().await;
+    let _running = connection.request_in_pieces(Request::post("/").body(()).unwrap()).await.unwrap();
+    let socket = in_time(connection.websocket("/", &WebSocketOptions::default())).await;
+    assert!(matches!(socket, Err(ConnectError::TimedOut { .. })), "{socket:?}");
+    let tunnel = in_time(connection.tunnel(Request::connect("other.test:80").body(()).unwrap())).await;
+    assert!(matches!(tunnel, Err(ConnectError::TimedOut { .. })), "{tunnel:?}");
 }

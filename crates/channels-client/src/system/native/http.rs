@@ -82,7 +82,7 @@ impl HttpClient {
 
     async fn connect(&self) -> Result<SendRequest<Full<Bytes>>, BoxError> {
         let stream = match &self.network.dialer {
-            Some(dialer) => dialer.dial().await?,
+            Some(dialer) => dialer.dial(self.network.dialer_timeout).await?,
             None => self.network.connect.dial.connect(&self.url).await?,
         };
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;

@@ -2,10 +2,12 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fmt, io};
 
 use wingbeat_client::{ConnectOptions, Io};
 
+use super::time::timeout;
 use crate::callback::call_async;
 use crate::error::BoxError;
 
@@ -13,6 +15,7 @@ use crate::error::BoxError;
 pub(crate) struct Network {
     pub(super) connect: ConnectOptions,
     pub(super) dialer: Option<Dialer>,
+    pub(super) dialer_timeout: Duration,
 }
 
 type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn Io>>> + Send>>;
@@ -22,8 +25,9 @@ type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn Io>>> + Send>>;
 pub(crate) struct Dialer(pub(super) Arc<dyn Fn() -> Dialing + Send + Sync>);
 
 impl Dialer {
-    pub(super) async fn dial(&self) -> Result<Box<dyn Io>, BoxError> {
-        call_async(|| (self.0)()).await
+    pub(super) async fn dial(&self, limit: Duration) -> Result<Box<dyn Io>, BoxError> {
+        let dialed = timeout(limit, call_async(|| (self.0)())).await;
+        dialed.map_err(|_| format!("the dialer did not return within {limit:?}"))?
     }
 }
 

@@ -20,7 +20,7 @@ impl ClientSocketOptions {
 
     /// Sets a function that opens the streams to the server, instead of a network connection. Such a stream can be a
     /// tunnel, or a [`duplex`](tokio::io::duplex) in a test. [`DialOptions`](wingbeat_client::DialOptions) then have no
-    /// effect: the function must provide TLS and proxies itself.
+    /// effect: the function must provide TLS and proxies itself. It [may take 20 s](Self::timeout).
     #[must_use]
     pub fn with_dialer<F, S>(self, dial: impl Fn() -> F + Send + Sync + 'static) -> Self
     where
@@ -46,7 +46,7 @@ impl ClientSocketOptions {
     pub(crate) fn network(&self) -> Network {
         let mut connect = self.connect.clone();
         connect.socket.max_output_bytes = self.max_buffered_bytes;
-        Network { connect, dialer: self.dialer.clone() }
+        Network { connect, dialer: self.dialer.clone(), dialer_timeout: self.function_timeout() }
     }
 }
 

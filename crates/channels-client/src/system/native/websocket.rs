@@ -14,11 +14,13 @@ pub(crate) struct WebSocket(wingbeat_client::WebSocket);
 impl WebSocket {
     /// Offers `subprotocols` after those that the application has set.
     pub(crate) async fn connect(network: Network, url: &str, subprotocols: Vec<String>) -> Result<Self, BoxError> {
-        let Network { mut connect, dialer } = network;
+        let Network { mut connect, dialer, dialer_timeout } = network;
         let chosen = mem::take(&mut connect.socket.request.subprotocols);
         let connect = connect.with_subprotocols(chosen.into_iter().chain(subprotocols));
         Ok(Self(match dialer {
-            Some(dialer) => wingbeat_client::WebSocket::open(dialer.dial().await?, url, &connect.socket).await?,
+            Some(dialer) => {
+                wingbeat_client::WebSocket::open(dialer.dial(dialer_timeout).await?, url, &connect.socket).await?
+            }
             None => wingbeat_client::WebSocket::connect(url, &connect).await?,
         }))
     }
