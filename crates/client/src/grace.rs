@@ -4,10 +4,11 @@
 //!
 //! `wingbeat-channels-client` has the same rule in `session/timers.rs`, because it also runs without tokio.
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, Sleep, sleep_until};
 
 /// Enough for the runtime to poll its sockets, and for the tasks between a socket and the caller to run.
 const MIN_GRACE: Duration = Duration::from_millis(10);
@@ -78,16 +79,39 @@ impl Grace {
 }
 
 /// The same as tokio's `timeout`, with a grace period.
-///
-/// # Errors
-/// `work` has not finished in time.
-pub async fn timeout<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, TimedOut> {
-    Grace::default().timeout_at(deadline_after(Instant::now(), limit), work).await
+pub fn timeout<F: Future>(limit: Duration, work: F) -> Timeout<F> {
+    timeout_at(deadline_after(Instant::now(), limit), work)
 }
 
 /// The same as tokio's `timeout_at`, with a grace period.
-pub(crate) async fn timeout_at<T>(deadline: Instant, work: impl Future<Output = T>) -> Result<T, TimedOut> {
-    Grace::default().timeout_at(deadline, work).await
+pub(crate) fn timeout_at<F: Future>(deadline: Instant, work: F) -> Timeout<F> {
+    Timeout { work: Box::pin(work), timer: Box::pin(sleep_until(deadline)), deadline, grace: Grace::default() }
+}
+
+/// The future of [`timeout`]. An `async fn` would hold several copies of its work, and nested ones overflow the stack.
+pub struct Timeout<F> {
+    work: Pin<Box<F>>,
+    timer: Pin<Box<Sleep>>,
+    deadline: Instant,
+    grace: Grace,
+}
+
+impl<F: Future> Future for Timeout<F> {
+    type Output = Result<F::Output, TimedOut>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let Self { work, timer, deadline, grace } = self.get_mut();
+        if let Poll::Ready(done) = work.as_mut().poll(cx) {
+            return Poll::Ready(Ok(done));
+        }
+        while !grace.is_over(*deadline, Instant::now()) {
+            if timer.deadline() != grace.end(*deadline) {
+                timer.as_mut().reset(grace.end(*deadline));
+            }
+            ready!(timer.as_mut().poll(cx));
+        }
+        Poll::Ready(Err(TimedOut))
+    }
 }
 
 /// Runs `work` until nothing has happened for `limit`. `latest` says when something last happened.

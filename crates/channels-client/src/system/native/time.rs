@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::time::Duration;
 pub(crate) use std::time::Instant;
 
+use futures_util::TryFutureExt as _;
 pub(crate) use tokio::time::sleep;
 use tokio::time::{self, Sleep};
 
@@ -16,10 +17,12 @@ pub(crate) fn now() -> Instant {
     time::Instant::now().into_std()
 }
 
-pub(crate) async fn timeout<T>(duration: Duration, future: impl Future<Output = T>) -> Result<T, BoxError> {
+pub(crate) fn timeout<T>(
+    duration: Duration,
+    future: impl Future<Output = T>,
+) -> impl Future<Output = Result<T, BoxError>> {
     wingbeat_client::grace::timeout(duration, future)
-        .await
-        .map_err(|_| format!("the server did not answer within {duration:?}").into())
+        .map_err(move |_| format!("the server did not answer within {duration:?}").into())
 }
 
 /// One timer for deadlines that change often.
