@@ -2,6 +2,7 @@
 //! and its auth token anew. A WebSocket carries the token as a subprotocol, if possible in the form that Phoenix reads.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
@@ -12,6 +13,7 @@ use crate::address::Address;
 use crate::error::{BoxError, PushError, SocketError};
 use crate::long_poll::LongPoll;
 use crate::options::ClientSocketOptions;
+use crate::retry_after;
 use crate::state::ConnectionEnd;
 use crate::system::{BoxFuture, WebSocket};
 
@@ -86,6 +88,14 @@ impl Connection {
     pub(crate) async fn end(mut self) {
         while self.ready().await {
             while self.take_received().is_some() {}
+        }
+    }
+
+    /// The time that the server asked the client to wait when it ended the connection.
+    pub(crate) fn retry_after(&self) -> Option<Duration> {
+        match self {
+            Self::WebSocket(socket) => retry_after::of_close(&socket.outcome()?),
+            Self::LongPoll(poll) => poll.retry_after,
         }
     }
 

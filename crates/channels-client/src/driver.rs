@@ -22,6 +22,7 @@ use crate::inbox::{Command, Inbox, Responder};
 use crate::listeners::{ChannelListeners, SocketListener};
 use crate::options::{ClientSocketOptions, Transport};
 use crate::param_source::ParamSource;
+use crate::retry_after;
 use crate::session::{Action, ChannelId, Fallback, MIN_GRACE, OutgoingMessage, Policy, Session};
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
 use crate::system::{BoxFuture, Instant, Timer, now, random_seed};
@@ -156,6 +157,7 @@ impl Driver {
                 self.connection = ConnectionState::Down;
                 tracing::debug!(%error, "no connection");
                 self.dispatcher.listeners.handle_error(&error);
+                self.dispatcher.session.note_retry_after(retry_after::of_error(&error));
                 self.handle_end(ConnectionEnd { code: CloseCode::ABNORMAL, reason: String::new() }, now);
             }
             Progress::Ended => {
@@ -163,6 +165,7 @@ impl Driver {
                 else {
                     return;
                 };
+                self.dispatcher.session.note_retry_after(connection.retry_after());
                 self.handle_end(connection.outcome(), now);
             }
         }

@@ -55,6 +55,7 @@ mod param_source;
 mod presence;
 mod push;
 mod queue;
+mod retry_after;
 mod sentence;
 mod session;
 mod socket;

@@ -42,7 +42,8 @@ pub struct ClientSocketOptions {
     /// How long the server may take to reply to a heartbeat. After this the client closes the connection and
     /// reconnects, unless other messages have arrived meanwhile. Default: 30 s.
     pub heartbeat_timeout: Duration,
-    /// The delays before reconnecting. Default: [`Delays::reconnect`].
+    /// The delays before reconnecting. Default: [`Delays::reconnect`]. After a refusal with `Retry-After`, the client
+    /// first waits for that time (at most an hour), plus up to 50 %.
     pub reconnect: Delays,
     /// Whether to reconnect after the server closes the connection with code 1000. Default: true, like phoenix.js since
     /// 1.8.16, because proxies and load balancers also send this code. If false, the socket stays disconnected until
@@ -63,8 +64,8 @@ pub struct ClientSocketOptions {
     pub long_poll_fallback: Option<Duration>,
     /// Tells other sockets that long poll was necessary. Default: not shared, so each socket first tries a WebSocket.
     pub fallback_memory: FallbackMemory,
-    /// How long one long-poll request may take. Servers hold a request for 10 s if they have no messages. Default:
-    /// 20 s.
+    /// How long a long-poll request may wait for its response, and then for each further part of it. Servers hold a
+    /// request for 10 s if they have no messages. Default: 20 s.
     pub long_poll_timeout: Duration,
     pub(crate) params: ParamSource<Value>,
     pub(crate) auth_token: Option<ParamSource<String>>,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use support::{Server, connect};
+use support::{Server, connect, read_request};
 use tokio::io::{AsyncWriteExt as _, DuplexStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, advance, sleep, timeout};
@@ -114,4 +114,105 @@ async fn calls_for_a_join_payload_that_never_return_do_not_pile_up() {
     room.join();
     sleep(50 * SECOND).await;
     assert_eq!(Arc::strong_count(&calls) - 1, 1);
+}
+
+/// Reads a request and answers it. `head` is the status and any headers.
+async fn respond(stream: &mut DuplexStream, head: &str, body: &str) {
+    read_request(stream).await;
+    let response = format!("HTTP/1.1 {head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    stream.write_all(response.as_bytes()).await.unwrap();
+}
+
+const NEW_SESSION: &str = r#"{"status":410,"token":"t"}"#;
+
+/// The seconds until the client connects again.
+async fn absence(server: &mut Server) -> u64 {
+    let begin = Instant::now();
+    server.next_stream().await;
+    begin.elapsed().as_secs()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_client_stays_away_as_long_as_retry_after_says() {
+    let dated = "503 Busy\r\nDate: Wed, 21 Oct 2015 07:27:00 GMT\r\nRetry-After: Wed, 21 Oct 2015 07:29:00 GMT";
+    for (head, body, seconds) in [
+        ("429 Too Many\r\nRetry-After: 100", "", 100),
+        (dated, "<p>Busy</p>", 120),
+        ("403 Forbidden\r\nRetry-After: 60", r#"{"status":403}"#, 60),
+        ("503 Busy\r\nRetry-After: 99999999999999999999999", "", 3_600),
+        ("503 Busy\r\nRetry-After: soon", "", 0),
+        ("503 Busy", "", 0),
+    ] {
+        for way in ["websocket", "fallback", "long poll"] {
+            let (mut server, options) = Server::start();
+            let _socket = connect(match way {
+                "websocket" => options,
+                "fallback" => options.with_long_poll_fallback(2 * SECOND),
+                _ => options.with_transport(Transport::LongPoll),
+            });
+            respond(&mut server.next_stream().await, head, body).await;
+            let away = absence(&mut server).await;
+            assert!((seconds..=seconds * 3 / 2).contains(&away), "{away} s after {head} by {way}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn retry_after_spreads_clients_and_holds_for_one_attempt_of_the_same_transport() {
+    let mut absences = Vec::new();
+    for seed in 0..20 {
+        let (mut server, options) = Server::start();
+        let _socket = connect(options.with_seed(seed).with_long_poll_fallback(2 * SECOND));
+        respond(&mut server.next_stream().await, "429 Too Many\r\nRetry-After: 100", "").await;
+        let begin = Instant::now();
+        let client = server.accept().await;
+        absences.push(begin.elapsed().as_secs());
+        drop(client);
+        assert_eq!(absence(&mut server).await, 0);
+    }
+    assert!(absences.iter().any(|away| *away < 115) && absences.iter().any(|away| *away > 135), "{absences:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_poll_or_batch_and_a_close_can_name_a_time() {
+    for refused in ["poll", "batch", "close"] {
+        let (mut server, options) = Server::start();
+        let socket = connect(if refused == "close" { options } else { options.with_transport(Transport::LongPoll) });
+        if refused == "close" {
+            server.accept().await.0.close(4429, "retry_after_ms=100000; rate_limited").await;
+        } else {
+            let mut polls = server.next_stream().await;
+            respond(&mut polls, "200 OK", NEW_SESSION).await;
+            let refusal = "503 Busy\r\nRetry-After: 100";
+            if refused == "poll" {
+                respond(&mut polls, refusal, "").await;
+            } else {
+                read_request(&mut polls).await;
+                socket.channel("room:1", json!({})).join();
+                respond(&mut server.next_stream().await, refusal, "").await;
+                sleep(Duration::from_millis(1)).await;
+            }
+        }
+        let away = absence(&mut server).await;
+        assert!((100..=150).contains(&away), "{away} s after a {refused}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_poll_survives_a_pause_and_a_slow_response() {
+    let (mut server, options) = Server::start();
+    let socket = connect(options.with_transport(Transport::LongPoll));
+    let (tell, mut events) = mpsc::unbounded_channel();
+    socket.on_message(move |message| _ = tell.send(message.event.to_string()));
+    let mut stream = server.next_stream().await;
+    respond(&mut stream, "200 OK", NEW_SESSION).await;
+    read_request(&mut stream).await;
+    pause().await;
+    let body = json!({ "status": 200, "messages": [r#"[null,null,"room:1","news",{}]"#] }).to_string();
+    stream.write_all(format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len()).as_bytes()).await.unwrap();
+    for byte in body.bytes() {
+        sleep(5 * SECOND).await;
+        stream.write_all(&[byte]).await.expect("the client still reads");
+    }
+    assert_eq!(events.recv().await.unwrap(), "news");
 }

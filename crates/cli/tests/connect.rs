@@ -423,3 +423,16 @@ impl Drop for Folder {
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
+
+#[test]
+fn reconnect_waits_as_long_as_the_server_asks() {
+    let (listener, url) = listen();
+    let mut child = wingbeat(&["connect", "--reconnect", &url]).spawn().expect("the binary");
+    let mut stream = accept(&listener);
+    crate::support::read_request(&mut stream);
+    stream.write_all(b"HTTP/1.1 503 Busy\r\nRetry-After: 600\r\nContent-Length: 0\r\n\r\n").expect("room");
+    let remark = BufReader::new(child.stderr.take().expect("piped")).lines().next().expect("a line").expect("text");
+    child.kill().expect("it runs");
+    child.wait().expect("it ends");
+    assert!(remark.contains("trying again in 60"), "{remark}");
+}

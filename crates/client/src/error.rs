@@ -3,10 +3,11 @@
 
 use std::fmt;
 use std::io::{self, ErrorKind};
+use std::num::IntErrorKind;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{LOCATION, RETRY_AFTER};
+use http::header::{DATE, LOCATION, RETRY_AFTER};
 use http::{Response, StatusCode};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc2822;
@@ -118,11 +119,14 @@ impl ConnectError {
             return None;
         }
         let value = response.headers().get(RETRY_AFTER)?.to_str().ok()?.trim();
-        let wait = match value.parse() {
+        let date = |text: &str| OffsetDateTime::parse(text, &Rfc2822).ok();
+        let wait = match value.parse::<u64>() {
             Ok(seconds) => Duration::from_secs(seconds),
+            Err(error) if *error.kind() == IntErrorKind::PosOverflow => MAX_RETRY_AFTER,
             Err(_) => {
-                let date = OffsetDateTime::parse(value, &Rfc2822).ok()?;
-                (date - OffsetDateTime::now_utc()).try_into().unwrap_or_default()
+                // The clock of this machine may differ from the server's.
+                let now = response.headers().get(DATE).and_then(|now| date(now.to_str().ok()?));
+                (date(value)? - now.unwrap_or_else(OffsetDateTime::now_utc)).try_into().unwrap_or_default()
             }
         };
         Some(wait.min(MAX_RETRY_AFTER))
@@ -371,6 +375,7 @@ mod tests {
             (503, "99999999999", Some(MAX_RETRY_AFTER)),
             (503, "Wed, 21 Oct 2015 07:28:00 GMT", Some(Duration::ZERO)),
             (503, "Fri, 31 Dec 9999 23:59:59 GMT", Some(MAX_RETRY_AFTER)),
+            (503, "99999999999999999999999", Some(MAX_RETRY_AFTER)),
             (503, "soon", None),
             (301, "7", None),
         ] {
@@ -379,6 +384,8 @@ mod tests {
             assert_eq!(error.is_transient(), status != 301, "{status} {value}");
         }
         assert_eq!(refused(503, &[]).retry_after(), None);
+        let dated = [("date", "Wed, 21 Oct 2015 07:27:00 GMT"), ("retry-after", "Wed, 21 Oct 2015 07:28:00 GMT")];
+        assert_eq!(refused(503, &dated).retry_after(), Some(seconds(60)));
     }
 
     #[test]

@@ -15,11 +15,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use wingbeat_websocket::{CloseCode, Message, Received};
 
+pub(crate) use self::request::NoSession;
 use self::request::{Answer, PolledMessage, Requester};
 use crate::error::{BoxError, PushError};
 use crate::options::ClientSocketOptions;
 use crate::state::ConnectionEnd;
-use crate::system::{BoxFuture, sleep};
+use crate::system::{BoxFuture, sleep, timeout};
 
 /// The maximum number of messages in one request. Phoenix ignores all messages after the first 100.
 const MAX_BATCH_LINES: usize = 100;
@@ -60,6 +61,8 @@ pub(crate) struct LongPoll {
     /// Set when the application closes the session: it ends when all messages are sent.
     closing: Option<CloseCode>,
     closed: Option<ConnectionEnd>,
+    /// The `Retry-After` of the response that ended the session.
+    pub(crate) retry_after: Option<Duration>,
 }
 
 /// A message to the server: one line of a request body.
@@ -79,9 +82,10 @@ impl LongPoll {
     ) -> Result<Self, BoxError> {
         let max_output_bytes = options.max_buffered_bytes;
         let requester = Arc::new(Requester::new(url, auth_token.as_deref(), options)?);
-        let answer = requester.request(None, None, None).await?;
+        // Unlike a poll, an attempt to connect must end even if the server keeps sending.
+        let answer = timeout(options.long_poll_timeout, requester.request(None, None, None)).await??;
         let token = answer.token.filter(|_| answer.status == 410);
-        let token = token.ok_or_else(|| format!("the server answered {} and no session", answer.status))?;
+        let token = token.ok_or(NoSession { status: answer.status, retry_after: answer.retry_after })?;
         Ok(Self {
             requester,
             token,
@@ -97,6 +101,7 @@ impl LongPoll {
             received: VecDeque::new(),
             closing: None,
             closed: None,
+            retry_after: None,
         })
     }
 
@@ -123,6 +128,8 @@ impl LongPoll {
             {
                 self.posting = None;
                 self.posted_bytes = 0;
+                self.retry_after =
+                    answer.as_ref().filter(|answer| answer.status != 200).and_then(|answer| answer.retry_after);
                 match answer.map(|answer| answer.status) {
                     Some(200) => {}
                     Some(410) => self.end(SESSION_GONE, "session_gone"),
@@ -156,6 +163,7 @@ impl LongPoll {
             return;
         };
         self.failures = 0;
+        self.retry_after = answer.retry_after.filter(|_| !matches!(answer.status, 200 | 204));
         match answer.status {
             200 | 204 => {
                 self.cursor = answer.cursor;

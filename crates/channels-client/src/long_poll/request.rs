@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer};
 
 use crate::error::BoxError;
 use crate::options::ClientSocketOptions;
-use crate::system::{HttpClient, timeout};
+use crate::system::{HttpClient, HttpResponse};
 
 /// The query param with the number of received messages. The application owns the other params, so ours carry the name
 /// of the project.
@@ -19,7 +19,7 @@ const CURSOR: &str = "_wingbeat_cursor";
 const BINARY: &str = "_wingbeat_binary=object";
 
 /// The server's response to a poll or a batch.
-#[derive(Debug, Deserialize)]
+#[derive(Default, Deserialize)]
 pub(super) struct Answer {
     pub(super) status: u16,
     /// Names the session.
@@ -31,6 +31,17 @@ pub(super) struct Answer {
     /// Whether the server marks binary messages, so that each plain string is text.
     #[serde(default, rename = "binary", deserialize_with = "is_present")]
     pub(super) marks_bytes: bool,
+    /// From the header `Retry-After`.
+    #[serde(skip)]
+    pub(super) retry_after: Option<Duration>,
+}
+
+/// The server refused to open a session.
+#[derive(Debug, thiserror::Error)]
+#[error("the server answered {status} and no session")]
+pub(crate) struct NoSession {
+    pub(super) status: u16,
+    pub(crate) retry_after: Option<Duration>,
 }
 
 /// One message of a response.
@@ -73,7 +84,15 @@ impl Requester {
                 query = format!("{query}&{CURSOR}={cursor}&{BINARY}");
             }
         }
-        let response = timeout(self.timeout, self.client.request(&query, body)).await??;
-        Ok(serde_json::from_slice(&response)?)
+        let HttpResponse { status, retry_after, body } = self.client.request(&query, body, self.timeout).await?;
+        match serde_json::from_slice(&body) {
+            Ok(answer) => Ok(Answer { retry_after, ..answer }),
+            Err(_) if retry_after.is_some() && status >= 400 => Ok(Answer { status, retry_after, ..Answer::default() }),
+            // The error of the parser may quote the body, which has the session's token.
+            Err(_) => {
+                Err(format!("expected the JSON of a long poll, but the server answered {status} with another body")
+                    .into())
+            }
+        }
     }
 }

@@ -2,11 +2,14 @@
 //! connection opens or ends. An open connection does not reset the delay before the next reconnect; only a received
 //! message does (see `Session::handle_message`).
 
+use std::time::Duration;
+
 use wingbeat_phoenix::{Payload, Topic, events};
 use wingbeat_websocket::CloseCode;
 
 use super::{Action, ConnectionState, Deadline, OutgoingMessage, PendingMessage, Purpose, Session};
 use crate::error::{ChannelError, PushError};
+use crate::retry_after;
 use crate::system::Instant;
 
 impl<A> Session<A> {
@@ -58,6 +61,11 @@ impl<A> Session<A> {
         }
     }
 
+    /// Call this before [`handle_closed`](Self::handle_closed), with the time that the server asks the client to wait.
+    pub(crate) fn note_retry_after(&mut self, retry_after: Option<Duration>) {
+        self.retry_after = retry_after;
+    }
+
     /// Call this when the connection has ended, or the attempt to connect has failed.
     pub(crate) fn handle_closed(&mut self, code: CloseCode, now: Instant) {
         let reason = if self.connection == ConnectionState::Opening {
@@ -69,6 +77,7 @@ impl<A> Session<A> {
     }
 
     fn handle_down(&mut self, code: CloseCode, reason: &ChannelError, now: Instant) {
+        let retry_after = self.retry_after.take();
         self.connection = ConnectionState::Down;
         self.stop_watching();
         let channels: Vec<_> = self.channels.keys().copied().collect();
@@ -80,10 +89,18 @@ impl<A> Session<A> {
         if !self.is_wanted {
             return self.fail_joiners();
         }
-        if self.fallback.as_mut().is_some_and(super::Fallback::handle_close) {
-            return self.open(now);
+        if let Some(fallback) = &mut self.fallback {
+            // A refusal for some time does not show that the network blocks WebSockets.
+            if retry_after.is_some() {
+                fallback.cancel();
+            }
+            if fallback.handle_close() {
+                return self.open(now);
+            }
         }
-        let delay = self.policy.reconnect.delay(self.reconnect.tries + 1, self.random.fraction());
+        let random = self.random.fraction();
+        let delay = self.policy.reconnect.delay(self.reconnect.tries + 1, random);
+        let delay = delay.saturating_add(retry_after::delay(retry_after.unwrap_or_default(), random));
         self.timers.cancel(&mut self.reconnect.timer);
         self.reconnect.timer = self.timers.set(now, delay, Deadline::Reconnect);
     }

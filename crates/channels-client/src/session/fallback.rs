@@ -84,7 +84,7 @@ impl Fallback {
         self.memory.remember(false);
     }
 
-    /// Ends the test without a result, because the application disconnects.
+    /// Ends the test without a result, because the application disconnects or the server is busy.
     pub(super) fn cancel(&mut self) {
         self.is_on_trial = false;
     }

@@ -115,6 +115,8 @@ pub(crate) struct Session<A> {
     is_wanted: bool,
     connection: ConnectionState,
     reconnect: Retry,
+    /// The time that the server has named for the connection that is about to end.
+    retry_after: Option<Duration>,
     fallback: Option<Fallback>,
     /// Whether the application has chosen long poll.
     by_long_poll: bool,
@@ -219,6 +221,7 @@ impl<A> Session<A> {
             is_wanted: false,
             connection: ConnectionState::Down,
             reconnect: Retry::default(),
+            retry_after: None,
             fallback,
             by_long_poll,
             heartbeat: None,

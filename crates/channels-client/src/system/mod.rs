@@ -19,5 +19,12 @@ use self::native as platform;
 pub(crate) use self::native::Dialer;
 pub(crate) use self::platform::{
     BoxFuture, HttpClient, Instant, MaybeSend, MaybeSync, Sendable, Timer, WebSocket, check_close_code, now,
-    random_seed, sleep, spawn, timeout,
+    random_seed, retry_after, sleep, spawn, timeout,
 };
+
+/// The parts of an HTTP response that long poll needs.
+pub(crate) struct HttpResponse {
+    pub(crate) status: u16,
+    pub(crate) retry_after: Option<std::time::Duration>,
+    pub(crate) body: Vec<u8>,
+}

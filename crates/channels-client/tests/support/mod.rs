@@ -11,7 +11,8 @@ use tokio::io::{DuplexStream, duplex};
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{ClientSocketOptions, Delays, Socket};
 
-pub(crate) use peer::Peer;
+#[allow(unused_imports, reason = "each test uses a part of it")]
+pub(crate) use peer::{Log, Peer, read_request};
 
 /// Accepts the connections of a client.
 pub(crate) struct Server(mpsc::Receiver<DuplexStream>);

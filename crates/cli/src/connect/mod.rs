@@ -77,6 +77,8 @@ struct End {
     /// `--reconnect` must not try again: another attempt would fail too, the server closed with 1000, or the user has
     /// quit.
     is_final: bool,
+    /// How long the server asks the client to stay away.
+    retry_after: Duration,
 }
 
 impl Connect {
@@ -90,14 +92,14 @@ impl Connect {
         let mut session = self.session()?;
         let mut attempt = 0;
         loop {
-            let End { outcome, was_open, is_final } = self.connect(&options, &mut session).await?;
+            let End { outcome, was_open, is_final, retry_after } = self.connect(&options, &mut session).await?;
             match session.phase {
                 Phase::Interrupted => return Err(Failure::interrupted()),
                 Phase::Open | Phase::Lingering(_) if self.reconnect && !is_final => {}
                 _ => return outcome.map(|()| ExitCode::SUCCESS),
             }
             attempt = if was_open { 1 } else { attempt + 1 };
-            let delay = Backoff::DEFAULT.delay(attempt, random_fraction()?);
+            let delay = retry_after + Backoff::DEFAULT.delay(attempt, random_fraction()?);
             let why = outcome
                 .as_ref()
                 .err()
@@ -115,12 +117,13 @@ impl Connect {
         let handshake = HandshakeLog::new(session.console.remarks(), self.verbose);
         let tell = |told: Told<'_>| handshake.tell(told);
         match session.wait_while_disconnected(WebSocket::connect_with_observer(&self.url, options, &tell)).await? {
-            None => Ok(End { outcome: Ok(()), was_open: false, is_final: true }),
+            None => Ok(End { outcome: Ok(()), was_open: false, is_final: true, retry_after: Duration::ZERO }),
             Some(Err(error)) => {
                 if let ConnectError::Refused(response) = &error {
                     handshake.show(response);
                 }
-                Ok(End { is_final: !error.is_transient(), outcome: Err(error.into()), was_open: false })
+                let retry_after = error.retry_after().unwrap_or_default();
+                Ok(End { is_final: !error.is_transient(), retry_after, outcome: Err(error.into()), was_open: false })
             }
             Some(Ok(mut socket)) => {
                 handshake.show(socket.response());
@@ -131,7 +134,7 @@ impl Connect {
                 session.report_end(closed, &outcome, self.verbose);
                 // A server that closes with 1000 does not want the client to reconnect.
                 let is_final = closed.cause == EndCause::Peer && closed.code == CloseCode::NORMAL;
-                Ok(End { outcome, was_open: true, is_final })
+                Ok(End { outcome, was_open: true, is_final, retry_after: Duration::ZERO })
             }
         }
     }

@@ -1,13 +1,17 @@
 //! HTTP requests to one URL, by `fetch`.
 
-use js_sys::Uint8Array;
+use std::time::Duration;
+
+use js_sys::{Date, Uint8Array};
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen_futures::JsFuture;
 use web_sys::{AbortController, Headers, RequestCache, RequestInit, Response};
 
 use super::global::{fetch, to_error};
 use super::network::Network;
+use super::time::timeout;
 use crate::error::BoxError;
+use crate::system::HttpResponse;
 
 pub(crate) struct HttpClient {
     url: String,
@@ -28,9 +32,14 @@ impl HttpClient {
         Ok(Self { url: url.to_owned(), headers })
     }
 
-    /// Appends `query` to the URL, and sends a POST with the content type and text of `body`, or else a GET. Returns
-    /// the body of the response. Dropping the future aborts the request.
-    pub(crate) async fn request(&self, query: &str, body: Option<(&'static str, String)>) -> Result<Vec<u8>, BoxError> {
+    /// Appends `query` to the URL, and sends a POST with the content type and text of `body`, or else a GET. The
+    /// head and the body of the response may each take `limit`. Dropping the future aborts the request.
+    pub(crate) async fn request(
+        &self,
+        query: &str,
+        body: Option<(&'static str, String)>,
+        limit: Duration,
+    ) -> Result<HttpResponse, BoxError> {
         let abort = AbortOnDrop(AbortController::new().map_err(to_error)?);
         let headers = Headers::new_with_headers(&self.headers).map_err(to_error)?;
         let init = RequestInit::new();
@@ -43,10 +52,23 @@ impl HttpClient {
         init.set_signal(Some(&abort.0.signal()));
         // Two polls can have the same URL, but never the same response.
         init.set_cache(RequestCache::NoStore);
-        let response = JsFuture::from(fetch(&format!("{}{query}", self.url), &init)).await.map_err(to_error)?;
-        let body = response.unchecked_into::<Response>().array_buffer().map_err(to_error)?;
-        Ok(Uint8Array::new(&JsFuture::from(body).await.map_err(to_error)?).to_vec())
+        let response = JsFuture::from(fetch(&format!("{}{query}", self.url), &init));
+        let response: Response = timeout(limit, response).await?.map_err(to_error)?.unchecked_into();
+        let body = JsFuture::from(response.array_buffer().map_err(to_error)?);
+        let body = Uint8Array::new(&timeout(limit, body).await?.map_err(to_error)?).to_vec();
+        Ok(HttpResponse { status: response.status(), retry_after: retry_after(&response), body })
     }
+}
+
+/// Reads seconds or a date (RFC 9110 §10.2.3).
+fn retry_after(response: &Response) -> Option<Duration> {
+    let value = response.headers().get("retry-after").ok()??;
+    if !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Some(Duration::from_secs(value.parse().unwrap_or(u64::MAX)));
+    }
+    let millis = Date::parse(&value) - Date::now();
+    // The cast turns a date in the past into 0.
+    (!millis.is_nan()).then(|| Duration::from_millis(millis as u64))
 }
 
 impl Drop for AbortOnDrop {

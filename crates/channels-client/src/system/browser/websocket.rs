@@ -141,6 +141,11 @@ impl Drop for WebSocket {
     }
 }
 
+/// A browser hides the response to a refused handshake.
+pub(crate) const fn retry_after(_: &BoxError) -> Option<Duration> {
+    None
+}
+
 /// Tells the developer if the browser will not send the code that the application has chosen. The message goes to the
 /// console, because few pages collect the log.
 pub(crate) fn check_close_code(code: CloseCode) {

@@ -1,20 +1,27 @@
 //! HTTP requests to one URL, over reused connections.
 
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HOST};
-use http::{HeaderMap, HeaderValue, Method, Request};
+use http::{HeaderMap, HeaderValue, Method, Request, Response};
 use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
+use wingbeat_client::ConnectError;
 use wingbeat_websocket::handshake::WebSocketUri;
 
 use super::network::Network;
+use super::time::timeout;
 use crate::error::BoxError;
+use crate::system::HttpResponse;
 
 /// How many idle connections are kept: one for the poll and one for sending.
 const MAX_IDLE: usize = 2;
+
+type Sender = SendRequest<Full<Bytes>>;
 
 pub(crate) struct HttpClient {
     url: String,
@@ -22,7 +29,7 @@ pub(crate) struct HttpClient {
     target: String,
     headers: HeaderMap,
     network: Network,
-    idle: Mutex<Vec<SendRequest<Full<Bytes>>>>,
+    idle: Mutex<Vec<Sender>>,
 }
 
 impl HttpClient {
@@ -37,10 +44,15 @@ impl HttpClient {
         Ok(Self { url: url.to_owned(), target: uri.resource().to_owned(), headers, network, idle: Mutex::default() })
     }
 
-    /// Appends `query` to the URL, and sends a POST with the content type and text of `body`, or else a GET. Returns
-    /// the body of the response. Dropping the future closes the connection, so a late response cannot be taken for that
-    /// of the next request.
-    pub(crate) async fn request(&self, query: &str, body: Option<(&'static str, String)>) -> Result<Bytes, BoxError> {
+    /// Appends `query` to the URL, and sends a POST with the content type and text of `body`, or else a GET. Fails
+    /// if the server sends nothing for `limit`. Dropping the future closes the connection, so a late response cannot be
+    /// taken for that of the next request.
+    pub(crate) async fn request(
+        &self,
+        query: &str,
+        body: Option<(&'static str, String)>,
+        limit: Duration,
+    ) -> Result<HttpResponse, BoxError> {
         let (content_type, body) = body.unzip();
         let mut request = Request::new(Full::from(body.unwrap_or_default()));
         *request.uri_mut() = format!("{}{query}", self.target).parse()?;
@@ -49,11 +61,25 @@ impl HttpClient {
             *request.method_mut() = Method::POST;
             request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
         }
-        self.exchange(request).await
+        let (sender, response) = timeout(limit, self.send(request)).await??;
+        let (head, body) = response.into_parts();
+        let body = self.read_body(body, limit).await;
+        let status = head.status.as_u16();
+        let retry_after = ConnectError::Refused(Box::new(Response::from_parts(head, Bytes::new()))).retry_after();
+        let body = match body {
+            // The server's wish holds even if the rest of its refusal is lost.
+            Err(_) if retry_after.is_some() => return Ok(HttpResponse { status, retry_after, body: Vec::new() }),
+            body => body?,
+        };
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        if idle.len() < MAX_IDLE {
+            idle.push(sender);
+        }
+        Ok(HttpResponse { status, retry_after, body })
     }
 
-    async fn exchange(&self, mut request: Request<Full<Bytes>>) -> Result<Bytes, BoxError> {
-        let response = loop {
+    async fn send(&self, mut request: Request<Full<Bytes>>) -> Result<(Sender, Response<Incoming>), BoxError> {
+        loop {
             let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
             let is_new = idle.is_none();
             let mut sender = match idle {
@@ -61,7 +87,7 @@ impl HttpClient {
                 None => self.connect().await?,
             };
             match sender.try_send_request(request).await {
-                Ok(response) => break (sender, response),
+                Ok(response) => return Ok((sender, response)),
                 // The server closed the idle connection before the request was sent. Sending it again cannot duplicate
                 // it.
                 Err(mut error) => match error.take_message().filter(|_| !is_new) {
@@ -69,18 +95,20 @@ impl HttpClient {
                     None => return Err(error.into_error().into()),
                 },
             }
-        };
-        let (sender, response) = response;
-        let max_bytes = self.network.connect.socket.limits.max_message_bytes.saturating_mul(2);
-        let body = Limited::new(response.into_body(), max_bytes).collect().await?.to_bytes();
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        if idle.len() < MAX_IDLE {
-            idle.push(sender);
         }
-        Ok(body)
     }
 
-    async fn connect(&self) -> Result<SendRequest<Full<Bytes>>, BoxError> {
+    /// Each part of the body restarts the timeout, so that large messages arrive on a slow link.
+    async fn read_body(&self, body: Incoming, limit: Duration) -> Result<Vec<u8>, BoxError> {
+        let max_bytes = self.network.connect.socket.limits.max_message_bytes.saturating_mul(2);
+        let (mut body, mut bytes) = (Limited::new(body, max_bytes), Vec::new());
+        while let Some(frame) = timeout(limit, body.frame()).await? {
+            bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
+        }
+        Ok(bytes)
+    }
+
+    async fn connect(&self) -> Result<Sender, BoxError> {
         let stream = match &self.network.dialer {
             Some(dialer) => dialer.dial(self.network.dialer_timeout).await?,
             None => self.network.connect.dial.connect(&self.url).await?,

@@ -1,8 +1,9 @@
 //! A WebSocket of `wingbeat-client`.
 
 use std::mem;
+use std::time::Duration;
 
-use wingbeat_client::ClientSendError;
+use wingbeat_client::{ClientSendError, ConnectError};
 use wingbeat_websocket::{CloseCode, Message, Received};
 
 use super::network::Network;
@@ -48,6 +49,11 @@ impl WebSocket {
     pub(crate) fn outcome(&self) -> Option<ConnectionEnd> {
         self.0.outcome().map(|closed| ConnectionEnd { code: closed.code, reason: closed.reason.clone() })
     }
+}
+
+/// The `Retry-After` of a refused handshake.
+pub(crate) fn retry_after(error: &BoxError) -> Option<Duration> {
+    error.downcast_ref::<ConnectError>()?.retry_after()
 }
 
 /// This WebSocket can send every code that RFC 6455 allows, so there is nothing to report.

@@ -1,0 +1,30 @@
+//! How long the client stays away when a server refuses it and names a time: with `Retry-After` (RFC 9110 §10.2.3), or
+//! in the reason of a Close, which is how a Wingbeat server can tell browsers.
+
+use std::time::Duration;
+
+use crate::error::SocketError;
+use crate::long_poll::NoSession;
+use crate::state::ConnectionEnd;
+use crate::system;
+
+/// The longest time that a server can ask for. A wrong header must not keep clients away for days.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(60 * 60);
+
+/// The time that the server named when it refused an attempt to connect.
+pub(crate) fn of_error(error: &SocketError) -> Option<Duration> {
+    let SocketError::Connect(error) = error else { return None };
+    error.downcast_ref::<NoSession>().map_or_else(|| system::retry_after(error), |refusal| refusal.retry_after)
+}
+
+/// The time in a Close such as 4429 with `retry_after_ms=1500; rate_limited`.
+pub(crate) fn of_close(end: &ConnectionEnd) -> Option<Duration> {
+    let (millis, _) = end.reason.strip_prefix("retry_after_ms=")?.split_once(';')?;
+    millis.parse().ok().map(Duration::from_millis)
+}
+
+/// From `retry_after` to half as long again, so that clients that were refused together do not return together.
+/// `random` is a number from 0 to 1.
+pub(crate) fn delay(retry_after: Duration, random: f64) -> Duration {
+    retry_after.min(MAX_RETRY_AFTER).mul_f64(1.0 + random / 2.0)
+}
