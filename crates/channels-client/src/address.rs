@@ -14,7 +14,7 @@ use crate::error::InvalidSocket;
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// The URL at which the server mounts a socket, such as `wss://example.org/socket`.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Address {
     /// Scheme, host and path, without a slash at the end.
     base: String,

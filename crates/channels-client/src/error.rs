@@ -5,7 +5,7 @@ use std::error::Error;
 use std::sync::Arc;
 
 use wingbeat_phoenix::{EncodeError, Payload, PayloadError};
-use wingbeat_websocket::handshake::InvalidUri;
+use wingbeat_websocket::handshake::{InvalidUri, redact};
 
 use crate::sentence::debug_as_sentence;
 
@@ -124,7 +124,7 @@ pub enum SocketError {
 #[non_exhaustive]
 pub enum InvalidSocket {
     /// The URL is invalid. It needs `ws://`, `wss://`, `http://` or `https://`, a host, and the path of a socket.
-    #[error("{0:?} is not the URL of a socket: {1}")]
+    #[error("{:?} is not the URL of a socket: {}", redact::url(.0), .1)]
     Address(String, InvalidUri),
     /// There is no tokio runtime. The socket needs one for its background task.
     #[error("there is no tokio runtime: create the socket within one")]

@@ -1,6 +1,8 @@
 //! `wingbeat connect` in pipes: how input becomes messages, what is printed, and the exit status for each kind of end.
 //! The server is a [`Peer`], which a thread of the test plays step by step.
 
+mod secrets;
+
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::path::PathBuf;
 use std::sync::Arc;

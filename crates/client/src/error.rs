@@ -11,7 +11,7 @@ use http::header::{DATE, LOCATION, RETRY_AFTER};
 use http::{Response, StatusCode};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc2822;
-use wingbeat_websocket::handshake::{InvalidRequest, InvalidUri, ResponseError};
+use wingbeat_websocket::handshake::{InvalidRequest, InvalidUri, ResponseError, redact};
 use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
 use crate::connection::RequestError;
@@ -142,7 +142,7 @@ fn location<T>(response: &Response<T>) -> Option<&str> {
 }
 
 fn redirected<T>(response: &Response<T>) -> String {
-    location(response).map(|location| format!(" and redirects to {location}")).unwrap_or_default()
+    location(response).map(|location| format!(" and redirects to {}", redact::url(location))).unwrap_or_default()
 }
 
 /// Whether the server may answer the same request differently later.

@@ -52,6 +52,8 @@ pub use ::bytes::Bytes;
 pub use ::http;
 pub use ::rustls;
 pub use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflateParams};
+#[doc(hidden)]
+pub use wingbeat_websocket::handshake::redact;
 pub use wingbeat_websocket::handshake::{
     ClientOptions, Extension, HeadLimits, InvalidRequest, InvalidUri, ResponseError,
 };

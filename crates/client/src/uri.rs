@@ -40,14 +40,6 @@ pub fn take_credentials(url: &str) -> (Cow<'_, str>, Option<HeaderValue>) {
     (Cow::Owned([before, host].concat()), Some(authorization))
 }
 
-/// The URL with `***` in place of the password, for logs.
-pub(crate) fn mask(url: &str) -> Cow<'_, str> {
-    match split_credentials(url).map(|(before, credentials, host)| (before, credentials.split_once(':'), host)) {
-        Some((before, Some((user, _)), host)) => Cow::Owned(format!("{before}{user}:***@{host}")),
-        _ => Cow::Borrowed(url),
-    }
-}
-
 /// Splits a URL into the part before `user:password`, these credentials, and the part from the host on (RFC 3986 §3.2).
 fn split_credentials(url: &str) -> Option<(&str, &str, &str)> {
     let start = url.find("://")? + 3;
@@ -120,19 +112,19 @@ mod tests {
     }
     #[test]
     fn user_and_password_become_an_authorization_and_are_not_shown() {
-        for (url, rest, basic, shown) in [
-            ("ws://ann:secret@h/a@b", "ws://h/a@b", "Basic YW5uOnNlY3JldA==", "ws://ann:***@h/a@b"),
-            ("wss://ann@h:81", "wss://h:81", "Basic YW5uOg==", "wss://ann@h:81"),
-            ("http://a%3Ab:p%40%3a@[::1]?x", "http://[::1]?x", "Basic YTpiOnBAOg==", "http://a%3Ab:***@[::1]?x"),
-            ("ws://a:b@c@h", "ws://h", "Basic YTpiQGM=", "ws://a:***@h"),
+        for (url, rest, basic) in [
+            ("ws://ann:secret@h/a@b", "ws://h/a@b", "Basic YW5uOnNlY3JldA=="),
+            ("wss://ann@h:81", "wss://h:81", "Basic YW5uOg=="),
+            ("http://a%3Ab:p%40%3a@[::1]?x", "http://[::1]?x", "Basic YTpiOnBAOg=="),
+            ("ws://a:b@c@h", "ws://h", "Basic YTpiQGM="),
         ] {
             let (left, authorization) = take_credentials(url);
             let authorization = authorization.unwrap();
-            assert_eq!((&*left, authorization.to_str().unwrap(), &*mask(url)), (rest, basic, shown));
+            assert_eq!((&*left, authorization.to_str().unwrap()), (rest, basic));
             assert!(!format!("{authorization:?}").contains("Basic"));
         }
         for url in ["ws://h/ann:secret@h", "h", "ws://h?a@b", "ws://h#a@b"] {
-            assert_eq!((take_credentials(url), &*mask(url)), ((url.into(), None), url));
+            assert_eq!(take_credentials(url), (url.into(), None));
         }
     }
 }

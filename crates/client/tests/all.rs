@@ -6,5 +6,6 @@ mod closing;
 mod connection;
 mod hostile;
 mod pauses;
+mod secrets;
 mod support;
 mod websocket;

@@ -1,8 +1,8 @@
 //! The output of `--verbose` while a connection opens, in the format of curl: `*` for steps, `>` for the request, `<`
-//! for the response.
+//! for the response. People paste this output into bug reports, so it has `***` in place of secrets.
 
 use axum::http::Response;
-use wingbeat::client::Told;
+use wingbeat::client::{Told, redact};
 
 use crate::console::Remarks;
 
@@ -24,10 +24,7 @@ impl HandshakeLog {
         match told {
             Told::Step(step) => self.remarks.say(&format!("* {step}")),
             Told::Request(request) => {
-                String::from_utf8_lossy(request)
-                    .trim_end()
-                    .lines()
-                    .for_each(|line| self.remarks.say(&format!("> {line}")));
+                redact::request_lines(request).iter().for_each(|line| self.remarks.say(&format!("> {line}")));
             }
             _ => {}
         }
@@ -40,7 +37,7 @@ impl HandshakeLog {
         }
         self.remarks.say(&format!("< {:?} {}", response.version(), response.status()));
         for (name, value) in response.headers() {
-            self.remarks.say(&format!("< {name}: {}", String::from_utf8_lossy(value.as_bytes())));
+            self.remarks.say(&format!("< {name}: {}", redact::response_header(name.as_str(), value.as_bytes())));
         }
     }
 }

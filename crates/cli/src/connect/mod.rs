@@ -63,7 +63,7 @@ pub(crate) struct Connect {
     /// Prints messages and control frames, sent and received, as lines of JSON with direction, time, kind and data
     #[arg(long)]
     json: bool,
-    /// Prints each step, the request and the response on standard error
+    /// Prints each step, the request and the response on standard error, with *** in place of secrets
     #[arg(short, long)]
     verbose: bool,
     #[command(flatten)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wingbeat::client::grace::Grace;
 use wingbeat::client::{
-    ClientSendError, CloseCode, CloseFrame, EndCause, Message, Progress, Received, WebSocket, WebSocketEnd,
+    ClientSendError, CloseCode, CloseFrame, EndCause, Message, Progress, Received, WebSocket, WebSocketEnd, redact,
 };
 
 use super::transcript::Transcript;
@@ -90,7 +90,11 @@ impl Session {
     /// Tells a user at a terminal that the connection is open.
     pub(super) fn report_open(&self, socket: &WebSocket) {
         if self.console.is_terminal() {
-            let subprotocol = socket.subprotocol().map(|name| format!(" with subprotocol {name}")).unwrap_or_default();
+            let subprotocol = socket
+                .subprotocol()
+                .map(redact::subprotocol)
+                .map(|name| format!(" with subprotocol {name}"))
+                .unwrap_or_default();
             self.remark(&format!("connected{subprotocol}; /help lists commands, Ctrl-D closes"));
         }
     }

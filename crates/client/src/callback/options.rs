@@ -1,15 +1,15 @@
-//! The target and the options of a client. The URL may contain a password, so `Debug` masks it.
+//! The target and the options of a client. The URL may contain secrets, so `Debug` masks it.
 
 use std::fmt;
 
 use http::{HeaderName, HeaderValue};
+use wingbeat_websocket::handshake::redact;
 
 use crate::backoff::Backoff;
-use crate::uri::mask;
 use crate::websocket::options::ConnectOptions;
 
 /// The URL of the server, and the options of the connection. A string converts to a target with the default options.
-/// `Debug` does not print the password in the URL.
+/// `Debug` prints no credentials, query values or secret headers.
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct Target {
@@ -32,10 +32,10 @@ impl Target {
     }
 }
 
-/// Does not print the password in the URL.
+/// Leaves out what may be a secret.
 impl fmt::Debug for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Target").field("url", &mask(&self.url)).field("options", &self.options).finish()
+        f.debug_struct("Target").field("url", &redact::url(&self.url)).field("options", &self.options).finish()
     }
 }
 

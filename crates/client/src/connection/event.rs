@@ -1,11 +1,13 @@
 //! Events of a connection: a few for its owner, all details for an observer.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use http::{HeaderMap, Request, Response};
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
+use wingbeat_websocket::handshake::redact::Redacted;
 use wingbeat_websocket::{Direction, RawFrame};
 
 use super::error::Lost;
@@ -70,8 +72,8 @@ impl Events {
 }
 
 /// What an [observer](super::ConnectionOptions::with_observer) learns about a connection and its requests. Headers and
-/// frames are unchanged, including secrets.
-#[derive(Clone, Copy, Debug)]
+/// frames are unchanged, including secrets; `Debug` leaves out those in headers and URLs.
+#[derive(Clone, Copy)]
 #[non_exhaustive]
 pub enum ObserverEvent<'a> {
     /// This step of connecting begins.
@@ -98,4 +100,26 @@ pub enum ObserverEvent<'a> {
     Failed(&'a ConnectError),
     /// The connection is closed permanently.
     Over,
+}
+
+impl fmt::Debug for ObserverEvent<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut write = |name, fields: &[&dyn fmt::Debug]| {
+            fields.iter().fold(&mut f.debug_tuple(name), |tuple, field| tuple.field(field)).finish()
+        };
+        match self {
+            Self::Step(step) => write("Step", &[step]),
+            Self::Up(protocol) => write("Up", &[protocol]),
+            Self::Request(id, request) => write("Request", &[id, &Redacted::Request(request)]),
+            Self::Response(id, response) => write("Response", &[id, &Redacted::Response(response)]),
+            Self::Data(id, bytes) => write("Data", &[id, bytes]),
+            Self::Trailers(id, trailers) => write("Trailers", &[id, &Redacted::ResponseHeaders(trailers)]),
+            Self::Frame(id, direction, frame) => write("Frame", &[id, direction, frame]),
+            Self::WebSocketClosed(id, end) => write("WebSocketClosed", &[id, end]),
+            Self::End(id) => write("End", &[id]),
+            Self::Down(lost, killed) => write("Down", &[lost, killed]),
+            Self::Failed(error) => write("Failed", &[error]),
+            Self::Over => write("Over", &[]),
+        }
+    }
 }

@@ -10,6 +10,7 @@ use bytes::{Bytes, BytesMut};
 use http::{HeaderMap, Response};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+use wingbeat_websocket::handshake::redact::Redacted;
 
 use super::error::RequestError;
 use super::event::{ObserverEvent, StreamId};
@@ -49,7 +50,7 @@ struct ExchangeLimits {
 }
 
 /// A part of a response, in the order in which they arrive.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub enum Part {
     /// An interim response (1xx). There can be none or several.
     Interim(Response<()>),
@@ -222,5 +223,17 @@ impl fmt::Debug for Exchange {
             .field("id", &self.stream.id)
             .field("is_over", &self.source.is_none())
             .finish_non_exhaustive()
+    }
+}
+
+/// Leaves out the values of headers that may be secrets.
+impl fmt::Debug for Part {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Interim(head) => f.debug_tuple("Interim").field(&Redacted::Response(head)).finish(),
+            Self::Head(head) => f.debug_tuple("Head").field(&Redacted::Response(head)).finish(),
+            Self::Data(data) => f.debug_tuple("Data").field(data).finish(),
+            Self::Trailers(trailers) => f.debug_tuple("Trailers").field(&Redacted::ResponseHeaders(trailers)).finish(),
+        }
     }
 }

@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
+use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
 use cookie_store::{Cookie, CookieStore, StoreAction};
@@ -16,10 +17,10 @@ const MAX_COOKIES: usize = 3000;
 
 /// Stores cookies in memory, with the crate `cookie_store`. Respects Domain, Path, Secure, Expires and Max-Age. Several
 /// connections can share one jar. It holds 3,000 cookies and then forgets the oldest.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct CookieJar(Mutex<Jar>);
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Jar {
     store: CookieStore,
     /// The position of each cookie in the order of creation. A new value does not make a cookie newer.
@@ -84,5 +85,12 @@ impl Cookies for CookieJar {
                 }
             }
         }
+    }
+}
+
+/// Does not print the cookies, which are secrets.
+impl fmt::Debug for CookieJar {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CookieJar").finish_non_exhaustive()
     }
 }

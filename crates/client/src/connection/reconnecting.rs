@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use tokio::time::sleep;
+use wingbeat_websocket::handshake::redact;
 use wingbeat_websocket::{CloseCode, Message, OwnedMessage};
 
 use super::inner::ConnectionInner;
@@ -153,7 +154,9 @@ async fn reopen(
 impl fmt::Debug for ReconnectingWebSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut kept = f.debug_struct("ReconnectingWebSocket");
-        kept.field("path", &self.path).field("socket", &self.socket).field("is_away", &self.reopening.is_some());
+        kept.field("path", &redact::url(&self.path))
+            .field("socket", &self.socket)
+            .field("is_away", &self.reopening.is_some());
         kept.finish_non_exhaustive()
     }
 }

@@ -14,6 +14,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::BodyExt as _;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
+use wingbeat_websocket::handshake::redact::Redacted;
 
 use super::error::RequestError;
 use super::event::ObserverEvent;
@@ -173,7 +174,7 @@ impl fmt::Debug for Tunnel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tunnel")
             .field("id", &self.open_stream.id)
-            .field("response", &self.response)
+            .field("response", &Redacted::Response(&self.response))
             .finish_non_exhaustive()
     }
 }

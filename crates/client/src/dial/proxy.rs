@@ -1,4 +1,4 @@
-//! Connects through proxies: HTTP CONNECT (RFC 9110 §9.3.6) and SOCKS5 (RFC 1928). `Debug` must not print the password.
+//! Connects through proxies: HTTP CONNECT (RFC 9110 §9.3.6) and SOCKS5 (RFC 1928). `Debug` must not print the credentials.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ use crate::error::{ConnectError, ProxyRefusal, Step};
 
 debug_as_sentence!(InvalidProxy);
 
-/// A proxy, from a URL such as `http://user:password@host:3128`. `Debug` does not print the password.
+/// A proxy, from a URL such as `http://user:password@host:3128`. `Debug` does not print the credentials.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proxy {
     kind: Kind,
@@ -191,13 +191,12 @@ impl From<ProxyRefusal> for ConnectFailure {
     }
 }
 
-/// Does not print the password.
+/// Does not print the credentials. Some proxies take a key as the user name.
 impl fmt::Debug for Proxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = self.credentials.as_ref().map(|(name, _)| name);
         let mut proxy = f.debug_struct("Proxy");
-        proxy.field("kind", &self.kind).field("host", &self.host).field("port", &self.port).field("name", &name);
-        proxy.finish_non_exhaustive()
+        proxy.field("kind", &self.kind).field("host", &self.host).field("port", &self.port);
+        proxy.field("has_credentials", &self.credentials.is_some()).finish()
     }
 }
 

@@ -20,7 +20,7 @@ use http::{HeaderValue, Response};
 use tokio::io::AsyncWrite as _;
 use tokio::time::Instant;
 use wingbeat_websocket::deflate::{Compression, DeflateParams, DeflatePool};
-use wingbeat_websocket::handshake::{Accepted, ClientHandshake, WebSocketUri};
+use wingbeat_websocket::handshake::{Accepted, ClientHandshake, WebSocketUri, redact};
 use wingbeat_websocket::{CloseCode, Connection, Message, OwnedMessage, Received, Role};
 
 use self::buffer::{Input, Output};
@@ -93,13 +93,23 @@ pub struct WebSocket {
 }
 
 /// What [`WebSocket::connect_with_observer`] reports.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 #[non_exhaustive]
 pub enum ConnectEvent<'a> {
     /// This step begins.
     Step(Step),
     /// The head of the request that is sent now. It includes secrets such as cookies and tokens.
     Request(&'a [u8]),
+}
+
+/// Leaves out what may be a secret.
+impl fmt::Debug for ConnectEvent<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Step(step) => f.debug_tuple("Step").field(step).finish(),
+            Self::Request(head) => f.debug_tuple("Request").field(&redact::request_lines(head)).finish(),
+        }
+    }
 }
 
 /// The result of [`WebSocket::progress`].
@@ -510,7 +520,7 @@ impl Drop for WebSocket {
 impl fmt::Debug for WebSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut socket = f.debug_struct("WebSocket");
-        socket.field("subprotocol", &self.subprotocol).field("closed", &self.closed);
+        socket.field("subprotocol", &self.subprotocol().map(redact::subprotocol)).field("closed", &self.closed);
         socket.field("waiting_bytes", &self.waiting_bytes()).finish_non_exhaustive()
     }
 }

@@ -3,6 +3,7 @@
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use core::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,6 +19,7 @@ use super::extension;
 use super::head::{HeadError, HeadLimits, parse_response_head, write_headers};
 #[cfg(feature = "deflate")]
 use super::offers::offered_extensions;
+use super::redact::{self, Redacted};
 use super::uri::WebSocketUri;
 use super::{VERSION, accept_key, as_token};
 #[cfg(feature = "deflate")]
@@ -25,7 +27,7 @@ use crate::deflate::{DEFLATE_EXTENSION, DeflateConfig, DeflateParams};
 
 /// Options of a client's opening handshake. The default offers no subprotocol and no extension, and sends no additional
 /// header.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct ClientOptions {
     /// Subprotocols to offer, in order of preference. Each must be a unique token (§4.1, item 10).
@@ -110,7 +112,7 @@ impl ClientOptions {
 /// assert!(matches!(answer, Some((Answer::Accepted(_), _))));
 /// # Ok::<_, Box<dyn std::error::Error>>(())
 /// ```
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct ClientHandshake {
     request: Vec<u8>,
     accept: String,
@@ -124,7 +126,6 @@ pub struct ClientHandshake {
 }
 
 /// The server's answer.
-#[derive(Debug)]
 pub enum Answer {
     /// The WebSocket is open (§4.1).
     Accepted(Accepted),
@@ -134,7 +135,6 @@ pub enum Answer {
 }
 
 /// The result of a successful handshake.
-#[derive(Debug)]
 #[non_exhaustive]
 pub struct Accepted {
     /// The subprotocol that the server chose; `None` if it chose none.
@@ -311,4 +311,47 @@ fn extension_names(offers: &[String]) -> Result<Vec<String>, InvalidRequest> {
         }
     }
     Ok(names)
+}
+
+/// Leaves out what may be a secret.
+impl fmt::Debug for ClientOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut options = f.debug_struct("ClientOptions");
+        options.field("subprotocols", &redact::subprotocols(&self.subprotocols));
+        options.field("requires_subprotocol", &self.requires_subprotocol).field("extensions", &self.extensions);
+        #[cfg(feature = "deflate")]
+        options.field("deflate", &self.deflate);
+        options.field("origin", &self.origin).field("headers", &Redacted::RequestHeaders(&self.headers));
+        options.field("head_limits", &self.head_limits).finish()
+    }
+}
+
+/// Leaves out what may be a secret.
+impl fmt::Debug for ClientHandshake {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClientHandshake")
+            .field("request", &redact::request_lines(&self.request))
+            .finish_non_exhaustive()
+    }
+}
+
+/// Leaves out what may be a secret.
+impl fmt::Debug for Answer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Accepted(accepted) => f.debug_tuple("Accepted").field(accepted).finish(),
+            Self::Refused(response) => f.debug_tuple("Refused").field(&Redacted::Response(response)).finish(),
+        }
+    }
+}
+
+/// Leaves out what may be a secret.
+impl fmt::Debug for Accepted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut accepted = f.debug_struct("Accepted");
+        accepted.field("subprotocol", &self.subprotocol.as_deref().map(redact::subprotocol));
+        #[cfg(feature = "deflate")]
+        accepted.field("deflate", &self.deflate);
+        accepted.field("response", &Redacted::Response(&self.response)).finish()
+    }
 }

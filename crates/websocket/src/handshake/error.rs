@@ -3,11 +3,12 @@
 
 use alloc::format;
 use alloc::string::{String, ToString};
+use core::fmt;
 
 use http::header::{ALLOW, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, SEC_WEBSOCKET_VERSION, UPGRADE};
 use http::{HeaderValue, Response, StatusCode, Version};
 
-use super::VERSION;
+use super::{VERSION, redact};
 
 /// The request is not a valid opening handshake (§4.2.1). Send [`response`](Self::response) to the client. Each variant
 /// names its status code.
@@ -124,14 +125,14 @@ pub(super) fn quoted(bytes: &[u8]) -> String {
 }
 
 /// The options of a client do not make a valid opening handshake (§4.1). Nothing was sent.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvalidRequest {
     /// A subprotocol is not a token.
-    #[error("subprotocol {0} is not a token")]
+    #[error("subprotocol {} is not a token", redact::subprotocol(.0))]
     Subprotocol(String),
     /// A subprotocol is offered twice.
-    #[error("subprotocol {0} is offered twice")]
+    #[error("subprotocol {} is offered twice", redact::subprotocol(.0))]
     RepeatedSubprotocol(String),
     /// An extension offer does not follow the grammar (§9.1).
     #[error("extension offer {0} does not follow RFC 6455 §9.1")]
@@ -146,6 +147,13 @@ pub enum InvalidRequest {
     /// The URI is longer than 65,534 bytes, the most that the `http` crate supports.
     #[error("the URI is longer than 65,534 bytes")]
     UriTooLong,
+}
+
+/// Prints the message, which leaves out a subprotocol that may be a token.
+impl fmt::Debug for InvalidRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
 }
 
 /// The text is not a WebSocket URI (§3).

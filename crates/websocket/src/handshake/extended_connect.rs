@@ -9,6 +9,7 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -24,6 +25,7 @@ use super::client_handshake::{Accepted, Answer, ClientHandshake, ClientOptions};
 use super::error::{InvalidRequest, ResponseError, quoted};
 use super::extension::{self, Extension};
 use super::head::{HeadLimits, parse_head};
+use super::redact::{self, Redacted};
 use super::uri::WebSocketUri;
 use super::{VERSION, accept_key, as_token, list_items};
 
@@ -97,7 +99,7 @@ impl ConnectError {
 
 /// A valid extended CONNECT from a client. [`parse`](Self::parse) is the only way to create one, so each follows RFC
 /// 8441.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct ConnectRequest {
     subprotocols: Vec<Box<str>>,
     /// The lines of Sec-WebSocket-Extensions, with valid grammar.
@@ -246,7 +248,7 @@ fn check_host(request: &Parts) -> Result<(), ConnectError> {
 /// The client's side of an extended CONNECT: creates the request and checks the response.
 ///
 /// Send nothing else on the stream until there is an [`Answer`] (§4.1).
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct ClientConnect {
     request: Request<()>,
     /// The same handshake over HTTP/1.1. It checks the responses.
@@ -324,5 +326,21 @@ impl ClientConnect {
             Some(Answer::Accepted(accepted)) => Ok(Answer::Accepted(Accepted { response, ..accepted })),
             _ => Err(ResponseError::Malformed),
         }
+    }
+}
+
+/// Leaves out subprotocols that may be tokens.
+impl fmt::Debug for ConnectRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut request = f.debug_struct("ConnectRequest");
+        request.field("subprotocols", &redact::subprotocols(&self.subprotocols));
+        request.field("extensions", &self.extensions).finish()
+    }
+}
+
+/// Leaves out what may be a secret.
+impl fmt::Debug for ClientConnect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClientConnect").field("request", &Redacted::Request(&self.request)).finish_non_exhaustive()
     }
 }

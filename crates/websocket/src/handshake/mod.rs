@@ -28,6 +28,8 @@ mod extended_connect;
 mod extension;
 mod head;
 mod offers;
+#[doc(hidden)]
+pub mod redact;
 mod request;
 mod uri;
 

@@ -4,6 +4,7 @@
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -16,12 +17,13 @@ use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Version};
 
 use super::error::{HandshakeError, quoted};
 use super::extension::{self, Extension};
+use super::redact;
 use super::uri::split_authority;
 use super::{VERSION, accept_key, as_token, has_token, list_items};
 
 /// A valid opening handshake from a client. [`parse`](Self::parse) is the only way to create one, so each follows
 /// §4.2.1.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct UpgradeRequest {
     accept: String,
     subprotocols: Vec<Box<str>>,
@@ -179,5 +181,14 @@ fn only<'h>(headers: &'h HeaderMap, name: &http::HeaderName) -> Result<&'h Heade
         (Some(value), 0) => Ok(value),
         (None, _) => Err(0),
         (Some(_), more) => Err(1 + more),
+    }
+}
+
+/// Leaves out subprotocols that may be tokens.
+impl fmt::Debug for UpgradeRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut request = f.debug_struct("UpgradeRequest");
+        request.field("subprotocols", &redact::subprotocols(&self.subprotocols));
+        request.field("extensions", &self.extensions).finish_non_exhaustive()
     }
 }

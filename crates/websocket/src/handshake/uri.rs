@@ -2,9 +2,11 @@
 //! a space or line break must be an error here: it could add a header.
 
 use alloc::string::{String, ToString};
+use core::fmt;
 use core::net::{Ipv4Addr, Ipv6Addr};
 
 use super::error::InvalidUri;
+use super::redact;
 
 /// The parts of a WebSocket URI such as `wss://host:port/path?query` (§3).
 ///
@@ -15,7 +17,7 @@ use super::error::InvalidUri;
 /// assert_eq!((uri.host(), uri.port(), uri.resource()), ("example.org", 443, "/chat?room=1"));
 /// # Ok::<_, wingbeat_websocket::handshake::InvalidUri>(())
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct WebSocketUri {
     is_secure: bool,
     host: String,
@@ -121,6 +123,15 @@ fn check_resource(resource: &str) -> Result<(), InvalidUri> {
         }
     }
     Ok(())
+}
+
+/// Leaves out the values of the query, which may be secrets.
+impl fmt::Debug for WebSocketUri {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut uri = f.debug_struct("WebSocketUri");
+        uri.field("is_secure", &self.is_secure).field("host", &self.host).field("port", &self.port);
+        uri.field("resource", &redact::url(&self.resource)).finish()
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::wasm_bindgen;
 use wasm_bindgen::{JsCast as _, JsValue};
 use web_sys::RequestInit;
+use wingbeat_websocket::handshake::redact;
 
 use crate::error::BoxError;
 
@@ -24,10 +25,13 @@ pub(super) fn origin() -> Option<String> {
     js_sys::Reflect::get(&js_sys::global(), &"origin".into()).ok()?.as_string()
 }
 
-/// Converts an exception into an error with its message.
+/// Converts an exception into an error with its message. Browsers quote URLs in it, which have the params.
 pub(super) fn to_error(thrown: JsValue) -> BoxError {
     match thrown.dyn_into::<js_sys::Error>() {
-        Ok(error) => String::from(error.message()).into(),
+        Ok(error) => {
+            let message = String::from(error.message());
+            message.split(' ').map(redact::url).collect::<Vec<_>>().join(" ").into()
+        }
         Err(_) => "the browser reported an error without a message".into(),
     }
 }

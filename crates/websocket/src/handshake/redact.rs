@@ -1,0 +1,208 @@
+//! URLs, headers and subprotocols without their secrets, for errors, logs and `Debug`. `***` takes the place of what is
+//! left out. An application can put a secret under any name, so a request shows only values that are known to be none.
+
+use alloc::borrow::Cow;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use http::{HeaderMap, Request, Response};
+
+use super::uri::split_authority;
+
+const HIDDEN: &str = "***";
+
+/// The headers of a request that are no secret.
+const PUBLIC_HEADERS: [&str; 13] = [
+    "accept",
+    "accept-encoding",
+    "accept-language",
+    "connection",
+    "content-length",
+    "content-type",
+    "host",
+    "origin",
+    "sec-websocket-extensions",
+    "sec-websocket-key",
+    "sec-websocket-version",
+    "upgrade",
+    "user-agent",
+];
+
+/// A name that contains one of these words announces a secret.
+const SECRET_WORDS: [&str; 11] =
+    ["auth", "bearer", "cookie", "credential", "jwt", "key", "password", "secret", "session", "signature", "token"];
+
+/// A longer subprotocol is more likely a token than a name.
+const MAX_SUBPROTOCOL_BYTES: usize = 23;
+
+/// A URL or a path without user, password, fragment and the values of its query. The text may be invalid.
+pub fn url(text: &str) -> String {
+    let is_scheme = |scheme: &str| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    let start = match text.split_once("://") {
+        Some((scheme, _)) if is_scheme(scheme) => scheme.len() + 3,
+        _ if text.starts_with("//") => 2,
+        _ => 0,
+    };
+    let (scheme, rest) = text.split_at(start);
+    let (authority, resource) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+    let (user, host) = authority.rsplit_once('@').map_or(("", authority), |(_, host)| ("***@", host));
+    // If a password contains `/`, `?` or `#`, it is unknown where it ends.
+    let is_path = start == 0 && authority.is_empty();
+    if resource.contains('@') && !is_path && (start == 0 || !user.is_empty() || split_authority(host).is_err()) {
+        return [scheme, HIDDEN].concat();
+    }
+    let (resource, fragment) = resource.split_once('#').map_or((resource, ""), |(resource, _)| (resource, "#***"));
+    let Some((path, query)) = resource.split_once('?') else {
+        return [scheme, user, host, resource, fragment].concat();
+    };
+    let query: Vec<_> = query.split('&').map(query_pair).collect();
+    [scheme, user, host, path, "?", &query.join("&"), fragment].concat()
+}
+
+fn query_pair(pair: &str) -> Cow<'_, str> {
+    // Equals signs at the end may be the padding of a token in base64 that has no name.
+    match pair.trim_end_matches('=').split_once('=') {
+        Some((name, _)) => format!("{name}={HIDDEN}").into(),
+        None if pair.is_empty() => pair.into(),
+        None => HIDDEN.into(),
+    }
+}
+
+/// A list of subprotocols without those that may be tokens. Browsers cannot set headers, so many servers take a token
+/// as a subprotocol, or as the one after a name such as `access_token`.
+pub fn subprotocols(subprotocols: &[impl AsRef<str>]) -> Vec<&str> {
+    let mut is_announced = false;
+    let shown = subprotocols.iter().map(AsRef::as_ref).map(|name| {
+        is_announced |= announces_secret(name);
+        if is_announced || name.len() > MAX_SUBPROTOCOL_BYTES { HIDDEN } else { name }
+    });
+    shown.collect()
+}
+
+/// One subprotocol, unless it may be a token.
+pub fn subprotocol(name: &str) -> &str {
+    if subprotocols(&[name]) == [HIDDEN] { HIDDEN } else { name }
+}
+
+/// The value of a header that a client sends, if it is known to be no secret.
+pub fn request_header(name: &str, value: &[u8]) -> String {
+    header(name, value, PUBLIC_HEADERS.iter().any(|public| name.eq_ignore_ascii_case(public)))
+}
+
+/// The value of a header that a server sends, unless its name announces a secret. The other values help to find out why
+/// a server refuses.
+pub fn response_header(name: &str, value: &[u8]) -> String {
+    header(name, value, !announces_secret(name) || name.eq_ignore_ascii_case("www-authenticate"))
+}
+
+fn header(name: &str, value: &[u8], is_public: bool) -> String {
+    let value = String::from_utf8_lossy(value);
+    match &*name.to_ascii_lowercase() {
+        "location" | "content-location" | "referer" | "link" | "refresh" => url(&value),
+        "sec-websocket-protocol" => subprotocols(&value.split(',').map(str::trim).collect::<Vec<_>>()).join(", "),
+        _ if is_public => value.into_owned(),
+        _ => HIDDEN.into(),
+    }
+}
+
+fn announces_secret(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    SECRET_WORDS.iter().any(|word| name.contains(word))
+}
+
+/// The encoded head of a request, line by line.
+pub fn request_lines(head: &[u8]) -> Vec<String> {
+    let head = String::from_utf8_lossy(head);
+    let mut lines = head.trim_end().lines();
+    let first = lines.next().map(|line| line.split(' ').map(url).collect::<Vec<_>>().join(" "));
+    let headers = lines.map(|line| match line.split_once(':') {
+        Some((name, value)) => format!("{name}: {}", request_header(name, value.trim().as_bytes())),
+        None => HIDDEN.into(),
+    });
+    first.into_iter().chain(headers).collect()
+}
+
+/// The `Debug` form of headers, a request or a response.
+#[derive(Clone, Copy)]
+pub enum Redacted<'a> {
+    /// Headers that a client sends.
+    RequestHeaders(&'a HeaderMap),
+    /// Headers or trailers that a server sends.
+    ResponseHeaders(&'a HeaderMap),
+    /// The head of a request.
+    Request(&'a Request<()>),
+    /// The head of a response.
+    Response(&'a Response<()>),
+}
+
+impl fmt::Debug for Redacted<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (headers, show): (_, fn(&str, &[u8]) -> String) = match *self {
+            Self::RequestHeaders(headers) => (headers, request_header),
+            Self::ResponseHeaders(headers) => (headers, response_header),
+            Self::Request(request) => {
+                write!(f, "{} {} ", request.method(), url(&format!("{}", request.uri())))?;
+                (request.headers(), request_header)
+            }
+            Self::Response(response) => {
+                write!(f, "{} ", response.status())?;
+                (response.headers(), response_header)
+            }
+        };
+        let entries = headers.iter().map(|(name, value)| {
+            (name, if value.is_sensitive() { HIDDEN.into() } else { show(name.as_str(), value.as_bytes()) })
+        });
+        f.debug_map().entries(entries).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_url_keeps_its_host_its_path_and_the_names_in_its_query() {
+        for (text, shown) in [
+            ("wss://h:81/a@b", "wss://h:81/a@b"),
+            ("ws://ann:secret@h/a", "ws://***@h/a"),
+            ("ws://secret@h?token=secret&to=a@b", "ws://***"),
+            ("ws://h?token=secret&to=a@b&&secret&secret==#secret", "ws://h?token=***&to=***&&***&***#***"),
+            ("/login?next=ws://ann:secret@h", "/login?next=***"),
+            ("//ann:secret@h", "//***@h"),
+            ("ann:secret@h/a", "***@h/a"),
+            ("ws:/ann:secret@h", "***"),
+            ("ws://ann:se/cr?et@h", "ws://***"),
+            ("é", "é"),
+            ("", ""),
+        ] {
+            assert_eq!(url(text), shown, "{text}");
+        }
+    }
+
+    #[test]
+    fn no_characters_around_a_secret_reveal_it() {
+        let parts = ["", "/", "?", "#", "@", ":", "=", "&", "://", " ", "é", "%", "["];
+        for (before, after) in parts.iter().flat_map(|before| parts.iter().map(move |after| (before, after))) {
+            let mut texts = alloc::vec![format!("ws://ann:x{before}SECRET{after}@h/a?b=c")];
+            if *before != "&" {
+                texts.push(format!("ws://h/a?token={before}SECRET{after}"));
+            }
+            for text in texts {
+                assert!(!url(&text).contains("SECRET"), "{text} as {}", url(&text));
+            }
+        }
+    }
+
+    #[test]
+    fn a_request_shows_known_headers_and_a_response_all_but_secret_ones() {
+        let head =
+            b"GET /a?b=c HTTP/1.1\r\nHost: h\r\nX-Mine: 1\r\nSec-WebSocket-Protocol: chat, access_token, abc\r\n\r\n";
+        let lines = ["GET /a?b=*** HTTP/1.1", "Host: h", "X-Mine: ***", "Sec-WebSocket-Protocol: chat, ***, ***"];
+        assert_eq!(request_lines(head), lines);
+        let shown = ["x-request-id", "Set-Cookie", "x-api-key"].map(|name| response_header(name, b"1"));
+        assert_eq!(shown, ["1", HIDDEN, HIDDEN]);
+        assert_eq!(["graphql-transport-ws", &"f".repeat(32)].map(subprotocol), ["graphql-transport-ws", HIDDEN]);
+    }
+}
