@@ -22,7 +22,8 @@ use crate::inbox::{Command, Inbox, Responder};
 use crate::listeners::{ChannelListeners, SocketListener};
 use crate::options::{ClientSocketOptions, Transport};
 use crate::param_source::ParamSource;
-use crate::session::{Action, ChannelId, Fallback, OutgoingMessage, Policy, Session};
+use crate::retry_after;
+use crate::session::{Action, ChannelId, Fallback, MIN_GRACE, OutgoingMessage, Policy, Session};
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
 use crate::system::{BoxFuture, Instant, Timer, now, random_seed};
 
@@ -37,7 +38,7 @@ pub(crate) struct Driver {
     connection: ConnectionState,
     dispatcher: Dispatcher,
     /// Calls to the application's functions for join payloads.
-    join_payloads: FuturesUnordered<BoxFuture<'static, JoinPayload>>,
+    join_payloads: FuturesUnordered<BoxFuture<'static, Option<JoinPayload>>>,
     /// Connections that were closed and replaced but still send their remaining output.
     released: FuturesUnordered<BoxFuture<'static, ()>>,
     /// Calls to `disconnect` that wait until no connection is left.
@@ -75,6 +76,7 @@ impl Driver {
             reconnects_after_normal_close: options.reconnects_after_normal_close,
             rejoin: options.rejoin.clone(),
             max_buffered_pushes: options.max_buffered_pushes,
+            min_grace: MIN_GRACE,
         };
         let by_long_poll = options.transport == Transport::LongPoll;
         let fallback = options.long_poll_fallback.filter(|_| !by_long_poll);
@@ -119,9 +121,9 @@ impl Driver {
                         self.dispatcher.session.disconnect(CloseCode::NORMAL, String::new(), now());
                     }
                 }
-                Some((channel, join, payload)) = self.join_payloads.next() => {
+                Some(resolved) = self.join_payloads.next() => if let Some((channel, join, payload)) = resolved {
                     self.dispatcher.session.handle_join_payload(channel, join, payload, now());
-                }
+                },
                 Some(()) = self.released.next() => {}
                 Some(()) = OptionFuture::from(due) => self.dispatcher.session.handle_due(now()),
             }
@@ -155,6 +157,7 @@ impl Driver {
                 self.connection = ConnectionState::Down;
                 tracing::debug!(%error, "no connection");
                 self.dispatcher.listeners.handle_error(&error);
+                self.dispatcher.session.note_retry_after(retry_after::of_error(&error));
                 self.handle_end(ConnectionEnd { code: CloseCode::ABNORMAL, reason: String::new() }, now);
             }
             Progress::Ended => {
@@ -162,6 +165,7 @@ impl Driver {
                 else {
                     return;
                 };
+                self.dispatcher.session.note_retry_after(connection.retry_after());
                 self.handle_end(connection.outcome(), now);
             }
         }
@@ -250,14 +254,23 @@ impl Driver {
     }
 
     fn request_payload(&mut self, channel: ChannelId, join: u64) {
-        let Some(entry) = self.dispatcher.channels.get(&channel) else { return };
+        let Some(entry) = self.dispatcher.channels.get_mut(&channel) else { return };
         match entry.payload.clone() {
             ParamSource::Value(payload) => {
                 self.dispatcher.session.handle_join_payload(channel, join, Ok(payload), now());
             }
-            payload => self.join_payloads.push(Box::pin(async move {
-                (channel, join, payload.resolve().await.map_err(|error| PushError::Params(error.into())))
-            })),
+            payload => {
+                // Cancels the call for the previous join, or calls that never return would pile up.
+                let (call, cancelled) = oneshot::channel();
+                entry.payload_call = Some(call);
+                self.join_payloads.push(Box::pin(async move {
+                    let payload = tokio::select! {
+                        payload = payload.resolve() => payload,
+                        _ = cancelled => return None,
+                    };
+                    Some((channel, join, payload.map_err(|error| PushError::Params(error.into()))))
+                }));
+            }
         }
     }
 
@@ -266,9 +279,10 @@ impl Driver {
         match command {
             Command::Add { channel, topic, payload, state } => {
                 session.add(channel, topic);
-                self.dispatcher
-                    .channels
-                    .insert(channel, ChannelEntry { listeners: ChannelListeners::default(), payload, state });
+                self.dispatcher.channels.insert(
+                    channel,
+                    ChannelEntry { listeners: ChannelListeners::default(), payload, payload_call: None, state },
+                );
             }
             Command::RequestHistory { channel, options } => session.request_history(channel, options),
             Command::Join { channel, timeout, answer } => {

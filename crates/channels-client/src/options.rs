@@ -34,13 +34,16 @@ pub struct ClientSocketOptions {
     #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
     pub connect: wingbeat_client::ConnectOptions,
     /// How long the server may take to reply to a push, a join or a leave. Default: 10 s.
+    ///
+    /// Your functions for the params, the auth token and the stream may each take 20 s, or this time if it is longer.
     pub timeout: Duration,
     /// The time from the reply to a heartbeat until the next heartbeat. Default: 30 s.
     pub heartbeat_interval: Duration,
     /// How long the server may take to reply to a heartbeat. After this the client closes the connection and
     /// reconnects, unless other messages have arrived meanwhile. Default: 30 s.
     pub heartbeat_timeout: Duration,
-    /// The delays before reconnecting. Default: [`Delays::reconnect`].
+    /// The delays before reconnecting. Default: [`Delays::reconnect`]. After a refusal with `Retry-After`, the client
+    /// first waits for that time (at most an hour), plus up to 50 %.
     pub reconnect: Delays,
     /// Whether to reconnect after the server closes the connection with code 1000. Default: true, like phoenix.js since
     /// 1.8.16, because proxies and load balancers also send this code. If false, the socket stays disconnected until
@@ -61,8 +64,8 @@ pub struct ClientSocketOptions {
     pub long_poll_fallback: Option<Duration>,
     /// Tells other sockets that long poll was necessary. Default: not shared, so each socket first tries a WebSocket.
     pub fallback_memory: FallbackMemory,
-    /// How long one long-poll request may take. Servers hold a request for 10 s if they have no messages. Default:
-    /// 20 s.
+    /// How long a long-poll request may wait for its response, and then for each further part of it. Servers hold a
+    /// request for 10 s if they have no messages. Default: 20 s.
     pub long_poll_timeout: Duration,
     pub(crate) params: ParamSource<Value>,
     pub(crate) auth_token: Option<ParamSource<String>>,
@@ -129,7 +132,7 @@ impl ClientSocketOptions {
     }
 
     /// The same as [`with_params`](Self::with_params), with a function that is called for each attempt to connect. If
-    /// it fails, the attempt fails and the socket tries again.
+    /// it fails or [takes more than 20 s](Self::timeout), the attempt fails and the socket tries again.
     #[must_use]
     pub fn with_params_from<F, E>(self, params: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
     where
@@ -229,5 +232,10 @@ impl ClientSocketOptions {
     #[must_use]
     pub fn with_seed(self, seed: u64) -> Self {
         Self { seed: Some(seed), ..self }
+    }
+
+    /// How long a function of the application may take in an attempt to connect.
+    pub(crate) fn function_timeout(&self) -> Duration {
+        self.timeout.max(Duration::from_secs(20))
     }
 }

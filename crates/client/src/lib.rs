@@ -33,6 +33,8 @@ pub mod callback;
 pub mod connection;
 mod dial;
 mod error;
+#[doc(hidden)]
+pub mod grace;
 mod headers;
 mod random;
 #[doc(hidden)]
@@ -50,6 +52,8 @@ pub use ::bytes::Bytes;
 pub use ::http;
 pub use ::rustls;
 pub use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflateParams};
+#[doc(hidden)]
+pub use wingbeat_websocket::handshake::redact;
 pub use wingbeat_websocket::handshake::{
     ClientOptions, Extension, HeadLimits, InvalidRequest, InvalidUri, ResponseError,
 };

@@ -5,5 +5,7 @@ mod callback;
 mod closing;
 mod connection;
 mod hostile;
+mod pauses;
+mod secrets;
 mod support;
 mod websocket;

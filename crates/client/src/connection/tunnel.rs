@@ -13,7 +13,8 @@ use http::header::HOST;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::BodyExt as _;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
+use wingbeat_websocket::handshake::redact::Redacted;
 
 use super::error::RequestError;
 use super::event::ObserverEvent;
@@ -23,7 +24,7 @@ use super::inner::{ConnectionInner, HttpSender, NotSent, OpenConnection, OpenStr
 use super::upgrade::refusal_body;
 use crate::dial::Io;
 use crate::error::{ConnectError, Step};
-use crate::websocket::deadline_after;
+use crate::grace::{deadline_after, timeout_at};
 
 /// A byte stream through a proxy, or in another protocol than HTTP; see
 /// [`Connection::tunnel`](super::Connection::tunnel). It ends with its connection.
@@ -115,8 +116,10 @@ impl ConnectionInner {
             return Err(NotSent::Error(RequestError::Invalid("HTTP/2 has no upgrades but CONNECT".to_owned())));
         }
         let deadline = deadline_after(Instant::now(), self.options.response_timeout);
-        let (response, output, permit) =
-            http2.send(request.clone(), false).await.map_err(|not_sent| not_sent.map(|_| ()))?;
+        let Ok(sent) = timeout_at(deadline, http2.send(request.clone(), false)).await else {
+            return Ok(Err(self.timed_out()));
+        };
+        let (response, output, permit) = sent.map_err(|not_sent| not_sent.map(|_| ()))?;
         let open_stream = self.open(connection, Some(permit), "/");
         open_stream.notify(&ObserverEvent::Request(open_stream.id, request));
         let response = match timeout_at(deadline, response).await {
@@ -171,7 +174,7 @@ impl fmt::Debug for Tunnel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tunnel")
             .field("id", &self.open_stream.id)
-            .field("response", &self.response)
+            .field("response", &Redacted::Response(&self.response))
             .finish_non_exhaustive()
     }
 }

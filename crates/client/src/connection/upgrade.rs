@@ -9,7 +9,7 @@ use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
 use h2::ext::Protocol as ProtocolName;
 use http::Response;
 use http_body_util::BodyExt as _;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::Instant;
 use wingbeat_websocket::handshake::{
     Accepted, Answer, ClientConnect, ClientHandshake, HeadLimits, WEBSOCKET_PROTOCOL, WebSocketUri, parse_head,
 };
@@ -22,10 +22,11 @@ use super::inner::{ConnectionInner, HttpSender, NotSent, OpenConnection, OpenStr
 use super::observed_stream::ObservedStream;
 use crate::dial::Io;
 use crate::error::{ConnectError, EndCause, Step, WebSocketEnd};
+use crate::grace::{Grace, deadline_after, timeout, timeout_at};
 use crate::headers::add_default_headers;
+use crate::websocket::WebSocket;
 use crate::websocket::options::WebSocketOptions;
 use crate::websocket::shared_connection::SharedConnection;
-use crate::websocket::{WebSocket, deadline_after};
 
 /// The largest body of a refusal that is kept, in bytes.
 const MAX_BODY_BYTES: usize = 64 << 10;
@@ -122,7 +123,8 @@ impl ConnectionInner {
         };
         let mut request = connect.request().clone();
         request.extensions_mut().insert(ProtocolName::from_static(WEBSOCKET_PROTOCOL));
-        let (response, output, permit) = http2.send(request, false).await.map_err(|not_sent| not_sent.map(|_| ()))?;
+        let Ok(sent) = timeout_at(deadline, http2.send(request, false)).await else { return Ok(Err(timed_out)) };
+        let (response, output, permit) = sent.map_err(|not_sent| not_sent.map(|_| ()))?;
         let stream = self.open(connection, Some(permit), uri.resource());
         stream.notify(&ObserverEvent::Request(stream.id, connect.request()));
         let response = match timeout_at(deadline, response).await {
@@ -174,9 +176,9 @@ impl ConnectionInner {
 
 /// Reads the body of a refusal until the deadline, up to the limit.
 pub(super) async fn refusal_body<E>(deadline: Instant, data: impl Stream<Item = Result<Bytes, E>> + Send) -> Bytes {
-    let (mut data, mut body) = (pin!(data), BytesMut::new());
+    let (mut data, mut body, mut grace) = (pin!(data), BytesMut::new(), Grace::default());
     while body.len() < MAX_BODY_BYTES
-        && let Ok(Some(Ok(data))) = timeout_at(deadline, data.next()).await
+        && let Ok(Some(Ok(data))) = grace.timeout_at(deadline, data.next()).await
     {
         body.extend_from_slice(&data[..data.len().min(MAX_BODY_BYTES - body.len())]);
     }

@@ -1,8 +1,9 @@
 //! A WebSocket of `wingbeat-client`.
 
 use std::mem;
+use std::time::Duration;
 
-use wingbeat_client::ClientSendError;
+use wingbeat_client::{ClientSendError, ConnectError};
 use wingbeat_websocket::{CloseCode, Message, Received};
 
 use super::network::Network;
@@ -14,11 +15,13 @@ pub(crate) struct WebSocket(wingbeat_client::WebSocket);
 impl WebSocket {
     /// Offers `subprotocols` after those that the application has set.
     pub(crate) async fn connect(network: Network, url: &str, subprotocols: Vec<String>) -> Result<Self, BoxError> {
-        let Network { mut connect, dialer } = network;
+        let Network { mut connect, dialer, dialer_timeout } = network;
         let chosen = mem::take(&mut connect.socket.request.subprotocols);
         let connect = connect.with_subprotocols(chosen.into_iter().chain(subprotocols));
         Ok(Self(match dialer {
-            Some(dialer) => wingbeat_client::WebSocket::open(dialer.dial().await?, url, &connect.socket).await?,
+            Some(dialer) => {
+                wingbeat_client::WebSocket::open(dialer.dial(dialer_timeout).await?, url, &connect.socket).await?
+            }
             None => wingbeat_client::WebSocket::connect(url, &connect).await?,
         }))
     }
@@ -46,6 +49,11 @@ impl WebSocket {
     pub(crate) fn outcome(&self) -> Option<ConnectionEnd> {
         self.0.outcome().map(|closed| ConnectionEnd { code: closed.code, reason: closed.reason.clone() })
     }
+}
+
+/// The `Retry-After` of a refused handshake.
+pub(crate) fn retry_after(error: &BoxError) -> Option<Duration> {
+    error.downcast_ref::<ConnectError>()?.retry_after()
 }
 
 /// This WebSocket can send every code that RFC 6455 allows, so there is nothing to report.
