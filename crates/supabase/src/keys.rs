@@ -18,7 +18,7 @@ use crate::{jwks, signature};
 /// The shortest allowed secret, in bytes: as long as the hash of HS256 (RFC 7518 §3.2).
 pub const MIN_SECRET_BYTES: usize = 32;
 
-/// The minimum tolerance for `nbf` and `iat`, in seconds, because the issuer's clock may be ahead.
+/// The minimum tolerance for `nbf`, in seconds, because the issuer's clock may be ahead. `iat` is not checked.
 const AHEAD_LEEWAY_SECONDS: i64 = 60;
 
 /// The secret, public keys and API keys that verify clients.
@@ -93,7 +93,7 @@ impl Keys {
     }
 
     /// Sets how much clocks may differ. A token is valid for this much longer than its `exp`, and this much earlier
-    /// than its `nbf` and `iat`. Default: 0 for `exp`. For `nbf` and `iat` it is always at least 60 s, because the
+    /// than its `nbf`. Default: 0 for `exp`. For `nbf` it is always at least 60 s, because the
     /// issuer's clock may be ahead.
     #[must_use]
     pub fn with_leeway(self, leeway: Duration) -> Self {
@@ -152,10 +152,9 @@ impl Keys {
     pub(crate) fn check_times(&self, claims: &Claims) -> Result<(), TokenError> {
         let (now, leeway) = (unix_time(), i64::try_from(self.leeway.as_secs()).unwrap_or(i64::MAX));
         let early = leeway.max(AHEAD_LEEWAY_SECONDS);
-        let begins = ["nbf", "iat"].into_iter().filter_map(|name| claims.get(name).and_then(number)).max();
-        match (claims.exp(), begins) {
+        match (claims.exp(), claims.get("nbf").and_then(number)) {
             (Some(exp), _) if exp.saturating_add(leeway) <= now => Err(TokenError::Expired(now.saturating_sub(exp))),
-            (_, Some(begins)) if begins > now.saturating_add(early) => Err(TokenError::NotYet),
+            (_, Some(nbf)) if nbf > now.saturating_add(early) => Err(TokenError::NotYet),
             _ => Ok(()),
         }
     }
@@ -264,8 +263,8 @@ pub enum TokenError {
     /// The token has expired. Holds how many seconds ago.
     #[error("Token has expired {0} seconds ago")]
     Expired(i64),
-    /// The token's `nbf` or `iat` is further in the future than [`Keys::with_leeway`] allows.
-    #[error("Token is not valid yet: its nbf or iat is ahead of this server's clock")]
+    /// The token's `nbf` is further in the future than [`Keys::with_leeway`] allows.
+    #[error("Token is not valid yet: its nbf is ahead of this server's clock")]
     NotYet,
     /// The text begins with `sb_`, like the API keys of Supabase, but is none of this server.
     #[error("Invalid API key: this server has no such publishable or secret key")]

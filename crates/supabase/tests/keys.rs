@@ -33,7 +33,7 @@ fn tokens_need_a_role_and_a_valid_time() {
         // The clock of the server that signs the token may be ahead.
         (json!({ "role": "anon", "exp": far, "nbf": now() + 30 }), Ok(())),
         (json!({ "role": "anon", "exp": far, "iat": now() + 30 }), Ok(())),
-        (json!({ "role": "anon", "exp": far, "iat": far - 100 }), Err(TokenError::NotYet)),
+        (json!({ "role": "anon", "exp": far, "iat": now() * 1000 }), Ok(())),
     ] {
         let token = sign(SECRET, &claims).unwrap();
         assert_eq!(keys().verify(&token).map(drop), expected, "{claims}");
