@@ -25,6 +25,7 @@ pub use link::{Calls, Link};
 pub use names::{Cluster, InvalidName, random_node_name};
 pub use outbox::QueueLimits;
 pub use packet::{Outgoing, Packet};
+#[doc(hidden)]
 pub use pem_file::PemFile;
 pub use session::{ConnectError, Fault, Session};
 pub use unusable::UnusableLog;

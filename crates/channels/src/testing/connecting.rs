@@ -21,7 +21,6 @@ use crate::refusal::Refusal;
 const MAX_UNREAD_BYTES: usize = 64 << 20;
 
 /// A client that is about to connect, see [`TestEndpoint::connecting`]. Await it.
-#[derive(Debug)]
 #[must_use = "await it"]
 pub struct Connecting {
     endpoint: TestEndpoint,
@@ -121,6 +120,13 @@ impl Connecting {
             kit.heartbeats.add(&client);
         }
         Ok(TestSocket::new(kit, connection, client))
+    }
+}
+
+/// Shows neither params nor header fields, which may be tokens.
+impl fmt::Debug for Connecting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Connecting").field("path", &self.path).finish_non_exhaustive()
     }
 }
 
