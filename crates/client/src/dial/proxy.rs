@@ -1,4 +1,5 @@
-//! Connects through proxies: HTTP CONNECT (RFC 9110 §9.3.6) and SOCKS5 (RFC 1928). `Debug` must not print the credentials.
+//! Connects through proxies: HTTP CONNECT (RFC 9110 §9.3.6) and SOCKS5 (RFC 1928). `Debug` must not print the
+//! credentials.
 
 use std::fmt;
 
