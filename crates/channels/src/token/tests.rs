@@ -262,9 +262,9 @@ fn ch_k7_ch_k8_age() {
         ("overridden for ever", seconds(1.0), Some(MaxAge::Infinite), 1e9, Ok(1)),
         ("for ever", Some(MaxAge::Infinite), None, 1e9, Ok(1)),
         ("longer than any clock", Some(MaxAge::Within(Duration::MAX)), None, 1e9, Ok(1)),
-        ("an hour ahead", None, None, -3600.0, Err(TokenError::Future)),
+        ("an hour ahead", None, None, -3600.0, Err(TokenError::NotYet)),
         ("a minute ahead", None, None, -60.0, Ok(1)),
-        ("more than a minute ahead", None, None, -60.001, Err(TokenError::Future)),
+        ("more than a minute ahead", None, None, -60.001, Err(TokenError::NotYet)),
         ("ahead, for ever", Some(MaxAge::Infinite), None, -3600.0, Ok(1)),
     ] {
         let mut options = signed_at(1_700_000_000.0);

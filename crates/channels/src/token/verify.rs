@@ -84,7 +84,7 @@ pub enum TokenError {
     Expired,
     /// It was signed in the future, by more than 60 s and more than [`VerifyOptions::leeway`].
     #[error("token was signed in the future: the clock of the server that signed it is ahead of this server's clock")]
-    Future,
+    NotYet,
 }
 
 /// The data of a token, and from when until when it is valid.
@@ -186,7 +186,7 @@ fn check_age(signed_at_ms: i128, max_age: MaxAge, now_ms: i128, leeway: Duration
         MaxAge::Within(age) if age.is_zero() => Err(TokenError::Expired),
         MaxAge::Within(_) if ahead_ms > leeway.max(MIN_AHEAD_LEEWAY).as_millis() as i128 => {
             warn_of_clocks(ahead_ms);
-            Err(TokenError::Future)
+            Err(TokenError::NotYet)
         }
         MaxAge::Within(age) if signed_at_ms.saturating_add(age.as_millis() as i128 + leeway_ms) < now_ms => {
             Err(TokenError::Expired)

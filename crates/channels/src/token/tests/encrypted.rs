@@ -140,11 +140,11 @@ fn ch_k8_leeway_for_clocks_that_differ() {
     let sign = |age| signed_at(1_700_000_000.0).with_max_age(Duration::from_secs(age));
     for (name, leeway, age, expected) in [
         ("ahead within it", 90, -90.0, Ok(1)),
-        ("ahead of it", 90, -90.001, Err(TokenError::Future)),
+        ("ahead of it", 90, -90.001, Err(TokenError::NotYet)),
         ("past its age, within it", 30, 90.0, Ok(1)),
         ("past its age and it", 30, 90.001, Err(TokenError::Expired)),
         ("none, a minute ahead", 0, -60.0, Ok(1)),
-        ("none, further ahead", 0, -60.001, Err(TokenError::Future)),
+        ("none, further ahead", 0, -60.001, Err(TokenError::NotYet)),
         ("none, past its age", 0, 60.001, Err(TokenError::Expired)),
         ("without end", u64::MAX, 1e9, Ok(1)),
     ] {
