@@ -8,11 +8,13 @@
 
 #[cfg(all(target_family = "wasm", target_os = "unknown"))]
 mod browser;
+mod http_response;
 #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
 mod native;
 
 #[cfg(all(target_family = "wasm", target_os = "unknown"))]
 use self::browser as platform;
+pub(crate) use self::http_response::HttpResponse;
 #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
 use self::native as platform;
 #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
@@ -21,10 +23,3 @@ pub(crate) use self::platform::{
     BoxFuture, HttpClient, Instant, MaybeSend, MaybeSync, Sendable, Timer, WebSocket, check_close_code, now,
     random_seed, retry_after, sleep, spawn, timeout,
 };
-
-/// The parts of an HTTP response that long poll needs.
-pub(crate) struct HttpResponse {
-    pub(crate) status: u16,
-    pub(crate) retry_after: Option<std::time::Duration>,
-    pub(crate) body: Vec<u8>,
-}

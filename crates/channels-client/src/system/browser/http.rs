@@ -11,7 +11,7 @@ use super::global::{fetch, to_error};
 use super::network::Network;
 use super::time::timeout;
 use crate::error::BoxError;
-use crate::system::HttpResponse;
+use crate::system::http_response::HttpResponse;
 
 pub(crate) struct HttpClient {
     url: String,

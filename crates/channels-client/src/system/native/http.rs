@@ -16,7 +16,7 @@ use wingbeat_websocket::handshake::WebSocketUri;
 use super::network::Network;
 use super::time::timeout;
 use crate::error::BoxError;
-use crate::system::HttpResponse;
+use crate::system::http_response::HttpResponse;
 
 /// How many idle connections are kept: one for the poll and one for sending.
 const MAX_IDLE: usize = 2;
