@@ -76,6 +76,8 @@ impl From<&ConnectError> for Failure {
     fn from(error: &ConnectError) -> Self {
         match error {
             ConnectError::Uri(_) | ConnectError::Request(_) => Self::usage(error.to_string()),
+            // The body of a redirect repeats its URL, with the secrets in it.
+            ConnectError::Refused(_) if error.location().is_some() => Self { status: 4, message: error.to_string() },
             ConnectError::Refused(response) => {
                 let body = String::from_utf8_lossy(response.body());
                 let (said, between) = (readable(body.trim()), if body.trim().is_empty() { "" } else { "\n" });

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use crate::support::{Ended, accept, listen, read_request, run, wingbeat};
 
 const REDIRECT: &str = "HTTP/1.1 302 Found\r\nLocation: wss://ann:hunter2@other.test/?code=hunter2\r\n\
-    Set-Cookie: id=hunter2\r\nContent-Length: 0\r\n\r\n";
+    Set-Cookie: id=hunter2\r\nContent-Length: 22\r\n\r\nMoved to ?code=hunter2";
 
 /// Each command, with secrets in its own options. The URL and the options of the connection follow.
 const COMMANDS: [&[&str]; 4] = [

@@ -124,6 +124,11 @@ pub(super) fn quoted(bytes: &[u8]) -> String {
     format!("\"{text}\"")
 }
 
+/// As [`quoted`], unless the subprotocol may be a token.
+pub(super) fn quoted_subprotocol(bytes: &[u8]) -> String {
+    redact::subprotocol(&quoted(bytes)).into()
+}
+
 /// The options of a client do not make a valid opening handshake (§4.1). Nothing was sent.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -223,6 +228,11 @@ pub enum ResponseError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_invalid_subprotocol_is_quoted_unless_it_may_be_a_token() {
+        assert_eq!([&b"a b"[..], b"bearer.a/b"].map(quoted_subprotocol), [r#""a b""#, "***"]);
+    }
 
     #[test]
     fn quoted_values_are_escaped_and_truncated() {

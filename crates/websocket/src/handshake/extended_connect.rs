@@ -22,7 +22,7 @@ use http::uri::{Authority, Scheme};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri, Version};
 
 use super::client_handshake::{Accepted, Answer, ClientHandshake, ClientOptions};
-use super::error::{InvalidRequest, ResponseError, quoted};
+use super::error::{InvalidRequest, ResponseError, quoted, quoted_subprotocol};
 use super::extension::{self, Extension};
 use super::head::{HeadLimits, parse_head};
 use super::redact::{self, Redacted};
@@ -132,7 +132,9 @@ impl ConnectRequest {
             return Err(ConnectError::Version);
         }
         let subprotocols = list_items(headers, &SEC_WEBSOCKET_PROTOCOL)
-            .map(|item| as_token(item).map(Box::from).ok_or_else(|| ConnectError::Subprotocol(quoted(item))))
+            .map(|item| {
+                as_token(item).map(Box::from).ok_or_else(|| ConnectError::Subprotocol(quoted_subprotocol(item)))
+            })
             .collect::<Result<_, _>>()?;
         let extensions = headers.get_all(SEC_WEBSOCKET_EXTENSIONS);
         if extensions.iter().flat_map(|line| extension::parse_line(line.as_bytes())).any(|offer| offer.is_err()) {

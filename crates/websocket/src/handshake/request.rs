@@ -15,7 +15,7 @@ use http::header::{
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Version};
 
-use super::error::{HandshakeError, quoted};
+use super::error::{HandshakeError, quoted, quoted_subprotocol};
 use super::extension::{self, Extension};
 use super::redact;
 use super::uri::split_authority;
@@ -58,7 +58,9 @@ impl UpgradeRequest {
         check_version(headers)?;
         let accept = accept_key(key(headers)?);
         let subprotocols = list_items(headers, &SEC_WEBSOCKET_PROTOCOL)
-            .map(|item| as_token(item).map(Box::from).ok_or_else(|| HandshakeError::Subprotocol(quoted(item))))
+            .map(|item| {
+                as_token(item).map(Box::from).ok_or_else(|| HandshakeError::Subprotocol(quoted_subprotocol(item)))
+            })
             .collect::<Result<_, _>>()?;
         let extensions = headers.get_all(SEC_WEBSOCKET_EXTENSIONS);
         if extensions.iter().flat_map(|line| extension::parse_line(line.as_bytes())).any(|offer| offer.is_err()) {
