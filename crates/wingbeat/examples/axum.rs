@@ -57,25 +57,28 @@ async fn announce(State(wingbeat): State<EndpointHandle>, Path(room): Path<Strin
     let _ = wingbeat.broadcast(format!("room:{room}"), "announcement", json!({ "message": message }));
 }
 
-/// Returns the application, and the handle that closes its WebSockets.
-pub(crate) fn application() -> Result<(Router, Running), Error> {
+/// Returns the application, its endpoint, and the handle that closes its WebSockets.
+pub(crate) fn application() -> Result<(Router, EndpointHandle, Running), Error> {
     let endpoint = Endpoint::new(Config::from_env()?)
         .socket::<GuestSocket>("/socket")
         .with_server(|server| server.handler("/echo", SocketOptions::default(), |_| Ok(Echo)));
     let handle = endpoint.handle();
     let (sockets, running) = endpoint.router()?;
     let pages = Router::new().route("/", get(|| async { "hello" })).route("/rooms/{room}", post(announce));
-    Ok((pages.merge(sockets).with_state(handle), running))
+    Ok((pages.merge(sockets).with_state(handle.clone()), handle, running))
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     wingbeat::log::init();
-    let (application, running) = application()?;
+    let (application, handle, running) = application()?;
     let listener = tokio::net::TcpListener::bind("127.0.0.1:4000").await?;
-    // Ctrl-C or SIGTERM closes all WebSockets with 1012, after which clients reconnect, and waits for their callbacks.
-    // axum stops only after that: over HTTP/2 it would wait for the WebSockets of its connections.
-    let stopped = running.drain_at_signal(Drain::default())?;
-    axum::serve(listener, application).with_graceful_shutdown(stopped).await?;
+    // axum stops after the WebSockets have closed: over HTTP/2 it would wait for them.
+    let workers = running.workers().clone();
+    let serving = axum::serve(listener, application).with_graceful_shutdown(async move { workers.closed().await });
+    handle.spawn(async { drop(serving.await) });
+    // Ctrl-C or SIGTERM closes all WebSockets with 1012, after which clients reconnect. The drain then waits for their
+    // callbacks, and for the task of axum.
+    running.drain_at_signal(Drain::default())?.await;
     Ok(())
 }

@@ -13,7 +13,7 @@ use crate::client::{Client, request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn channels_and_a_raw_handler_beside_pages() {
-    let (application, running) = example::application().expect("it starts");
+    let (application, _, running) = example::application().expect("it starts");
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a loopback port");
     let addr = listener.local_addr().expect("an address");
     tokio::spawn(async { axum::serve(listener, application).await });

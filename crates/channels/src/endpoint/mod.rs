@@ -290,11 +290,15 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// # async fn example<S: wingbeat_channels::Socket<State = ()>>() -> Result<(), Box<dyn std::error::Error>> {
     /// # use wingbeat_channels::{Config, Endpoint};
     /// # use wingbeat_transport::Drain;
-    /// let (sockets, running) = Endpoint::new(Config::from_env()?).socket::<S>("/socket").router()?;
+    /// let endpoint = Endpoint::new(Config::from_env()?).socket::<S>("/socket");
+    /// let handle = endpoint.handle();
+    /// let (sockets, running) = endpoint.router()?;
     /// let app = axum::Router::new().merge(sockets);
-    /// let stopped = running.drain_at_signal(Drain::default())?;
     /// let listener = tokio::net::TcpListener::bind("127.0.0.1:4000").await?;
-    /// axum::serve(listener, app).with_graceful_shutdown(stopped).await?;
+    /// let workers = running.workers().clone();
+    /// let serving = axum::serve(listener, app).with_graceful_shutdown(async move { workers.closed().await });
+    /// handle.spawn(async { drop(serving.await) }); // the drain waits for axum, too
+    /// running.drain_at_signal(Drain::default())?.await;
     /// # Ok(())
     /// # }
     /// ```

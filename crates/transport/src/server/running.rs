@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use wingbeat_websocket::CloseCode;
 
-use crate::clock;
+use crate::clock::{self, timeout};
 use crate::error::Error;
 use crate::observer::stats::Stats;
 use crate::options::drain::Drain;
@@ -21,6 +21,9 @@ use crate::server::state::ServerState;
 use crate::server::tls::TlsError;
 use crate::system::{Signal, Signals};
 use crate::worker::inbox::Workers;
+
+/// How long a worker may take to end after its time is over. It must drop all its connections.
+const END_TIME: Duration = Duration::from_secs(2);
 
 /// An address that a server listens on. It is displayed as `127.0.0.1:4000` or `unix:/run/wingbeat/http.sock`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -134,7 +137,8 @@ impl Running {
     }
 
     /// Catches Ctrl-C and SIGTERM ([`Signal`]) from now on. The returned future waits for one of them, and then
-    /// [drains](Self::drain) the server. A second signal ends the drain at once.
+    /// [drains](Self::drain) the server. A second signal ends the drain at once. If a worker is blocked, the future ends
+    /// without it 2 s after that, or after the drain's time.
     ///
     /// ```no_run
     /// use wingbeat_transport::{Config, Drain, Error, Server, not_found};
@@ -159,10 +163,13 @@ impl Running {
                 () = self.wait() => return,
             }
             tracing::info!(connections = self.connections(), "shutting down: closing all connections");
-            let (code, reason) = (drain.code, drain.reason.clone());
-            tokio::select! {
-                () = self.drain(drain) => {}
-                _ = signals.recv() => self.shutdown(code, &reason, Duration::ZERO).await,
+            let (code, reason, within) = (drain.code, drain.reason.clone(), drain.within);
+            let ended = tokio::select! {
+                ended = timeout(within.saturating_add(END_TIME), self.drain(drain)) => ended,
+                _ = signals.recv() => timeout(END_TIME, self.shutdown(code, &reason, Duration::ZERO)).await,
+            };
+            if ended.is_err() {
+                tracing::warn!("a worker has not ended in time: a callback or a task of spawn_blocking blocks it");
             }
         })
     }

@@ -4,9 +4,10 @@
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, channel};
+use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::Duration;
 
+use axum::extract::State;
 use axum::routing::get;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::sleep;
@@ -55,6 +56,10 @@ impl Channel for Writer {
     async fn handle_in(&mut self, RawEvent { event, .. }: RawEvent, cx: &mut Context<Self>) -> Outcome {
         if event == "hang" {
             std::future::pending::<()>().await;
+        }
+        if event == "block" {
+            eprintln!("a callback blocks");
+            std::thread::sleep(Duration::from_secs(3600));
         }
         cx.endpoint().workers().expect("they run").closed().await;
         write(&event, 500).await;
@@ -126,15 +131,27 @@ async fn serve(setup: Setup) -> Result<(), Box<dyn std::error::Error>> {
         .socket_with::<User>("/short", MountOptions::new().with_timeout(Some(SHORT)).with_longpoll(polling))
         .tracker("room:*", Leaves);
     let open_files = async || (0..4).for_each(|_| drop(std::fs::File::open("/").expect("a descriptor is left")));
-    let app = axum::Router::new().route("/ready", get(open_files));
+    let save = async |State(endpoint): State<EndpointHandle>| {
+        eprintln!("a request waits");
+        endpoint.workers().expect("they run").closed().await;
+        write("request", 2_000).await;
+        endpoint.spawn(write("after the request", 200));
+    };
+    let handle = endpoint.handle();
+    let app = axum::Router::new().route("/ready", get(open_files)).route("/save", get(save)).with_state(handle.clone());
     if setup != Setup::InAxum {
         return Ok(endpoint.serve_until_signal(app).await?);
     }
     let (sockets, running) = endpoint.router()?;
-    let stopped = running.drain_at_signal(Drain::default())?;
+    let workers = running.workers().clone();
+    let drained = running.drain_at_signal(Drain::default())?;
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     eprintln!("listening address={}", listener.local_addr()?);
-    Ok(axum::serve(listener, app.merge(sockets)).with_graceful_shutdown(stopped).await?)
+    let serving =
+        axum::serve(listener, app.merge(sockets)).with_graceful_shutdown(async move { workers.closed().await });
+    handle.spawn(async { drop(serving.await) });
+    drained.await;
+    Ok(())
 }
 
 /// The process of the application. Dropping it kills the process.
@@ -176,6 +193,7 @@ impl Server {
     /// Waits until the process has ended without an error, and returns the rest of its log.
     pub(super) fn into_log(mut self) -> Vec<String> {
         let log: Vec<_> = self.lines().collect();
+        assert_eq!(self.lines.try_recv(), Err(TryRecvError::Disconnected), "it does not end: {log:#?}");
         assert!(self.child.wait().expect("it has ended").success(), "{log:#?}");
         log
     }

@@ -40,6 +40,9 @@ fn count(log: &[String], text: &str) -> usize {
 fn all_work_finishes_at_sigterm(setup: Setup) {
     let server = Server::start(setup);
     let mut clients: Vec<_> = (0..1_000).map(|room| pushing(&server, room, &["running", "queued"])).collect();
+    let address = server.address;
+    let saving = std::thread::spawn(move || get(address, "/save"));
+    server.wait_for("a request waits");
     server.signal(Signal::TERM);
     // Half of the clients hang up at once, and the others when they get the Close.
     clients.truncate(500);
@@ -50,6 +53,8 @@ fn all_work_finishes_at_sigterm(setup: Setup) {
     for row in ["running", "queued", "terminate", "task", "leave"] {
         assert_eq!(count(&log, &format!("wrote {row}")), 1_000, "{row}");
     }
+    assert!(saving.join().expect("no panic").starts_with("HTTP/1.1 200"));
+    assert_eq!(count(&log, "wrote after the request"), 1);
     assert_eq!(log.iter().find(|line| line.contains("WARN") || line.contains("ERROR")), None);
 }
 
@@ -83,6 +88,18 @@ fn a_second_signal_ends_the_drain_and_logs_what_it_cancels() {
     let log = server.into_log();
     assert!(count(&log, "the time for the shutdown is over") > 0, "{log:#?}");
     assert_eq!(count(&log, "cancelling a callback"), 0, "it has waited for the grace period");
+}
+
+#[test]
+fn a_second_signal_ends_the_process_even_if_a_worker_is_blocked() {
+    let server = Server::start(Setup::InAxum);
+    let mut client = pushing(&server, 7, &[]);
+    client.send(r#"["1","1","room:7","block",{}]"#);
+    server.wait_for("a callback blocks");
+    server.signal(Signal::TERM);
+    server.wait_for("shutting down");
+    server.signal(Signal::TERM);
+    assert_eq!(count(&server.into_log(), "a worker has not ended"), 1);
 }
 
 /// Pauses the server for longer than its timeouts, while clients send.
