@@ -13,7 +13,7 @@ use crate::connection::quota::{ConnectionPermit, QuotaExceeded};
 use crate::error::MAX_LISTENERS;
 use crate::mount::network::any_contains;
 use crate::options::SocketOptions;
-use crate::server::descriptors::{Descriptors, RESERVE_TIME, Supply};
+use crate::server::descriptors::{Descriptors, RESERVE_TIME};
 use crate::server::handshake::TOO_MANY_HEAD;
 use crate::server::state::ServerState;
 use crate::stream::{Stream, TlsStream};
@@ -27,8 +27,8 @@ const FULL_HEAD: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0
 const ACCEPTS_PER_BATCH: usize = 256;
 /// How long the worker waits after an accept has failed, for example because no file descriptor is left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// How long the worker waits for connections to end if file descriptors are scarce.
-const SCARCE_PAUSE: Duration = Duration::from_millis(20);
+/// How long the worker waits for connections to end if no file descriptor is left for another.
+const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(10);
 
 /// How the systems report that a client has given up before it was accepted.
 const HAS_GIVEN_UP: [ErrorKind; 3] =
@@ -65,7 +65,7 @@ impl Acceptors {
         self.retry_at = None;
         server.descriptors.refresh();
         for (index, acceptor) in self.acceptors.iter().enumerate() {
-            let admit = |socket, peer, supply| take(Arrival::new(server, index as u8, (socket, peer), supply));
+            let admit = |socket, peer| take(Arrival::new(server, index as u8, socket, peer));
             let retry_at = accept_some(acceptor, &server.descriptors, admit);
             self.retry_at = self.retry_at.max(retry_at);
         }
@@ -95,17 +95,16 @@ impl Acceptors {
 fn accept_some(
     acceptor: &Acceptor,
     descriptors: &Descriptors,
-    mut admit: impl FnMut(Socket, Option<SocketAddr>, Supply),
+    mut admit: impl FnMut(Socket, Option<SocketAddr>),
 ) -> Option<Instant> {
     for _ in 0..ACCEPTS_PER_BATCH {
+        if !descriptors.may_accept(acceptor) {
+            return Some(clock::now() + DESCRIPTOR_PAUSE);
+        }
         match acceptor.accept() {
             Ok((socket, peer)) => {
-                let supply = descriptors.supply(socket.descriptor());
-                admit(socket, peer, supply);
-                if supply >= Supply::Scarce {
-                    descriptors.warn(None);
-                    return Some(clock::now() + SCARCE_PAUSE);
-                }
+                descriptors.note_accepted(&socket);
+                admit(socket, peer);
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => return None,
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -132,17 +131,12 @@ pub(crate) struct Arrival {
 
 impl Arrival {
     /// Admits a connection, unless there are too many or the peer is not an allowed proxy.
-    fn new(server: &ServerState, index: u8, (mut socket, peer): (Socket, Option<SocketAddr>), supply: Supply) -> Self {
+    fn new(server: &ServerState, index: u8, socket: Socket, peer: Option<SocketAddr>) -> Self {
+        let is_in_reserve = server.descriptors.is_in_reserve(socket.descriptor());
         let listener = server.listener(index);
         // The client's address is not known yet if it comes with a PROXY header or with the request.
         let counted_for = peer.filter(|peer| listener.proxies.is_none() && !listener.is_forwarding_proxy(*peer));
         let (stream, phase) = match server.quota.take_for(counted_for.map(|peer| peer.ip())) {
-            _ if supply == Supply::Exhausted => {
-                if listener.tls.is_none() {
-                    let _ = socket.send(FULL_HEAD);
-                }
-                (None, None)
-            }
             Ok(permit) => {
                 let phase = if listener.proxies.is_some() { Phase::Preamble } else { Phase::Head };
                 (admit(server, index, socket, peer).map(|stream| (stream, permit)), Some(phase))
@@ -152,8 +146,7 @@ impl Arrival {
             Err(QuotaExceeded::Address) => (turn_away(server, socket, TOO_MANY_HEAD), None),
         };
         let (options, handshake_timeout) = (server.default_options.clone(), server.config.handshake_timeout);
-        let handshake_timeout =
-            if supply == Supply::Ample { handshake_timeout } else { RESERVE_TIME.min(handshake_timeout) };
+        let handshake_timeout = if is_in_reserve { RESERVE_TIME.min(handshake_timeout) } else { handshake_timeout };
         Self { stream, listener: index, phase, options, handshake_timeout }
     }
 

@@ -5,7 +5,7 @@
 //! whoever uses the others.
 
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use http::{HeaderValue, StatusCode, header};
 
 use crate::mount::refusal::refuse;
 use crate::observer::throttle::LogThrottle;
-use crate::system;
+use crate::system::{self, Acceptor, Socket};
 
 /// The reserve is an eighth of the limit, but at most this number of descriptors.
 const MAX_RESERVE: u64 = 128;
@@ -21,16 +21,14 @@ const MAX_RESERVE: u64 = 128;
 /// How long a connection in the reserve may take for its request.
 pub(crate) const RESERVE_TIME: Duration = Duration::from_secs(1);
 
-/// How many descriptors were left when a connection was accepted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Supply {
+/// How many descriptors were left when a socket was opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Supply {
     /// More than the reserve.
     Ample,
-    /// The connection is in the reserve. It may make a short HTTP request, but not for a mount.
+    /// The socket is in the reserve.
     Reserve,
-    /// Half of the reserve is used, so further connections should wait a little.
-    Scarce,
-    /// The last quarter of the reserve is not for connections.
+    /// The socket is in the last quarter of the reserve, which is not for connections.
     Exhausted,
 }
 
@@ -38,12 +36,18 @@ pub(crate) enum Supply {
 #[derive(Debug)]
 pub(crate) struct Descriptors {
     limit: AtomicU64,
+    /// A connection has got a descriptor of the reserve, and no lower one has been free since.
+    are_short: AtomicBool,
     log: LogThrottle,
 }
 
 impl Descriptors {
     pub(crate) fn new() -> Self {
-        Self { limit: AtomicU64::new(system::open_files_limit()), log: LogThrottle::default() }
+        Self {
+            limit: AtomicU64::new(system::open_files_limit()),
+            are_short: AtomicBool::new(false),
+            log: LogThrottle::default(),
+        }
     }
 
     /// Reads the limit again, because the application or an operator may have changed it.
@@ -54,8 +58,34 @@ impl Descriptors {
         }
     }
 
-    /// The supply at the time when the socket with this number was accepted.
-    pub(crate) fn supply(&self, descriptor: Option<u64>) -> Supply {
+    /// Whether the connection with this descriptor is in the reserve. It may then make a short HTTP request, but not
+    /// for a mount.
+    pub(crate) fn is_in_reserve(&self, descriptor: Option<u64>) -> bool {
+        self.supply(descriptor) != Supply::Ample
+    }
+
+    /// Call this for each accepted connection.
+    pub(crate) fn note_accepted(&self, socket: &Socket) {
+        if self.is_in_reserve(socket.descriptor()) {
+            self.are_short.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Whether a descriptor is left for another connection. If not, clients must wait in the queue of the listener.
+    pub(crate) fn may_accept(&self, acceptor: &Acceptor) -> bool {
+        if !self.are_short.load(Ordering::Relaxed) {
+            return true;
+        }
+        let supply = acceptor.next_descriptor().map_or(Supply::Exhausted, |next| self.supply(next));
+        match supply {
+            Supply::Ample => self.are_short.store(false, Ordering::Relaxed),
+            Supply::Reserve => {}
+            Supply::Exhausted => self.warn(None),
+        }
+        supply != Supply::Exhausted
+    }
+
+    fn supply(&self, descriptor: Option<u64>) -> Supply {
         descriptor.map_or(Supply::Ample, |descriptor| supply(descriptor, self.limit.load(Ordering::Relaxed)))
     }
 
@@ -85,8 +115,7 @@ fn supply(descriptor: u64, limit: u64) -> Supply {
     let reserve = MAX_RESERVE.min(limit / 8);
     match limit.saturating_sub(descriptor + 1) {
         left if left >= reserve => Supply::Ample,
-        left if left >= reserve / 2 => Supply::Reserve,
-        left if left >= reserve / 4 => Supply::Scarce,
+        left if left >= reserve / 4 => Supply::Reserve,
         _ => Supply::Exhausted,
     }
 }
@@ -100,7 +129,7 @@ mod tests {
         for (descriptor, limit, expected) in [
             (895, 1024, Supply::Ample),
             (896, 1024, Supply::Reserve),
-            (960, 1024, Supply::Scarce),
+            (991, 1024, Supply::Reserve),
             (992, 1024, Supply::Exhausted),
             (2000, 1024, Supply::Exhausted),
             (223, 256, Supply::Ample),

@@ -19,7 +19,6 @@ use crate::mount::proxy_protocol;
 use crate::mount::refusal::{TOO_MANY, refuse};
 use crate::mount::request::Source;
 use crate::mount::{Request, Route};
-use crate::server::descriptors::Supply;
 use crate::server::opening::{handle_answer, respond};
 use crate::server::state::ServerState;
 use crate::stream::Stream;
@@ -134,7 +133,7 @@ impl Handshakes {
     }
 
     fn is_in_reserve(&self, stream: &Stream) -> bool {
-        self.server.descriptors.supply(stream.descriptor()) > Supply::Ample
+        self.server.descriptors.is_in_reserve(stream.descriptor())
     }
 
     /// Passes the connection to hyper, with the bytes read so far.

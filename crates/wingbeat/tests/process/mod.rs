@@ -168,11 +168,13 @@ fn a_server_without_descriptors_refuses_clients_and_answers_its_routes() {
     }
     assert!(get(address, "/short/longpoll?vsn=2.0.0").starts_with("HTTP/1.1 503"));
     // Connections that send nothing cannot keep the reserve.
-    for mut silent in (0..40).map(|_| TcpStream::connect(address).expect("it listens")).collect::<Vec<_>>() {
-        silent.set_read_timeout(Some(Duration::from_secs(8))).expect("a timeout");
-        silent.read_to_end(&mut Vec::new()).expect("it is closed before the timeout of a handshake");
-    }
+    let silent: Vec<_> = (0..60).map(|_| TcpStream::connect(address).expect("it listens")).collect();
     assert!(get(address, "/ready").starts_with("HTTP/1.1 200"));
+    for mut silent in silent {
+        silent.set_read_timeout(Some(Duration::from_secs(8))).expect("a timeout");
+        let closed = silent.read_to_end(&mut Vec::new()).expect("it is closed before the timeout of a handshake");
+        assert_eq!(closed, 0, "it has waited its turn, and was not refused");
+    }
     clients[0].send(HEARTBEAT);
     assert!(clients[0].recv().is_ok());
     drop(clients);

@@ -2,6 +2,7 @@
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener};
+use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
@@ -64,6 +65,15 @@ impl Acceptor {
             }),
             Self::Unix(listener, _) => listener.accept().map(|(stream, _)| (Socket::unix(stream), None)),
         }
+    }
+
+    /// The number that the next file descriptor of this process would get.
+    pub(crate) fn next_descriptor(&self) -> io::Result<Option<u64>> {
+        let listener = match self {
+            Self::Tcp(listener) => listener.as_fd(),
+            Self::Unix(listener, _) => listener.as_fd(),
+        };
+        Ok(rustix::io::fcntl_dupfd_cloexec(listener, 0)?.as_raw_fd().try_into().ok())
     }
 
     /// The socket, in the form that mio registers.

@@ -57,6 +57,10 @@ impl Acceptor {
         Ok((Socket::tcp(stream), Some(peer)))
     }
 
+    pub(crate) fn next_descriptor(&self) -> io::Result<Option<u64>> {
+        Ok(None)
+    }
+
     pub(crate) fn source(&mut self) -> &mut dyn Source {
         &mut self.0
     }
