@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use wingbeat_channels::presence::{PresenceDiff, Presences, Tracker};
 use wingbeat_channels::testing::{TestChannel, TestEndpoint};
 use wingbeat_channels::{
-    Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, PresenceOptions, RawEvent,
+    Channel, Config, ConnectInfo, Context, Endpoint, Info, Joined, Outcome, Params, Payload, PresenceOptions, RawEvent,
     Reason, Refusal, Routes, Socket, Topic, not_found,
 };
 use wingbeat_transport::{CloseCode, Drain};
@@ -75,9 +75,17 @@ impl Channel for Writer {
         let database = cx.state().clone();
         if event == "task" {
             cx.endpoint().spawn(async move { database.write(event, ms).await });
-        } else {
-            database.write(event, ms).await;
+            return Outcome::NoReply;
         }
+        if event == "inform" {
+            cx.handle().info(ms).expect("the worker runs");
+        }
+        database.write(event, ms).await;
+        Outcome::NoReply
+    }
+
+    async fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> Outcome {
+        cx.state().write("info", info.take().expect("a time")).await;
         Outcome::NoReply
     }
 
@@ -121,6 +129,7 @@ async fn a_drain_waits_for_work_within_its_limits() {
         (&[("a", 500), ("b", 0), ("c", 2_000)], &["a", "b", "c", "draining"], 2),
         (&[("a", 4_000), ("b", 4_000), ("too late", 0)], &["a", "b", "draining"], 8),
         (&[("a", 500), ("phx_leave", 0), ("after the leave", 0)], &["a", "draining"], 0),
+        (&[("inform", 500), ("b", 500)], &["inform", "info", "b", "draining"], 1),
         (&[("beyond its grace", 6_000)], &[], 5),
         (&[("task", 20_000)], &["draining", "task"], 20),
         (&[("task", 31_000)], &["draining"], 30),

@@ -8,8 +8,15 @@ use wingbeat_phoenix::{MessageBuf, Topic};
 use wingbeat_transport::TaskGuard;
 
 use super::actor::{Activation, Done};
+use super::info::Info;
 use super::outcome::Outcome;
 use crate::callback::{discard, within};
+
+/// What has waited for a callback, and is still handled when the connection has ended.
+pub(crate) enum QueuedWork {
+    Event(MessageBuf),
+    Info(Info),
+}
 
 /// The grace period of one channel.
 #[derive(Clone)]
@@ -21,52 +28,61 @@ pub(crate) struct Grace {
 
 impl Grace {
     /// Lets a callback run for the grace period, then drops it at its `await`.
-    pub(super) async fn run(&self, mut activation: Activation) -> Option<Done> {
+    async fn run(&self, mut activation: Activation) -> Option<Done> {
         let done = within(self.period, &mut activation).await;
-        if done.is_none() {
-            self.log_cancelled();
-        }
         discard(activation);
         done
     }
 
-    /// Lets a callback finish, and then handles the client's `events` that have waited for it. None begins after the
-    /// grace period. Returns the result of the last callback.
-    pub(super) async fn run_with(&self, activation: Activation, mut events: VecDeque<MessageBuf>) -> Option<Done> {
-        let begun = Instant::now();
+    /// Lets a callback finish, and then handles what has waited for it. Nothing begins after the grace period. Returns
+    /// the result of the last callback.
+    pub(super) async fn run_with(&self, activation: Activation, mut queued: VecDeque<QueuedWork>) -> Option<Done> {
+        let (begun, topic) = (Instant::now(), &self.topic);
         let mut done = self.run(activation).await;
-        while begun.elapsed() < self.period
-            && let Some(event) = events.front()
-        {
+        while begun.elapsed() < self.period && !queued.is_empty() {
             let actor = match done {
                 Some(Done::Joined(actor, ..) | Done::Handled(actor, Outcome::NoReply | Outcome::Reply(_))) => actor,
                 // The channel has ended by itself, and would not have handled them in any case.
                 Some(_) => return done,
                 None => break,
             };
-            let event = event.to_message(&self.topic);
-            done = match actor.handle_in(&event.event, event.payload, event.message_ref.to_buf()) {
+            let activation = match queued.pop_front()? {
+                QueuedWork::Info(info) => Ok(actor.handle_info(info)),
+                QueuedWork::Event(event) => {
+                    let event = event.to_message(topic);
+                    actor.handle_in(&event.event, event.payload, event.message_ref.to_buf())
+                }
+            };
+            done = match activation {
                 Ok(activation) => self.run(activation).await,
                 Err(actor) => Some(Done::Crashed(actor)),
             };
-            events.pop_front();
         }
-        if !events.is_empty() {
-            let (topic, dropped) = (&self.topic, events.len());
-            tracing::warn!(%topic, dropped, "a channel's shutdown_grace is over: dropping its queued messages");
+        if done.is_none() {
+            tracing::warn!(%topic, grace = ?self.period, "cancelling a callback after its shutdown_grace; terminate does not run");
+        }
+        if !queued.is_empty() {
+            tracing::warn!(%topic, dropped = queued.len(), "a channel's shutdown_grace is over: dropping its queued messages");
         }
         done
+    }
+
+    /// Lets `terminate` run for the grace period.
+    pub(super) async fn terminate(&self, terminating: Activation) {
+        if self.run(terminating).await.is_none() {
+            self.log_cancelled_terminate();
+        }
     }
 
     /// Continues a `terminate` that waits as a task, and drops `kept` after it.
     pub(crate) fn detach(self, terminating: Activation, kept: impl Send + 'static) {
         self.guard.clone().spawn(async move {
-            self.run(terminating).await;
+            self.terminate(terminating).await;
             drop(kept);
         });
     }
 
-    pub(super) fn log_cancelled(&self) {
-        tracing::warn!(topic = %self.topic, grace = ?self.period, "cancelling a callback: its shutdown_grace is over");
+    pub(super) fn log_cancelled_terminate(&self) {
+        tracing::warn!(topic = %self.topic, grace = ?self.period, "cancelling terminate after its shutdown_grace");
     }
 }

@@ -20,7 +20,7 @@ pub(crate) use alarm::{AlarmKind, FiredAlarm};
 pub(crate) use command::ChannelCommand;
 pub use context::{Context, PushError};
 pub use fallible::TryChannel;
-pub(crate) use grace::Grace;
+pub(crate) use grace::{Grace, QueuedWork};
 pub use handle::{CallError, Caller, ChannelHandle, ReplyError, SocketRef};
 pub use info::Info;
 pub(crate) use joined::JoinRequest;
@@ -45,9 +45,9 @@ use crate::socket::Socket;
 /// connection of its worker**: use `tokio::task::spawn_blocking` for blocking calls.
 ///
 /// When the connection ends, a waiting callback gets
-/// [`MountOptions::shutdown_grace`](crate::MountOptions) (5 s), then it is dropped at its `await`, with a warning. The
-/// client's events in the queue are still handled if they can begin within that time. Then `terminate` gets the same
-/// time. A drain waits for all of this.
+/// [`MountOptions::shutdown_grace`](crate::MountOptions) (5 s), then it is dropped at its `await`, with a warning, and
+/// `terminate` does not run. Otherwise queued events and infos are still handled if they can begin within that time, and
+/// then `terminate` gets the same time. A drain waits for all of this.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a channel",
     note = "a channel has a `Socket` type, an `In` type (a serde enum tagged `event`/`payload`, or `RawEvent`), `join` and `handle_in`"

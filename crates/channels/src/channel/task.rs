@@ -9,12 +9,11 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
-use wingbeat_phoenix::MessageBuf;
 use wingbeat_transport::{ConnectionHandle, timeout};
 
 use super::actor::{Activation, Done};
 use super::command::ChannelCommand;
-use super::grace::Grace;
+use super::grace::{Grace, QueuedWork};
 use crate::callback::{discard, poll_once};
 use crate::reason::Reason;
 
@@ -40,14 +39,14 @@ pub(crate) struct Finished {
     grace: Grace,
 }
 
-/// Why a channel has to end, and the client's events that it should handle before.
+/// Why a channel has to end, and what it should handle before.
 struct Cancel {
     reason: Reason,
-    events: VecDeque<MessageBuf>,
+    queued: VecDeque<QueuedWork>,
 }
 
 impl Cancel {
-    const CLOSED: Self = Self { reason: Reason::Closed, events: VecDeque::new() };
+    const CLOSED: Self = Self { reason: Reason::Closed, queued: VecDeque::new() };
 }
 
 impl Finished {
@@ -131,10 +130,10 @@ impl Task {
         self.cancel_after(VecDeque::new(), reason);
     }
 
-    /// As [`cancel`](Self::cancel), but the channel also handles `events` within its grace period.
-    pub(crate) fn cancel_after(&mut self, events: VecDeque<MessageBuf>, reason: Reason) {
+    /// As [`cancel`](Self::cancel), but the channel also handles `queued` within its grace period.
+    pub(crate) fn cancel_after(&mut self, queued: VecDeque<QueuedWork>, reason: Reason) {
         if let Some(cancel) = self.cancel.take() {
-            let _ = cancel.send(Cancel { reason, events });
+            let _ = cancel.send(Cancel { reason, queued });
         }
     }
 }
@@ -151,7 +150,7 @@ async fn run(
             TimeLimit::Join(limit) => drop(timeout(limit, pending::<()>()).await),
             TimeLimit::Grace => {
                 let _ = timeout(grace.period, pending::<()>()).await;
-                grace.log_cancelled();
+                grace.log_cancelled_terminate();
             }
         }
     };
@@ -164,15 +163,19 @@ async fn run(
             return Done::JoinTimedOut;
         }
     };
+    if let TimeLimit::Grace = limit {
+        Box::pin(grace.terminate(activation)).await;
+        return Done::Terminated;
+    }
     // Few callbacks get here, so the others need no room for this future.
     Box::pin(end(activation, cancel, grace)).await;
     Done::Terminated
 }
 
 /// Lets the channel finish its work, and terminates it.
-async fn end(activation: Activation, Cancel { reason, events }: Cancel, grace: &Grace) {
-    if let Some(actor) = grace.run_with(activation, events).await.and_then(Done::into_actor) {
+async fn end(activation: Activation, Cancel { reason, queued }: Cancel, grace: &Grace) {
+    if let Some(actor) = grace.run_with(activation, queued).await.and_then(Done::into_actor) {
         // `terminate` knows the reason, so it may push its last words.
-        IS_DISMISSED.scope(Arc::default(), grace.run(actor.terminate(reason))).await;
+        IS_DISMISSED.scope(Arc::default(), grace.terminate(actor.terminate(reason))).await;
     }
 }

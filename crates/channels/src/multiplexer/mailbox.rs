@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use wingbeat_phoenix::{Message, MessageBuf, Ref, Topic, events};
 
-use crate::channel::{FiredAlarm, Info};
+use crate::channel::{FiredAlarm, Info, QueuedWork};
 use crate::pubsub::Intercepted;
 use crate::socket::MountOptions;
 
@@ -115,17 +115,23 @@ impl Mailbox {
         joins
     }
 
-    /// Removes all items. Returns the client's messages before its next join or leave whose `join_ref` is current.
-    pub(super) fn take_events(&mut self, is_current: impl Fn(&Ref<'_>) -> bool) -> VecDeque<MessageBuf> {
-        let messages = std::mem::take(self).items.into_iter().filter_map(|item| match item {
-            MailboxItem::Message(message) => Some(message),
-            MailboxItem::Notification(..) => None,
-        });
-        messages
-            .take_while(|message| !is(message, events::JOIN))
-            .filter(|message| is_current(&message.to_message("").join_ref))
-            .take_while(|message| !is(message, events::LEAVE))
-            .collect()
+    /// Removes all items. Returns the infos for the channel `instance`, and the client's events whose `join_ref` is
+    /// current, up to its next join or leave.
+    pub(super) fn take_work(&mut self, instance: u32, is_current: impl Fn(&Ref<'_>) -> bool) -> VecDeque<QueuedWork> {
+        let mut work = VecDeque::new();
+        for item in std::mem::take(self).items {
+            match item {
+                MailboxItem::Message(message) if is(&message, events::JOIN) => break,
+                MailboxItem::Message(message) if !is_current(&message.to_message("").join_ref) => {}
+                MailboxItem::Message(message) if is(&message, events::LEAVE) => break,
+                MailboxItem::Message(message) => work.push_back(QueuedWork::Event(message)),
+                MailboxItem::Notification(to, Notification::Info(info)) if to == instance => {
+                    work.push_back(QueuedWork::Info(info));
+                }
+                MailboxItem::Notification(..) => {}
+            }
+        }
+        work
     }
 
     /// Adds an item without checking the limits.

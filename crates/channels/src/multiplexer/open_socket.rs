@@ -48,7 +48,7 @@ pub(super) struct RareState {
 /// There may be millions of idle clients, so the size matters.
 const _: () = assert!(size_of::<Option<MemberIndex>>() == 4);
 
-/// What becomes of the events that wait in mailboxes when the connection ends.
+/// The fate of the events and infos that wait in mailboxes when the connection ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Queued {
     /// The channels handle them before they terminate, as in Phoenix.
@@ -196,8 +196,8 @@ impl<S: Socket> OpenSocket<S> {
                         self.leave_topic(&slot.topic, join, cx);
                     }
                     self.hide_if_dismissed(&slot.topic, busy.instance, reason);
-                    let events = if queued == Queued::Handle { busy.take_events() } else { VecDeque::new() };
-                    busy.task.cancel_after(events, reason.clone());
+                    let work = if queued == Queued::Handle { busy.take_work() } else { VecDeque::new() };
+                    busy.task.cancel_after(work, reason.clone());
                 }
                 Stage::Vacant => {}
             }

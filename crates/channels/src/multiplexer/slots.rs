@@ -9,7 +9,7 @@ use std::ops::{Index, IndexMut};
 use wingbeat_phoenix::{MessageBuf, Ref, RefBuf, Topic};
 
 use super::mailbox::Mailbox;
-use crate::channel::{Actor, Raw, Task};
+use crate::channel::{Actor, QueuedWork, Raw, Task};
 use crate::history::{HistoryId, HistoryRequest};
 use crate::pubsub::MemberIndex;
 use crate::reason::Reason;
@@ -95,11 +95,11 @@ pub(super) struct Busy {
 }
 
 impl Busy {
-    /// Empties the mailbox, and returns the client's events for this channel.
-    pub(super) fn take_events(&mut self) -> VecDeque<MessageBuf> {
+    /// Empties the mailbox, and returns the events and infos for this channel.
+    pub(super) fn take_work(&mut self) -> VecDeque<QueuedWork> {
         match &self.activity {
             Activity::Joining(Joining { join_ref, .. }) | Activity::Handling(ActiveJoin { join_ref, .. }, _) => {
-                self.mailbox.take_events(|given| given.is_null() || join_ref.is_given(given))
+                self.mailbox.take_work(self.instance, |given| given.is_null() || join_ref.is_given(given))
             }
             Activity::Ending(_) | Activity::Replacing { .. } => VecDeque::new(),
         }
