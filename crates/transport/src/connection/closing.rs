@@ -2,12 +2,17 @@
 //! first cause counts: later ones do not replace it. The worker tells the handler.
 
 use std::io;
+use std::time::Duration;
 
 use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
 use crate::closed::{Cause, Closed};
 use crate::connection::{Connection, ConnectionMut, Phase};
 use crate::send_error::SendError;
+
+/// How long a shutdown waits for a peer to close its TCP connection, unless it still reads. Otherwise one silent peer
+/// would take the close timeout twice.
+const SHUTDOWN_LINGER: Duration = Duration::from_secs(1);
 
 impl Connection {
     /// Records an I/O error as the cause, unless the server was already closing the connection.
@@ -90,8 +95,10 @@ impl ConnectionMut<'_> {
         connection.phase = Phase::Lingering;
         (connection.paused, connection.left_over, connection.rest) = (false, false, Vec::new());
         connection.settle_waiting(Err(SendError::Closed));
+        let is_shutdown = matches!(connection.closing, Some((Cause::Shutdown, _)));
+        let timeout = connection.options.close_timeout.min(if is_shutdown { SHUTDOWN_LINGER } else { Duration::MAX });
         self.abort_message();
-        self.set_deadline(self.turn.deadlines.after(self.connection.options.close_timeout));
+        self.set_deadline(self.turn.deadlines.after(timeout));
         self.touch();
         self.read_again();
         true
