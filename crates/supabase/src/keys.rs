@@ -60,6 +60,9 @@ impl Keys {
     /// `jwks` is not a key set, or none of its keys can be used. The error gives the reason for the first key.
     pub fn with_jwks(mut self, jwks: &str) -> Result<Self, KeyError> {
         let keys = jwks::list(jwks)?;
+        if keys.is_empty() {
+            tracing::warn!("the JWKS has no key, so it verifies no token");
+        }
         let (mut is_usable, mut first_error) = (keys.is_empty(), None);
         for jwk in &keys {
             match jwks::read(jwk) {

@@ -81,7 +81,7 @@ impl Running {
         let (stream, client) = memory(limits);
         let (sender, opened) = oneshot::channel();
         let worker = WorkerId(0);
-        let unavailable = || refuse(StatusCode::SERVICE_UNAVAILABLE, "there is no room");
+        let unavailable = || refuse(StatusCode::SERVICE_UNAVAILABLE, "the server has ended, or has no room");
         workers.open(worker, upgrade, stream).map_err(|_| unavailable())?;
         // There is no `await` between these two commands, so the newest connection is the one that was just opened.
         let newest = move |turn: &mut Turn| {

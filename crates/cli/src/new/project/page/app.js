@@ -31,7 +31,8 @@ async function login(name) {
   // A proxy in front of the server answers with HTML if the server is down.
   const { token, reason } = (await response.json().catch(() => null)) ?? {};
   if (response.ok && token) return token;
-  throw new Error(reason ?? `The server is not available (status ${response.status}). Please try again.`);
+  if (typeof reason === "string") throw new Error(reason);
+  throw new Error(`The server is not available (status ${response.status}). Please try again.`);
 }
 
 function logout(reason) {
