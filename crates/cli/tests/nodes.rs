@@ -82,3 +82,19 @@ fn an_option_without_its_broker_is_an_error() {
         assert!(ended.status == Some(2) && ended.stderr.contains(options[0]), "{ended:?}");
     }
 }
+
+/// The server refuses names that it does not know before it reads their values, or `--listen`.
+#[test]
+fn every_variable_in_the_help_is_a_setting() {
+    let help = run(&["serve", "--help"], b"").stdout;
+    let words = help.split(|letter: char| !letter.is_ascii_uppercase() && letter != '_');
+    let (redis, others): (Vec<_>, Vec<_>) =
+        words.filter(|word| word.starts_with("WINGBEAT_")).partition(|name| *name == "WINGBEAT_REDIS");
+    for names in [redis, others] {
+        assert!(!names.is_empty());
+        let mut serve = wingbeat(&["serve", "--listen", "nowhere"]);
+        let ended = serve.envs(names.iter().map(|name| (name, "1"))).output().expect("the binary");
+        let said = String::from_utf8_lossy(&ended.stderr);
+        assert!(said.contains("expected") && !said.contains("not a setting"), "{names:?}: {said}");
+    }
+}

@@ -55,7 +55,7 @@ impl Config {
     /// # Errors
     /// A variable has an invalid value, or its name begins with `WINGBEAT_` and is no setting: a misspelt setting must
     /// not be ignored (row C36). The error names the variable. Variables that Kubernetes sets for a service called
-    /// `wingbeat` are ignored.
+    /// `wingbeat` are ignored, and so are those of `wingbeat serve` for its broker, such as `WINGBEAT_NATS`.
     pub fn from_env() -> Result<Self, ConfigError> {
         let mut variables = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
         variables.try_for_each(|(name, value)| check_name(&name, &value.to_string_lossy()))?;
@@ -143,6 +143,16 @@ const NAMES: [&str; 10] = [
     "WINGBEAT_REFUSAL_RATE",
 ];
 
+/// The settings of `wingbeat serve` for its broker. The program reads them itself.
+const BROKER_NAMES: [&str; 6] = [
+    "WINGBEAT_NATS",
+    "WINGBEAT_REDIS",
+    "WINGBEAT_CLUSTER",
+    "WINGBEAT_BROKER_CA",
+    "WINGBEAT_NATS_CREDENTIALS",
+    "WINGBEAT_NATS_REPLICAS",
+];
+
 fn rate_limits(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<RateLimits, ConfigError> {
     let name = "WINGBEAT_RATE_LIMITS";
     let value = text(&variable, name)?;
@@ -180,7 +190,7 @@ fn check_name(name: &str, value: &str) -> Result<(), ConfigError> {
     let Some(rest) = name.strip_prefix("WINGBEAT_") else { return Ok(()) };
     let is_of_kubernetes =
         rest == "PORT" && value.contains("://") || rest.starts_with("PORT_") || rest.starts_with("SERVICE_");
-    if NAMES.contains(&name) || is_of_kubernetes {
+    if NAMES.contains(&name) || BROKER_NAMES.contains(&name) || is_of_kubernetes {
         return Ok(());
     }
     let nearest = match rest {
