@@ -132,7 +132,8 @@ async fn push_at_random(room: Channel, topic: &'static str, number: u64, records
     let mut n = number << 32;
     loop {
         sleep(dice.millis(60_000)).await;
-        let burst = if dice.roll(100) == 0 { 150 } else { 1 };
+        // Only bursts without a join fill the buffer. They must be likely enough for every seed to have one.
+        let burst = if dice.roll(if room.state() == ChannelState::Joined { 100 } else { 10 }) == 0 { 150 } else { 1 };
         for _ in 0..burst {
             n += 1;
             let (push, since, records) = (room.push("say", json!({ "n": n })), Instant::now(), records.clone());

@@ -106,7 +106,8 @@ fn an_ended_session_does_not_hide_the_applications_token() {
     let path = format!("/socket/longpoll?vsn=2.0.0&token={token}");
     let poller = Poller::open(address, &path);
     assert_eq!(poller.post("[not json"), 408);
-    let answer = poller.poll();
+    // A poll that comes before the worker has written its Close ends with 204.
+    let answer = Some(poller.poll()).filter(|answer| answer.status() != 204).unwrap_or_else(|| poller.poll());
     assert_eq!(answer.status(), 410, "the application is asked about its own");
     let poller = Poller { token: answer.token(), ..poller };
     assert_eq!(poller.post(HEARTBEAT), 200);
