@@ -72,6 +72,8 @@ impl Turn {
                 cx.end(End::Lose);
             }
         }
+        // Later commands from the inbox must not overtake those of the last callbacks.
+        self.apply_commands();
     }
 
     /// Executes the commands that were posted in this turn. Those that call handlers are postponed.
