@@ -9,6 +9,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
+use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Wake};
@@ -332,13 +333,18 @@ fn catch_up(turn: &mut Turn) {
 pub struct Workers {
     inboxes: Arc<[Inbox]>,
     quota: Arc<ConnectionQuota>,
-    /// The number of workers that have not closed all their connections for a shutdown.
-    serving: watch::Sender<usize>,
+    /// The number of workers that have not closed all their connections for a shutdown. With tokio's feature
+    /// `parking_lot`, the sender alone would keep `Workers` out of `catch_unwind`.
+    serving: Arc<AssertUnwindSafe<watch::Sender<usize>>>,
 }
 
 impl Workers {
     pub(crate) fn new(inboxes: Vec<Inbox>, quota: ConnectionQuota) -> Self {
-        Self { serving: watch::Sender::new(inboxes.len()), inboxes: inboxes.into(), quota: Arc::new(quota) }
+        Self {
+            serving: Arc::new(AssertUnwindSafe(watch::Sender::new(inboxes.len()))),
+            inboxes: inboxes.into(),
+            quota: Arc::new(quota),
+        }
     }
 
     /// Counts the connections of all workers.
