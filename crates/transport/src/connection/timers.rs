@@ -178,8 +178,12 @@ impl ConnectionMut<'_> {
         }
         let connection = &mut *self.connection;
         let Some(delivery) = connection.stream.delivery().filter(|_| !connection.lost) else { return false };
-        if delivery.waiting == 0 || delivery.silence > TICK * within {
+        if delivery.silence > TICK * within {
             return false;
+        }
+        if delivery.waiting == 0 {
+            // The rest has arrived since the last call, and the peer may still have to read it from its own buffer.
+            return connection.rare.as_mut().is_some_and(|rare| rare.acknowledged.take().is_some());
         }
         connection.rare_mut().acknowledged.replace(delivery.acknowledged) != Some(delivery.acknowledged)
     }
