@@ -128,6 +128,7 @@ impl Handler for SessionHandler {
     }
 
     fn handle_close(&mut self, closed: Closed, cx: &mut Context<'_>) {
+        self.note_closing(cx);
         self.handler.handle_close(closed, cx);
     }
 
