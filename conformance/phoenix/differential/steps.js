@@ -1,4 +1,4 @@
-// What can happen in a run: calls of the application, and events of the network and the server.
+// The steps of a run: calls of the application, and events of the network and the server.
 
 import { ROWS } from "./exceptions.js";
 

@@ -63,7 +63,7 @@ impl Channel for Counting {
     }
 }
 
-/// What one member has seen.
+/// The counts of one member.
 #[derive(Debug, Default, PartialEq)]
 struct Seen {
     broadcasts: u64,

@@ -23,7 +23,7 @@ pub(crate) struct LoginFiles {
     pub(crate) client_certificate: Option<(PathBuf, PathBuf)>,
 }
 
-/// What a NATS client keeps of the files for its whole life. If that changes, the node needs another client.
+/// The content of the files. A NATS client keeps it for its whole life, so a change needs another client.
 #[derive(Clone, PartialEq)]
 pub(crate) struct Login {
     #[cfg(feature = "credentials")]

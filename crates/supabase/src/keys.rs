@@ -269,7 +269,7 @@ pub enum TokenError {
     /// The token's `nbf` is further in the future than [`Keys::with_leeway`] allows.
     #[error("Token is not valid yet: its nbf is ahead of this server's clock")]
     NotYet,
-    /// The text begins with `sb_`, like the API keys of Supabase, but is none of this server.
+    /// The text begins with `sb_`, like the API keys of Supabase, but this server has no such key.
     #[error("Invalid API key: this server has no such publishable or secret key")]
     UnknownApiKey,
 }

@@ -104,7 +104,7 @@ fn why_missing(input: &[u8], text: &str) -> PemError {
     }
 }
 
-/// What is between a BEGIN line and its END line.
+/// The text between a BEGIN line and its END line.
 struct Section<'a> {
     label: String,
     /// `None` if the END line is missing.

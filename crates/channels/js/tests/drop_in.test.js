@@ -1,4 +1,4 @@
-// What applications that were written for the npm package `phoenix` rely on, beside its documented calls.
+// Tests undocumented behaviour of the npm package `phoenix` that applications rely on.
 
 import assert from "node:assert/strict";
 import { beforeEach, mock, test } from "node:test";

@@ -31,7 +31,7 @@ export class Fallback {
 
   /**
    * @param {Socket} socket its `longPollFallbackMs` is the time limit to open, and for the first message; without
-   *   it, there is none
+   *   this option, the socket never falls back
    * @param {Store | undefined} store default: the session storage of the page
    * @param {() => void} handleOverdue called when the time limit has passed
    */

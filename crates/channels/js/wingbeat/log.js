@@ -1,4 +1,4 @@
-// What the logger of a socket may see. Logs are often sent elsewhere, so they must not contain credentials.
+// Filters the data for a socket's logger. Logs are often sent elsewhere, so they must not contain credentials.
 
 /** The names of values that are hidden in any payload. */
 const SECRET = /token|passw|passphrase|secret|jwt|api.?key|authoriz|credential|cookie/i;

@@ -12,7 +12,7 @@ use super::info::Info;
 use super::outcome::Outcome;
 use crate::callback::{discard, within};
 
-/// What has waited for a callback, and is still handled when the connection has ended.
+/// An event or info that has waited for a callback. The channel handles it even after its connection has ended.
 pub(crate) enum QueuedWork {
     Event(MessageBuf),
     Info(Info),
