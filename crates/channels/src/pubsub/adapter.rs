@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use super::envelope::TooLarge;
 use super::inbound::Inbound;
+use super::leases::Leases;
 
 /// The largest envelope of an adapter without a limit of its own, in bytes.
 pub const DEFAULT_MAX_ENVELOPE_BYTES: usize = 1 << 20;
@@ -68,6 +69,16 @@ pub trait Adapter: Send + Sync + 'static {
         None
     }
 
+    /// The leases of the cluster, which last for `duration`. Rooms need them. Called once, before
+    /// [`start`](Self::start), and only if there are rooms. Default: `None`; an endpoint with rooms then does not start.
+    ///
+    /// An adapter with leases must keep the order of all envelopes that are passed to it one after the other, whichever
+    /// threads pass them, and whether they are for one node or for all.
+    fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
+        let _ = duration;
+        None
+    }
+
     /// Whether the adapter is connected to the engine now. Default: `true`.
     fn is_connected(&self) -> bool {
         true
@@ -108,6 +119,10 @@ impl<T: Adapter + ?Sized> Adapter for Arc<T> {
 
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
         (**self).log(limits)
+    }
+
+    fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
+        (**self).leases(duration)
     }
 
     fn is_connected(&self) -> bool {

@@ -4,13 +4,16 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Duration;
 
 use bytes::Bytes;
 
 use super::adapter::{Adapter, AdapterError, LogLimits, SharedLog};
+use super::hub_leases::{HubLeases, Owners};
 use super::hub_log::{Entries, HubLog};
 use super::inbound::Inbound;
+use super::leases::Leases;
 
 /// Connects endpoints of one process. Each gets a [`node`](Self::node) as its adapter.
 ///
@@ -26,6 +29,7 @@ use super::inbound::Inbound;
 pub struct Hub {
     nodes: Arc<RwLock<Nodes>>,
     log: Arc<Entries>,
+    owners: Arc<Mutex<Owners>>,
 }
 
 #[derive(Default)]
@@ -117,5 +121,10 @@ impl Adapter for HubNode {
     /// Always keeps 65,536 entries, whatever the limits.
     fn log(&self, _: LogLimits) -> Option<Arc<dyn SharedLog>> {
         Some(Arc::new(HubLog { entries: self.hub.log.clone(), is_connected: self.is_connected.clone() }))
+    }
+
+    fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
+        let (owners, node, is_connected) = (self.hub.owners.clone(), self.name.clone(), self.is_connected.clone());
+        Some(Arc::new(HubLeases { owners, node, duration, is_connected }))
     }
 }
