@@ -32,7 +32,7 @@ pub enum Error {
     /// The options for the replication of presences are invalid.
     #[error("cannot replicate presences between nodes: {0}")]
     Replication(#[from] ReplicationOptionsError),
-    /// The topic pattern of a history is invalid.
+    /// The topic pattern of a history or a room is invalid.
     #[error(transparent)]
     Pattern(#[from] wingbeat_phoenix::PatternError),
     /// A channel intercepts broadcasts of a topic with history. A client that rejoins would get messages that
@@ -49,6 +49,9 @@ pub enum Error {
     /// The endpoint has histories, but its adapter has no log for them.
     #[error("topics with history need an adapter with a log: other nodes would keep other messages")]
     HistoryOfOneNode,
+    /// The endpoint has rooms, but its adapter has no [leases](crate::Adapter::leases).
+    #[error("rooms need an adapter with leases: without them each node would load its own room for a topic")]
+    RoomsWithoutLeases,
     /// The adapter to other nodes cannot be used.
     #[error("cannot join the other nodes: {0}")]
     Adapter(#[from] AdapterError),

@@ -42,6 +42,8 @@ mod endpoint;
 mod error;
 mod handle;
 mod history;
+#[doc(hidden)]
+pub mod hooks;
 mod limits;
 mod long_poll;
 mod mount;

@@ -365,7 +365,7 @@ impl<C: Channel> Context<C> {
         Watched { telemetry, connection, channel: type_name::<C>(), topic: &self.topic }
     }
 
-    pub(super) fn member(&self) -> MemberId {
+    pub(crate) fn member(&self) -> MemberId {
         MemberId { connection: self.client.connection.id(), instance: self.instance }
     }
 

@@ -1,7 +1,7 @@
 //! The endpoint: a server with its sockets, state and secret.
 //!
-//! It starts in a fixed order: histories, adapter, workers. An adapter must create its log before it starts, and a
-//! connection can come as soon as the workers run.
+//! It starts in a fixed order: histories, rooms, adapter, workers. An adapter must create its log and its leases before
+//! it starts, and a connection can come as soon as the workers run.
 
 pub(crate) mod assets;
 pub(crate) mod config;
@@ -23,7 +23,7 @@ use crate::history::History;
 use crate::long_poll::{LongPollMount, LongPollOptions, RawOpener};
 use crate::mount::SocketMount;
 use crate::presence::Service;
-use crate::pubsub::{Adapter, NoSharedLog};
+use crate::pubsub::{Adapter, Extension, NoSharedLog};
 use crate::random::random_bytes;
 use crate::socket::{MountOptions, Socket};
 use crate::telemetry::{Observer, Telemetry};
@@ -44,7 +44,7 @@ use config::Config;
 /// ```
 pub struct Endpoint<A = ()> {
     server: Server,
-    shared: Arc<EndpointState<A>>,
+    pub(crate) shared: Arc<EndpointState<A>>,
     /// Configuration errors. They are reported when the endpoint starts, so that the builder methods need no `?`.
     faults: Vec<Error>,
     observers: Vec<Arc<dyn Observer>>,
@@ -53,6 +53,8 @@ pub struct Endpoint<A = ()> {
     histories: Vec<(TopicPattern, History)>,
     /// The routes whose channels intercept broadcasts.
     intercepting: Vec<TopicPattern>,
+    /// The rooms, if there are any.
+    pub(crate) extension: Option<Arc<dyn Extension>>,
 }
 
 /// Every type implements this for itself: the endpoint's state must have the type that the socket names as its `State`.
@@ -89,7 +91,16 @@ impl Endpoint {
         });
         let server = assets::mount(Server::new(config.transport));
         let (histories, intercepting) = (Vec::new(), Vec::new());
-        Self { server, shared, faults, observers: Vec::new(), sockets: Vec::new(), histories, intercepting }
+        Self {
+            server,
+            shared,
+            faults,
+            observers: Vec::new(),
+            sockets: Vec::new(),
+            histories,
+            intercepting,
+            extension: None,
+        }
     }
 }
 
@@ -100,8 +111,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         let handle = self.shared.handle.clone();
         let rate_limits = self.shared.rate_limits.clone();
         let shared = Arc::new(EndpointState { state, handle, rate_limits });
-        let Self { server, faults, observers, sockets, histories, intercepting, .. } = self;
-        Endpoint { server, shared, faults, observers, sockets, histories, intercepting }
+        let Self { server, faults, observers, sockets, histories, intercepting, extension, .. } = self;
+        Endpoint { server, shared, faults, observers, sockets, histories, intercepting, extension }
     }
 
     /// Mounts a socket at `path` with the default options: clients connect to `path` + `/websocket`. The path may have
@@ -339,6 +350,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         if !histories.is_empty() {
             pubsub.keep_histories(histories).map_err(|NoSharedLog| Error::HistoryOfOneNode)?;
             pubsub.serializers().add_positions()?;
+        }
+        if self.extension.as_ref().is_some_and(|rooms| !pubsub.set_extension(rooms)) {
+            return Err(Error::RoomsWithoutLeases);
         }
         Ok(())
     }

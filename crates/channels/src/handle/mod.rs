@@ -104,6 +104,9 @@ impl EndpointHandle {
         self.0.presence.flush_at_shutdown(workers);
         self.0.presence.follow();
         self.0.pubsub.answer_surveys();
+        if let Some(extension) = self.pubsub().extension() {
+            extension.start(workers);
+        }
         #[cfg(feature = "metrics")]
         if self.pubsub().has_adapter() {
             let pubsub = Arc::downgrade(&self.0.pubsub);

@@ -35,7 +35,7 @@ impl<S: Socket> OpenSocket<S> {
         let is_expiry = match &notification {
             Notification::Alarm(alarm) if !alarm.is_current() => return,
             Notification::Alarm(alarm) => alarm.kind == AlarmKind::Expiry,
-            Notification::Info(_) | Notification::Broadcast(_) => false,
+            Notification::Info(_) | Notification::Broadcast(_) | Notification::Failure => false,
         };
         let Some(index) = self.slots.find_instance(instance) else { return };
         match self.slots.take(index) {
@@ -45,6 +45,9 @@ impl<S: Socket> OpenSocket<S> {
                     Notification::Info(info) => actor.handle_info(info),
                     Notification::Alarm(_) => actor.handle_timeout(),
                     Notification::Broadcast(intercepted) => actor.handle_out(intercepted),
+                    Notification::Failure => {
+                        return self.crash(index, join, actor, Reason::Other("room ended".into()), cx);
+                    }
                 };
                 self.run(index, join, activation, None, cx);
             }
@@ -62,8 +65,10 @@ impl<S: Socket> OpenSocket<S> {
             }
             Stage::Raw(join, raw) => match notification {
                 Notification::Info(info) => self.inform_raw(index, join, raw, info, cx),
-                // Raw channels set no alarms and intercept no broadcasts.
-                Notification::Alarm(_) | Notification::Broadcast(_) => self.slots[index].stage = Stage::Raw(join, raw),
+                // Raw channels set no alarms, intercept no broadcasts, and enter no rooms.
+                Notification::Alarm(_) | Notification::Broadcast(_) | Notification::Failure => {
+                    self.slots[index].stage = Stage::Raw(join, raw);
+                }
             },
             Stage::Vacant => {}
         }

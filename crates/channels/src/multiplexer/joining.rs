@@ -13,7 +13,7 @@ use super::slots::{ActiveJoin, Activity, Busy, JoinRef, Joining, Stage};
 use crate::callback::poll_once;
 use crate::channel::{Activation, Actor, Done, Grace, JoinRequest, Task, TimeLimit};
 use crate::history::Progress;
-use crate::pubsub::{Member, MemberId, Registry};
+use crate::pubsub::{Joiners, Member, MemberId, Registry};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::{Entry, Socket};
@@ -176,7 +176,9 @@ impl<S: Socket> OpenSocket<S> {
             let lane = registry.lane(actor.intercepts(), deaf_to, slow);
             let member = Member { id, serializer: self.client.serializer, lane };
             let recovering = history.and_then(|history| self.recover((&topic, &join_ref, member), &history, cx));
-            let member_index = Some(recovering.unwrap_or_else(|| registry.subscribe(&topic, member)));
+            let index = recovering.unwrap_or_else(|| registry.subscribe(&topic, member));
+            Joiners::settle(&topic, id, index, cx);
+            let member_index = Some(index);
             self.slots.push(topic.clone(), Stage::Idle(ActiveJoin { join_ref, instance, member_index }, actor));
         }
         if let Some(old) = replaces {

@@ -31,6 +31,8 @@ pub(super) enum Notification {
     Alarm(FiredAlarm),
     /// A broadcast that the channel intercepts.
     Broadcast(Arc<Intercepted>),
+    /// The channel's room has ended, or its client lacks a change of the room.
+    Failure,
 }
 
 /// Something that waits for a channel.
@@ -44,7 +46,7 @@ impl Notification {
     fn broadcast_bytes(&self) -> usize {
         match self {
             Self::Broadcast(intercepted) => intercepted.payload().borrow().len(),
-            Self::Info(_) | Self::Alarm(_) => 0,
+            Self::Info(_) | Self::Alarm(_) | Self::Failure => 0,
         }
     }
 }
@@ -78,12 +80,13 @@ impl Mailbox {
         has_place
     }
 
-    /// Adds a notification if there is room for it; there always is for an alarm. The first dropped one is logged, the
-    /// others are counted.
+    /// Adds a notification if there is room for it; there always is for an alarm or a failure. The first dropped one
+    /// is logged, the others are counted.
     pub(super) fn push_notification(&mut self, instance: u32, notification: Notification, topic: &Topic) -> bool {
         let bytes = notification.broadcast_bytes();
         let has_bytes = bytes == 0 || self.broadcast_bytes == 0 || self.broadcast_bytes + bytes <= MAX_BROADCAST_BYTES;
-        if matches!(notification, Notification::Alarm(_)) || self.infos < MAX_INFOS && has_bytes {
+        if matches!(notification, Notification::Alarm(_) | Notification::Failure) || self.infos < MAX_INFOS && has_bytes
+        {
             self.put(MailboxItem::Notification(instance, notification));
             return true;
         }
@@ -142,7 +145,7 @@ impl Mailbox {
                 self.bytes += message.len();
                 self.leaves += usize::from(is(message, events::LEAVE));
             }
-            MailboxItem::Notification(_, Notification::Alarm(_)) => {}
+            MailboxItem::Notification(_, Notification::Alarm(_) | Notification::Failure) => {}
             MailboxItem::Notification(_, notification) => {
                 self.infos += 1;
                 self.broadcast_bytes += notification.broadcast_bytes();
@@ -159,7 +162,7 @@ impl Mailbox {
                 self.bytes -= message.len();
                 self.leaves -= usize::from(is(message, events::LEAVE));
             }
-            MailboxItem::Notification(_, Notification::Alarm(_)) => {}
+            MailboxItem::Notification(_, Notification::Alarm(_) | Notification::Failure) => {}
             MailboxItem::Notification(_, notification) => {
                 self.infos -= 1;
                 self.broadcast_bytes -= notification.broadcast_bytes();

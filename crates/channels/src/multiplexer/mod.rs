@@ -148,6 +148,7 @@ impl<S: Socket> Handler for Multiplexer<S> {
         let (instance, notification) = match info.downcast::<SocketCommand>().map(|command| *command) {
             Ok(SocketCommand::HandleInfo(instance, broadcast)) => (instance, Notification::Info(Info::new(broadcast))),
             Ok(SocketCommand::HandleOut(instance, intercepted)) => (instance, Notification::Broadcast(intercepted)),
+            Ok(SocketCommand::Fail(instance)) => (instance, Notification::Failure),
             Ok(SocketCommand::Kick(topic)) => return open.kick(&topic, cx),
             Ok(SocketCommand::Disconnect) => {
                 open.client.logged_out.store(true, Ordering::Relaxed);

@@ -23,6 +23,8 @@ pub(crate) enum SocketCommand {
     HandleInfo(u32, Broadcast),
     /// Passes it to `handle_out` of the channel of this instance.
     HandleOut(u32, Arc<Intercepted>),
+    /// Ends the channel of this instance with `phx_error`, after the work that waits for it.
+    Fail(u32),
     /// Ends the client's channel in this topic.
     Kick(Topic),
     /// Ends all channels of the client, whose connection is closing.
@@ -121,7 +123,7 @@ fn send(broadcast: &Broadcast, members: &Members, is_fast: impl Fn(&Member) -> b
     }
 }
 
-fn send_to<I>(broadcast: &Broadcast, serializer: SerializerId, ids: impl Fn() -> I, turn: &mut Turn)
+pub(super) fn send_to<I>(broadcast: &Broadcast, serializer: SerializerId, ids: impl Fn() -> I, turn: &mut Turn)
 where
     I: Iterator<Item = ConnectionId>,
 {

@@ -1,14 +1,15 @@
-//! Takes the envelopes that an adapter gets from other nodes. Broadcasts go to the members on this node, presence
-//! messages and surveys to the code that handles them. Envelopes of this node itself are dropped, because an engine may
-//! return them.
+//! Takes the envelopes that an adapter gets from other nodes. Broadcasts go to the members on this node, the messages
+//! of presence, surveys and rooms to the code that handles them. Envelopes of this node itself are dropped, because an
+//! engine may return them.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::SendError;
 
 use super::broadcast::Broadcast;
 use super::envelope::{Envelope, EnvelopeError};
+use super::extension::EXTENSION_EVENT;
 use super::local::{Local, PRESENCE_EVENT, SURVEY_EVENT};
 
 /// Receives the envelopes of other nodes from an adapter. Clones are cheap.
@@ -75,6 +76,12 @@ impl Inbound {
         if envelope.event() == SURVEY_EVENT {
             if let Some(inbox) = self.local.surveys.get() {
                 inbox(&envelope);
+            }
+            return Ok(None);
+        }
+        if envelope.event() == EXTENSION_EVENT {
+            if let Some(extension) = self.local.extension.get().and_then(Weak::upgrade) {
+                extension.receive(envelope);
             }
             return Ok(None);
         }

@@ -1,13 +1,14 @@
 //! Delivers broadcasts and messages of other nodes on this node.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use wingbeat_phoenix::{Payload, Topic, events};
 use wingbeat_transport::{SendError, Turn, Workers};
 
 use super::broadcast::{Broadcast, BroadcastContext, SubscriberId};
 use super::envelope::Envelope;
+use super::extension::Extension;
 use super::fastlane;
 use super::logouts::Disconnects;
 use super::subscription::Subscribers;
@@ -31,6 +32,7 @@ pub(crate) struct Local {
     pub(super) presence: OnceLock<PresenceInbox>,
     /// Handles surveys of other nodes.
     pub(super) surveys: OnceLock<SurveyInbox>,
+    pub(super) extension: OnceLock<Weak<dyn Extension>>,
     pub(super) disconnects: Disconnects,
     /// Counts the broadcasts without history, from the first one with history on: the log must not overtake them.
     pub(super) plain_broadcasts: OnceLock<AtomicU64>,
@@ -50,6 +52,7 @@ impl Local {
             context: Arc::new(context),
             presence: OnceLock::new(),
             surveys: OnceLock::new(),
+            extension: OnceLock::new(),
             disconnects: Disconnects::default(),
             plain_broadcasts: OnceLock::new(),
         }
@@ -85,12 +88,20 @@ impl Local {
         workers.ids().map(|worker| workers.run_in_order(worker, deliver.clone())).fold(Ok(()), Result::and)
     }
 
-    /// Tries all workers, and then returns the first error.
     pub(super) fn deliver_to_workers(&self, broadcast: &Broadcast) -> Result<(), SendError> {
+        self.deliver_with(broadcast, fastlane::deliver)
+    }
+
+    /// Runs `deliver` on every worker. Tries all of them, and then returns the first error.
+    pub(super) fn deliver_with(
+        &self,
+        broadcast: &Broadcast,
+        deliver: impl Fn(&Broadcast, &mut Turn) + Copy + Send + 'static,
+    ) -> Result<(), SendError> {
         let Some(workers) = self.workers.get() else { return Ok(()) };
         let post = |worker| {
             let broadcast = broadcast.clone();
-            workers.run_in_order(worker, move |turn| fastlane::deliver(&broadcast, turn))
+            workers.run_in_order(worker, move |turn| deliver(&broadcast, turn))
         };
         let posted = workers.ids().map(post).fold(Ok(()), Result::and);
         // Only now, so that a job of the log that has the new count is behind this broadcast.

@@ -15,7 +15,9 @@ mod broadcast;
 mod channel_subscriptions;
 mod envelope;
 mod error;
+mod extension;
 mod fastlane;
+mod follower;
 mod frames;
 mod hub;
 mod hub_leases;
@@ -48,7 +50,12 @@ pub(crate) use channel_subscriptions::ChannelSubscriptions;
 pub use channel_subscriptions::SubscribeError;
 pub use envelope::{Envelope, EnvelopeError, TooLarge};
 pub use error::BroadcastError;
+#[doc(hidden)]
+pub use extension::{EXTENSION_EVENT, Extension};
 pub(crate) use fastlane::SocketCommand;
+#[doc(hidden)]
+pub use follower::Follower;
+pub(crate) use follower::Joiners;
 pub use hub::{Hub, HubNode};
 pub use inbound::{Inbound, InboundError};
 pub use intercept::{Delivery, Intercepted, View};
@@ -369,7 +376,7 @@ const RESERVED: [&str; 9] = [
 ];
 
 /// Checks the event and the payload of a broadcast.
-fn sendable(event: &str, payload: impl IntoPayload) -> Result<Payload, BroadcastError> {
+pub(crate) fn sendable(event: &str, payload: impl IntoPayload) -> Result<Payload, BroadcastError> {
     match RESERVED.into_iter().find(|reserved| *reserved == event) {
         Some(reserved) => Err(BroadcastError::Reserved(reserved)),
         None => Ok(object(payload)?),

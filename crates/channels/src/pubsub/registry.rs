@@ -162,6 +162,21 @@ impl Registry {
         }
     }
 
+    /// As [`mute`](Self::mute), for the member with this index, if that is still `id`.
+    pub(super) fn mute_one(&self, topic: &Topic, index: MemberIndex, id: MemberId) {
+        match self.topics.borrow_mut().get_mut(topic) {
+            Some(Members::One(member)) if member.id == id => member.lane = Lane::MUTED,
+            Some(Members::Many(many)) => {
+                let place = many.places.get(index.get()).copied().unwrap_or(VACANT);
+                if let Some(member) = many.members.get_mut(place as usize).filter(|member| member.id == id) {
+                    many.special += u32::from(member.lane == Lane::FAST);
+                    member.lane = Lane::MUTED;
+                }
+            }
+            Some(Members::One(_)) | None => {}
+        }
+    }
+
     /// The member with this index in `topic`.
     pub(crate) fn member(&self, topic: &Topic, index: MemberIndex) -> Option<Member> {
         match self.topics.borrow().get(topic)? {
@@ -291,7 +306,7 @@ impl Registry {
 }
 
 /// Frees memory after a peak.
-fn shrink<T>(topics: &mut HashMap<Topic, T>) {
+pub(super) fn shrink<T>(topics: &mut HashMap<Topic, T>) {
     if topics.capacity() > 4 * topics.len() + 64 {
         topics.shrink_to_fit();
     }

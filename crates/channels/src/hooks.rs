@@ -1,0 +1,93 @@
+//! What the crate `wingbeat-rooms` needs of this one. Applications must not use it: it may change in any release.
+
+use std::any::Any;
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
+use wingbeat_transport::SendError;
+
+use crate::channel::{Channel, Context, Reply};
+use crate::endpoint::Endpoint;
+use crate::error::Error;
+use crate::handle::{EndpointHandle, EndpointState};
+use crate::pubsub::{BroadcastError, sendable};
+pub use crate::pubsub::{EXTENSION_EVENT, Extension, Follower};
+use crate::refusal::Refusal;
+
+/// The application's state of an endpoint.
+pub type State<A> = Arc<dyn AsRef<A> + Send + Sync>;
+
+impl<A> AsRef<A> for EndpointState<A> {
+    fn as_ref(&self) -> &A {
+        &self.state
+    }
+}
+
+/// Returns the extension of `endpoint`, which `new` creates at the first call, and the application's state.
+pub fn extend<A: Send + Sync + 'static, E: Extension>(
+    endpoint: &mut Endpoint<A>,
+    new: impl FnOnce(EndpointHandle) -> E,
+) -> (Arc<E>, State<A>) {
+    let handle = endpoint.handle();
+    let extension = endpoint.extension.get_or_insert_with(|| Arc::new(new(handle))).clone();
+    (downcast(extension).expect("an endpoint has one extension"), endpoint.shared.clone())
+}
+
+/// Keeps `endpoint` from starting.
+pub fn add_fault<A: Send + Sync + 'static>(endpoint: &mut Endpoint<A>, fault: Error) {
+    endpoint.add_fault(fault);
+}
+
+/// The extension of an endpoint that has started.
+pub fn extension<E: Extension>(endpoint: &EndpointHandle) -> Option<Arc<E>> {
+    downcast(endpoint.pubsub().extension()?)
+}
+
+fn downcast<E: Extension>(extension: Arc<dyn Extension>) -> Option<Arc<E>> {
+    (extension as Arc<dyn Any + Send + Sync>).downcast().ok()
+}
+
+/// A new follower for a channel; `None` if it has joined already.
+pub fn follower<C: Channel>(cx: &Context<C>) -> Option<Follower> {
+    (!cx.has_joined).then(|| Follower::new(cx.endpoint().pubsub(), cx.topic().clone(), cx.member()))
+}
+
+/// Checks the event and the payload of a broadcast, as a channel does.
+///
+/// # Errors
+/// The event is reserved, or the payload is neither an object nor bytes.
+pub fn check(event: &str, payload: impl IntoPayload) -> Result<Payload, BroadcastError> {
+    if event == events::DISCONNECT {
+        return Err(BroadcastError::Reserved(events::DISCONNECT));
+    }
+    sendable(event, payload)
+}
+
+/// Tells the metrics and observers of this node that it has made a broadcast.
+pub fn note_broadcast(endpoint: &EndpointHandle, topic: &Topic, event: &str, payload: &Payload) {
+    endpoint.telemetry().note_broadcast(topic, event, payload);
+}
+
+/// Delivers a [checked](check) broadcast on this node, also to followers whose join has no reply yet.
+///
+/// # Errors
+/// A worker has not taken it.
+pub fn deliver(
+    endpoint: &EndpointHandle,
+    topic: &Topic,
+    (event, payload): (&str, Payload),
+    except: Option<&Follower>,
+) -> Result<(), SendError> {
+    endpoint.pubsub().deliver_change(topic, event, payload, except)
+}
+
+/// The status and the payload of a reply.
+pub fn into_parts(reply: Reply) -> (Cow<'static, str>, Option<Payload>) {
+    (reply.status, reply.payload)
+}
+
+/// Logs the error that the client of a refusal does not get, if there is one.
+pub fn log_refusal(refusal: &Refusal, callback: &'static str, of: &'static str, topic: &str) {
+    refusal.log(callback, of, Some(topic));
+}
