@@ -46,7 +46,7 @@ jobs:
       - run: >-
           cargo test --locked --all-features --no-fail-fast
           -p wingbeat-websocket -p wingbeat-phoenix -p wingbeat-transport -p wingbeat-channels -p wingbeat-client
-          -p wingbeat-channels-client -p wingbeat-inspector -p wingbeat-supabase -p wingbeat
+          -p wingbeat-channels-client -p wingbeat-inspector -p wingbeat-rooms -p wingbeat-supabase -p wingbeat
       - run: cargo test --locked -p wingbeat-cli --bins
       - name: Create a project, and run its tests
         shell: bash

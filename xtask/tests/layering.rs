@@ -34,6 +34,11 @@ const CRATE_RULES: &[CrateRules] = &[
         never: &["mio", "hyper", "axum", "clap"],
     },
     CrateRules {
+        name: "wingbeat-rooms",
+        imports: &["wingbeat-channels", "wingbeat-transport", "wingbeat-phoenix"],
+        never: &["mio", "hyper", "axum", "clap"],
+    },
+    CrateRules {
         name: "wingbeat-engine",
         imports: &["wingbeat-channels", "wingbeat-websocket"],
         never: &["mio", "hyper", "axum", "clap", "async-nats", "redis"],
@@ -78,6 +83,7 @@ const CRATE_RULES: &[CrateRules] = &[
             "wingbeat-inspector",
             "wingbeat-nats",
             "wingbeat-redis",
+            "wingbeat-rooms",
             "wingbeat-supabase",
             "wingbeat-transport",
             "wingbeat-phoenix",
@@ -129,6 +135,8 @@ const PURE_FILES: &[&str] = &[
     "crates/inspector/src/decode",
     "crates/inspector/src/format",
     "crates/inspector/src/query",
+    "crates/rooms/src/cluster/message.rs",
+    "crates/rooms/src/schedule.rs",
     "crates/transport/src/connection/deadlines.rs",
 ];
 
@@ -153,7 +161,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
     &["channel", "socket"],
     &["multiplexer"],
     &["endpoint", "error.rs", "mount"],
-    &["testing"],
+    &["hooks.rs", "testing"],
 ];
 
 const IMPURE: &[&str] = &["tokio", "mio::", "std::net", "std::thread", "std::fs", "Instant::now", "SystemTime::now"];

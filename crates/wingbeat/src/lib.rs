@@ -101,6 +101,8 @@ pub use wingbeat_nats as nats;
 pub use wingbeat_phoenix as phoenix;
 #[cfg(feature = "redis")]
 pub use wingbeat_redis as redis;
+#[cfg(feature = "rooms")]
+pub use wingbeat_rooms as rooms;
 #[cfg(feature = "supabase")]
 pub use wingbeat_supabase as supabase;
 pub use wingbeat_transport as transport;

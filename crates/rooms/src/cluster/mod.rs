@@ -1,0 +1,63 @@
+//! Rooms on several nodes. The broker decides which node owns a room (`keeper`, `lease`). Other nodes are its guests
+//! (`guest`): they send it joins and calls, and get its broadcasts, in a session that notices every loss (`wire`).
+
+pub(crate) mod guest;
+pub(crate) mod keeper;
+pub(crate) mod lease;
+pub(crate) mod message;
+pub(crate) mod wire;
+
+use std::sync::{Arc, Mutex};
+
+use guest::Guest;
+use keeper::Keeper;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use wingbeat_channels::pubsub::Envelope;
+use wingbeat_channels::{Adapter, EndpointHandle};
+use wire::Wire;
+
+use crate::lock;
+
+/// The memory of the envelopes that wait to be handled, in bytes. Beyond it they are dropped, which ends their sessions.
+const MAX_INBOX_BYTES: usize = 128 << 20;
+
+/// The memory that an envelope takes beside its payload.
+const ENVELOPE_BYTES: usize = 256;
+
+/// An envelope, and its share of [`MAX_INBOX_BYTES`].
+type Received = (Envelope, OwnedSemaphorePermit);
+
+/// What a node needs to share rooms with others.
+pub(crate) struct Cluster {
+    pub(crate) keeper: Arc<Keeper>,
+    pub(crate) wire: Arc<Wire>,
+    pub(crate) guest: Guest,
+    sender: mpsc::UnboundedSender<Received>,
+    inbox: Mutex<Option<mpsc::UnboundedReceiver<Received>>>,
+    inbox_bytes: Arc<Semaphore>,
+}
+
+impl Cluster {
+    /// `None` if the adapter has no leases.
+    pub(crate) fn new(adapter: &Arc<dyn Adapter>, endpoint: &EndpointHandle) -> Option<Self> {
+        let keeper = Arc::new(Keeper::new(adapter.leases(lease::DURATION)?));
+        let wire = Arc::new(Wire::new(adapter.clone()));
+        let guest = Guest::new(wire.clone(), endpoint.clone());
+        let (sender, inbox) = mpsc::unbounded_channel();
+        let (inbox, inbox_bytes) = (Mutex::new(Some(inbox)), Arc::new(Semaphore::new(MAX_INBOX_BYTES)));
+        Some(Self { keeper, wire, guest, sender, inbox, inbox_bytes })
+    }
+
+    /// Only queues the envelope: an adapter may deliver it in the thread of the sender, which holds its own locks.
+    pub(crate) fn receive(&self, envelope: Envelope) {
+        let bytes = u32::try_from(envelope.payload().borrow().len() + ENVELOPE_BYTES).unwrap_or(u32::MAX);
+        if let Ok(counted) = self.inbox_bytes.clone().try_acquire_many_owned(bytes) {
+            let _ = self.sender.send((envelope, counted));
+        }
+    }
+
+    /// The envelopes of other nodes, for the one task that handles them.
+    pub(crate) fn take_inbox(&self) -> Option<mpsc::UnboundedReceiver<Received>> {
+        lock(&self.inbox).take()
+    }
+}

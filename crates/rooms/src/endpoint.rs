@@ -1,0 +1,95 @@
+//! Adds rooms to an endpoint, and starts and ends their tasks with its workers.
+
+use std::cell::OnceCell;
+use std::sync::Arc;
+
+use tokio::task::JoinSet;
+use wingbeat_channels::hooks::{self, Extension};
+use wingbeat_channels::pubsub::Envelope;
+use wingbeat_channels::{Adapter, Endpoint};
+use wingbeat_phoenix::TopicPattern;
+use wingbeat_transport::Workers;
+
+use crate::cluster::Cluster;
+use crate::instance::Kind;
+use crate::node::Node;
+use crate::options::RoomOptions;
+use crate::room::Room;
+use crate::slot::Slot;
+use crate::{host, lock, metrics};
+
+/// Gives [`Endpoint`] the method [`with_room`](Self::with_room). `A` is the endpoint's state.
+pub trait WithRoom<A>: Sized {
+    /// Gives each topic that matches `pattern`, an exact topic or a prefix such as `board:*`, a room of the type `R`. If
+    /// several patterns match, the first one counts. All nodes of a cluster need the same patterns.
+    ///
+    /// The endpoint must have the room's [`State`](Room::State): call [`with_state`](Endpoint::with_state) before this. It
+    /// does not start if `pattern` has a `*` before its end, or if its adapter has no [leases](Adapter::leases).
+    #[must_use]
+    fn with_room<R: Room<State = A>>(self, pattern: &str, options: RoomOptions) -> Self;
+}
+
+impl<A: Send + Sync + 'static> WithRoom<A> for Endpoint<A> {
+    fn with_room<R: Room<State = A>>(mut self, pattern: &str, options: RoomOptions) -> Self {
+        let (node, state) = hooks::extend(&mut self, Node::new);
+        match TopicPattern::parse(pattern) {
+            Ok(pattern) => lock(&node.kinds).push(Arc::new(Kind::of::<R>(pattern, options, state))),
+            Err(error) => hooks::add_fault(&mut self, error.into()),
+        }
+        self
+    }
+}
+
+impl Extension for Node {
+    fn connect(&self, adapter: &Arc<dyn Adapter>) -> bool {
+        Cluster::new(adapter, &self.endpoint).is_some_and(|cluster| self.cluster.set(cluster).is_ok())
+    }
+
+    fn start(self: Arc<Self>, workers: &Workers) {
+        metrics::describe();
+        let worker = workers.ids().next().expect("there is at least one worker");
+        let guard = workers.task_guard(worker);
+        // An error only means that the worker has ended.
+        let _ = workers.run_always(worker, move |turn| {
+            let mut tasks = JoinSet::new();
+            tasks.spawn(host::serve(self.clone()));
+            tasks.spawn(keep_lease(self.clone()));
+            guard.spawn(drain(self.clone(), turn.workers().clone()));
+            turn.local::<OnceCell<Started>>().get_or_init(|| Started { node: self, _tasks: tasks });
+        });
+    }
+
+    fn receive(&self, envelope: Envelope) {
+        if let Some(cluster) = self.cluster.get() {
+            cluster.receive(envelope);
+        }
+    }
+}
+
+/// Keeps the rooms and their tasks for as long as the first worker exists. Tasks of the application may call a room
+/// until then.
+struct Started {
+    node: Arc<Node>,
+    _tasks: JoinSet<()>,
+}
+
+impl Drop for Started {
+    fn drop(&mut self) {
+        self.node.for_each(Slot::abandon);
+    }
+}
+
+async fn keep_lease(node: Arc<Node>) {
+    if let Some(cluster) = node.cluster.get() {
+        cluster.keeper.keep(|| node.for_each(Slot::wake)).await;
+    }
+}
+
+/// Rooms serve members of other nodes while the drain closes the connections. Then they are saved and handed over.
+async fn drain(node: Arc<Node>, workers: Workers) {
+    workers.closed().await;
+    node.drain();
+    if let Some(cluster) = node.cluster.get() {
+        cluster.keeper.resign().await;
+    }
+}

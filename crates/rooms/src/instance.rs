@@ -1,0 +1,126 @@
+//! A room of any type as a trait object, so that the rest of the crate is compiled only once.
+
+use std::any::{TypeId, type_name};
+use std::sync::atomic::AtomicUsize;
+use std::time::Duration;
+
+use wingbeat_channels::hooks::State;
+use wingbeat_channels::pubsub::BoxFuture;
+use wingbeat_channels::{Outcome, Payload, PayloadError, Refusal};
+use wingbeat_phoenix::TopicPattern;
+
+use crate::audience::Audience;
+use crate::context::RoomContext;
+use crate::member::Member;
+use crate::options::RoomOptions;
+use crate::request::Call;
+use crate::room::{Room, RoomError};
+
+/// The rooms of one pattern.
+pub(crate) struct Kind {
+    pub(crate) pattern: TopicPattern,
+    pub(crate) options: RoomOptions,
+    pub(crate) type_id: TypeId,
+    pub(crate) type_name: &'static str,
+    /// The number of rooms that are loading or loaded.
+    pub(crate) rooms: AtomicUsize,
+    pub(crate) new: Box<dyn Fn(Audience) -> Box<dyn Instance> + Send + Sync>,
+}
+
+impl Kind {
+    pub(crate) fn of<R: Room>(pattern: TopicPattern, options: RoomOptions, state: State<R::State>) -> Self {
+        let new = move |audience| -> Box<dyn Instance> {
+            Box::new(Typed::<R> { room: None, cx: RoomContext { audience, state: state.clone() } })
+        };
+        let (type_id, type_name) = (TypeId::of::<R>(), type_name::<R>());
+        Self { pattern, options, type_id, type_name, rooms: AtomicUsize::new(0), new: Box::new(new) }
+    }
+}
+
+/// A room and its context. All code of the application runs inside the futures, where its panics are caught.
+pub(crate) trait Instance: Send {
+    fn audience(&mut self) -> &mut Audience;
+    fn load(&mut self) -> BoxFuture<'_, Result<(), RoomError>>;
+    fn handle_join<'a>(&'a mut self, member: &'a Member) -> BoxFuture<'a, Result<(), Refusal>>;
+    fn snapshot<'a>(&'a mut self, member: &'a Member) -> BoxFuture<'a, Result<Payload, PayloadError>>;
+    fn handle_call<'a>(&'a mut self, call: Call, from: Option<&'a Member>) -> BoxFuture<'a, Outcome>;
+    fn handle_leave<'a>(&'a mut self, member: &'a Member) -> BoxFuture<'a, ()>;
+    fn handle_tick(&mut self, elapsed: Duration) -> BoxFuture<'_, ()>;
+    fn save(&mut self) -> BoxFuture<'_, Result<(), RoomError>>;
+    /// Drops the room, which may panic.
+    fn unload(&mut self);
+}
+
+struct Typed<R: Room> {
+    room: Option<R>,
+    cx: RoomContext<R>,
+}
+
+impl<R: Room> Typed<R> {
+    fn loaded(&mut self) -> (&mut R, &mut RoomContext<R>) {
+        (self.room.as_mut().expect("callbacks run only after the load"), &mut self.cx)
+    }
+}
+
+impl<R: Room> Instance for Typed<R> {
+    fn audience(&mut self) -> &mut Audience {
+        &mut self.cx.audience
+    }
+
+    fn load(&mut self) -> BoxFuture<'_, Result<(), RoomError>> {
+        Box::pin(async move {
+            let topic = self.cx.topic().clone();
+            self.room = Some(R::load(&topic, &mut self.cx).await?);
+            Ok(())
+        })
+    }
+
+    fn handle_join<'a>(&'a mut self, member: &'a Member) -> BoxFuture<'a, Result<(), Refusal>> {
+        let (room, cx) = self.loaded();
+        Box::pin(async move { room.handle_join(member, cx).await })
+    }
+
+    fn snapshot<'a>(&'a mut self, member: &'a Member) -> BoxFuture<'a, Result<Payload, PayloadError>> {
+        let (room, _) = self.loaded();
+        Box::pin(async move { Payload::json(&room.snapshot(member)) })
+    }
+
+    fn handle_call<'a>(&'a mut self, call: Call, from: Option<&'a Member>) -> BoxFuture<'a, Outcome> {
+        let (room, cx) = self.loaded();
+        Box::pin(async move {
+            let call: R::In = match call {
+                Call::Value(value) => *value.downcast().expect("the caller has checked the type of the room"),
+                Call::Json(json) => match json.parse() {
+                    Ok(call) => call,
+                    // The other node may run another version of the application.
+                    Err(error) => {
+                        let (room, error) = (type_name::<R>(), error.outline());
+                        tracing::warn!(room, topic = %cx.topic(), error, "a room cannot read a call of another node");
+                        cx.skip_save();
+                        return Outcome::reason("invalid payload");
+                    }
+                },
+            };
+            room.handle_call(call, from, cx).await
+        })
+    }
+
+    fn handle_leave<'a>(&'a mut self, member: &'a Member) -> BoxFuture<'a, ()> {
+        let (room, cx) = self.loaded();
+        Box::pin(async move { room.handle_leave(member, cx).await })
+    }
+
+    fn handle_tick(&mut self, elapsed: Duration) -> BoxFuture<'_, ()> {
+        let (room, cx) = self.loaded();
+        Box::pin(async move { room.handle_tick(elapsed, cx).await })
+    }
+
+    fn save(&mut self) -> BoxFuture<'_, Result<(), RoomError>> {
+        let (room, cx) = self.loaded();
+        Box::pin(async move { room.save(cx).await })
+    }
+
+    fn unload(&mut self) {
+        drop(self.room.take());
+    }
+}

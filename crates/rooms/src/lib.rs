@@ -1,0 +1,108 @@
+//! Rooms: one state for a topic, on one node or many. The guide is `docs/guide/rooms.md`.
+//!
+//! A client gets a snapshot of the [`Room`] as the reply to its join, and then each later broadcast once and in order.
+//! If the server cannot keep that, the channel ends with `phx_error`, and every Phoenix client joins again.
+//!
+//! ```
+//! use serde::{Deserialize, Serialize};
+//! use serde_json::json;
+//! use wingbeat_channels::{Config, ConnectInfo, Endpoint, Outcome, Params, Refusal, Routes, Socket, Topic};
+//! use wingbeat_rooms::{Member, Room, RoomChannel, RoomContext, RoomError, RoomOptions, WithRoom};
+//!
+//! struct Counter(i64);
+//!
+//! #[derive(Serialize, Deserialize)]
+//! #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
+//! enum Count {
+//!     Add { n: i32 },
+//! }
+//!
+//! impl Room for Counter {
+//!     type State = ();
+//!     type In = Count;
+//!
+//!     async fn load(_: &Topic, _: &mut RoomContext<Self>) -> Result<Self, RoomError> {
+//!         Ok(Self(0))
+//!     }
+//!
+//!     fn snapshot(&self, _: &Member) -> impl Serialize {
+//!         json!({ "sum": self.0 })
+//!     }
+//!
+//!     async fn handle_call(&mut self, Count::Add { n }: Count, _: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
+//!         self.0 += i64::from(n);
+//!         cx.broadcast("added", json!({ "n": n }));
+//!         Outcome::ok(json!({ "sum": self.0 }))
+//!     }
+//! }
+//!
+//! struct Anyone;
+//!
+//! impl Socket for Anyone {
+//!     type State = ();
+//!
+//!     fn channels(routes: &mut Routes<Self>) {
+//!         routes.channel::<RoomChannel<Self, Counter>>("counter:*");
+//!     }
+//!
+//!     async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
+//!         Ok(Self)
+//!     }
+//! }
+//!
+//! let endpoint = Endpoint::new(Config::new()).with_room::<Counter>("counter:*", RoomOptions::new());
+//! let endpoint = endpoint.socket::<Anyone>("/socket");
+//! ```
+//!
+//! # The path of a call
+//!
+//! ```text
+//! membership      a channel calls its room; `search` finds the room for joins and routes
+//! slot            the room is idle and runs at once, or the call waits in its queue
+//! runner          one callback at a time; `schedule` says when to tick, save and unload
+//!   instance        Room::handle_call: the application
+//! audience        a broadcast goes to the members, here and on other nodes
+//! ```
+//!
+//! If another node owns the room, `cluster/guest` sends the call there, and `host` puts it into the queue.
+
+mod audience;
+mod channel;
+mod cluster;
+mod context;
+mod endpoint;
+mod host;
+mod instance;
+mod member;
+mod membership;
+mod metrics;
+mod node;
+mod options;
+mod refused;
+mod request;
+mod room;
+mod runner;
+mod schedule;
+mod search;
+mod slot;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub use channel::RoomChannel;
+pub use context::RoomContext;
+pub use endpoint::WithRoom;
+pub use member::Member;
+pub use membership::{Membership, enter};
+pub use options::RoomOptions;
+pub use room::{Room, RoomError};
+pub use search::call;
+
+/// No code of the application runs under a lock of this crate, so a panic leaves nothing half done.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A random number of 52 bits. JavaScript reads it exactly, also after much has been added to it.
+fn random_id() -> u64 {
+    getrandom::u64().expect("the system has randomness") >> 12
+}

@@ -1,0 +1,28 @@
+//! A member: one channel that has entered a room.
+
+use wingbeat_channels::Payload;
+
+/// One channel in a room. A client that joins again is a new member.
+#[derive(Clone, Debug)]
+pub struct Member {
+    pub(crate) id: u64,
+    pub(crate) socket_id: Option<Box<str>>,
+    pub(crate) meta: Payload,
+}
+
+impl Member {
+    /// A number that no other member has, on any node. It is below 2^53, so JavaScript reads it exactly.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// The id of the client's socket, as [`Socket::id`](wingbeat_channels::Socket::id) has returned it.
+    pub fn socket_id(&self) -> Option<&str> {
+        self.socket_id.as_deref()
+    }
+
+    /// The value that the channel has passed to [`enter`](crate::enter), such as a name and a role.
+    pub fn meta(&self) -> &Payload {
+        &self.meta
+    }
+}

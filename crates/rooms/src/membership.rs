@@ -1,0 +1,164 @@
+//! A channel's stay in a room: it enters, calls, and leaves when the channel is dropped.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use wingbeat_channels::hooks::{self, Follower};
+use wingbeat_channels::{Channel, Context, IntoPayload, Outcome, Payload, PayloadError, Refusal, Topic};
+use wingbeat_transport::timeout;
+
+use crate::cluster::wire::SessionId;
+use crate::member::Member;
+use crate::node::Node;
+use crate::refused::Refused;
+use crate::request::{Answer, Attendee, Call, Caller, Place, Request};
+use crate::room::Room;
+use crate::search::{Search, into_result};
+use crate::slot::Slot;
+
+/// Enters the room of the channel's topic, on whichever node it is. Call it in [`Channel::join`], once the client is
+/// authorized. The room gets `meta` as [`Member::meta`]. Returns the membership, which the channel must keep, and the
+/// snapshot, which must be the reply to the join.
+///
+/// The client then gets each later broadcast of the room once and in order, also if `join` waits for something else
+/// before it returns. If that is not possible, or the room ends, the channel ends with `phx_error`.
+///
+/// A channel that [intercepts](Channel::INTERCEPT) broadcasts would change their order, so this does not compile for it.
+/// Use [`RoomContext::push`](crate::RoomContext::push) for what only some members may see.
+///
+/// # Errors
+/// The refusal of [`Room::load`] or [`Room::handle_join`], or one of the server's reasons in `docs/guide/rooms.md`.
+///
+/// # Panics
+/// Outside of `join`.
+pub async fn enter<R: Room>(
+    cx: &mut Context<impl Channel>,
+    meta: impl IntoPayload,
+) -> Result<(Membership<R>, Payload), Refusal> {
+    let follower = follower(cx);
+    let member = Member {
+        id: 0,
+        socket_id: cx.socket_id().map(Into::into),
+        meta: meta.into_payload().map_err(Refusal::internal)?,
+    };
+    let search = Search::new::<R>(cx.endpoint(), cx.topic().clone())?;
+    let entered = timeout(search.kind.options.timeout, join(search, member, follower)).await;
+    let (stay, snapshot) = entered.map_err(|_| Refused::Unavailable)??;
+    Ok((Membership { stay, room: PhantomData }, snapshot))
+}
+
+fn follower<C: Channel>(cx: &Context<C>) -> Follower {
+    const { assert!(C::INTERCEPT.is_empty(), "a channel that intercepts broadcasts cannot enter a room") };
+    hooks::follower(cx).expect("a channel enters its room in join, because the snapshot is the reply")
+}
+
+/// Each attempt is another member, which leaves if the attempt fails or is dropped.
+async fn join(mut search: Search, mut member: Member, follower: Follower) -> Result<(Stay, Payload), Refusal> {
+    loop {
+        let id = search.node.next_id();
+        member.id = id;
+        let (stay, answer) = if let Some((cluster, session)) = search.guest() {
+            let (node, topic, timeout) = (search.node.clone(), search.topic.clone(), search.kind.options.timeout);
+            let stay = Stay { id, room: Location::Elsewhere(Box::new(Remote { node, session, topic, timeout })) };
+            (stay, cluster.guest.join(session, &search.topic, &member, follower.clone()).await)
+        } else {
+            let (sender, answer) = oneshot::channel();
+            let attendee = Arc::new(Attendee { member: member.clone(), place: Place::Here(follower.clone()) });
+            let slot = search.node.post(&search.topic, &search.kind, Request::Join(attendee, Caller::Here(sender)));
+            let stay = Stay { id, room: Location::Here(slot) };
+            (stay, answer.await.map_err(|_| Refused::Unavailable)?)
+        };
+        match answer {
+            Answer::Outcome(outcome) => return Ok((stay, into_result(outcome)?)),
+            Answer::Miss { owner, .. } => {
+                drop(stay);
+                search.note_miss(owner).await;
+            }
+        }
+    }
+}
+
+/// A channel's membership in a room of the type `R`. The member leaves when this is dropped.
+#[must_use = "the channel must keep its membership, or it leaves the room"]
+pub struct Membership<R> {
+    stay: Stay,
+    room: PhantomData<fn() -> R>,
+}
+
+struct Stay {
+    id: u64,
+    room: Location,
+}
+
+enum Location {
+    Here(Arc<Slot>),
+    Elsewhere(Box<Remote>),
+}
+
+/// A room on another node.
+struct Remote {
+    node: Arc<Node>,
+    session: SessionId,
+    topic: Topic,
+    timeout: Duration,
+}
+
+impl<R: Room> Membership<R> {
+    /// Calls the room, at most once, and returns its outcome, which `handle_in` can return as it is. If the room does
+    /// not answer, the outcome is an `error` reply with one of the reasons in `docs/guide/rooms.md`.
+    pub async fn call(&self, call: R::In) -> Outcome {
+        let slot = match &self.stay.room {
+            Location::Here(slot) => slot,
+            Location::Elsewhere(remote) => return Box::pin(remote.call(self.stay.id, Payload::json(&call))).await,
+        };
+        let (sender, mut answer) = oneshot::channel();
+        slot.post_here(Request::Call(Some(self.stay.id), Call::Value(Box::new(call)), Caller::Here(sender)));
+        let answer = match answer.try_recv() {
+            Ok(answer) => Some(answer),
+            Err(oneshot::error::TryRecvError::Closed) => None,
+            Err(_) => Box::pin(timeout(slot.kind.options.timeout, answer)).await.ok().and_then(Result::ok),
+        };
+        outcome(answer)
+    }
+}
+
+impl Remote {
+    async fn call(&self, member: u64, call: Result<Payload, PayloadError>) -> Outcome {
+        let (cluster, call) = match (self.node.cluster.get(), call) {
+            (Some(cluster), Ok(call)) if !cluster.wire.is_silent(self.session) => (cluster, call),
+            (_, Ok(_)) => return Refused::Unavailable.into(),
+            (_, Err(error)) => panic!("a call cannot be sent to another node: {error}"),
+        };
+        let call = cluster.guest.call((self.session, self.node.next_id()), &self.topic, Some(member), &call);
+        outcome(timeout(self.timeout, call).await.ok().flatten())
+    }
+}
+
+fn outcome(answer: Option<Answer>) -> Outcome {
+    match answer {
+        Some(Answer::Outcome(outcome)) => outcome,
+        Some(Answer::Miss { .. }) => Refused::Unavailable.into(),
+        None => Refused::NoAnswer.into(),
+    }
+}
+
+impl Drop for Stay {
+    fn drop(&mut self) {
+        match &self.room {
+            Location::Here(slot) => slot.post(Request::Leave(self.id)),
+            Location::Elsewhere(remote) => {
+                if let Some(cluster) = remote.node.cluster.get() {
+                    cluster.guest.leave(remote.session, &remote.topic, self.id);
+                }
+            }
+        }
+    }
+}
+
+impl<R> std::fmt::Debug for Membership<R> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Membership").field("member", &self.stay.id).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,32 @@
+//! The metrics of rooms. Dashboards and alerts of users depend on the names and labels. None of them is counted for
+//! each call, so they go directly to the recorder.
+
+#[cfg(feature = "metrics")]
+use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
+
+/// Describes all metrics to the recorder.
+pub(crate) fn describe() {
+    #[cfg(feature = "metrics")]
+    {
+        describe_gauge!("wingbeat_rooms_loaded", Unit::Count, "Rooms that are in memory now");
+        describe_counter!("wingbeat_rooms_loads_total", Unit::Count, "Loads of rooms, by result");
+        describe_counter!("wingbeat_rooms_saves_total", Unit::Count, "Saves of rooms, by result");
+        describe_counter!("wingbeat_rooms_ends_total", Unit::Count, "Rooms that have left the memory, by cause");
+        describe_counter!("wingbeat_rooms_claims_total", Unit::Count, "Requests to own a room, by result");
+        describe_counter!("wingbeat_rooms_refusals_total", Unit::Count, "Joins and calls that the server has refused");
+    }
+}
+
+/// Counts one event.
+#[cfg_attr(not(feature = "metrics"), expect(unused_variables))]
+pub(crate) fn count(name: &'static str, label: &'static str, value: &'static str) {
+    #[cfg(feature = "metrics")]
+    counter!(name, label => value).increment(1);
+}
+
+/// Changes the number of rooms in memory.
+#[cfg_attr(not(feature = "metrics"), expect(unused_variables))]
+pub(crate) fn add_loaded(rooms: i8) {
+    #[cfg(feature = "metrics")]
+    gauge!("wingbeat_rooms_loaded").increment(rooms);
+}

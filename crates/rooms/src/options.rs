@@ -1,0 +1,96 @@
+//! When the rooms of one pattern tick, are saved and are dropped, and their limits.
+
+use std::time::Duration;
+
+/// Longer times are cut to this, so that they can be added to the clock.
+const FOREVER: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
+
+/// The options of the rooms that match one pattern.
+///
+/// ```
+/// use std::time::Duration;
+/// use wingbeat_rooms::RoomOptions;
+///
+/// let game = RoomOptions::new().with_tick(Duration::from_millis(50)).with_save_after(Duration::from_secs(30));
+/// let ledger = RoomOptions::new().with_save_before_reply(true);
+/// ```
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct RoomOptions {
+    pub(crate) tick: Option<Duration>,
+    pub(crate) save_after: Duration,
+    pub(crate) saves_before_reply: bool,
+    pub(crate) unload_after: Duration,
+    pub(crate) timeout: Duration,
+    pub(crate) max_rooms: usize,
+    pub(crate) max_waiting_calls: usize,
+    pub(crate) max_snapshot_bytes: usize,
+}
+
+impl RoomOptions {
+    /// The default options.
+    pub fn new() -> Self {
+        Self {
+            tick: None,
+            save_after: Duration::from_secs(1),
+            saves_before_reply: false,
+            unload_after: Duration::from_secs(30),
+            timeout: Duration::from_secs(5),
+            max_rooms: 250_000,
+            max_waiting_calls: 20_000,
+            max_snapshot_bytes: 4 << 20,
+        }
+    }
+
+    /// Sets the interval of [`Room::handle_tick`](crate::Room::handle_tick), at least 1 ms. Default: no ticks.
+    pub fn with_tick(self, interval: Duration) -> Self {
+        Self { tick: Some(interval.clamp(Duration::from_millis(1), FOREVER)), ..self }
+    }
+
+    /// Sets how long after its first unsaved change a room is saved. Default: 1 s. If a node is killed or a room
+    /// panics, the changes of this time are lost.
+    pub fn with_save_after(self, delay: Duration) -> Self {
+        Self { save_after: delay.min(FOREVER), ..self }
+    }
+
+    /// Sets whether the reply to a call waits until the room is saved. Calls that wait share one save. If it fails, they
+    /// get the error `not saved`, and the room keeps their changes. Broadcasts do not wait. Default: no.
+    pub fn with_save_before_reply(self, saves_before_reply: bool) -> Self {
+        Self { saves_before_reply, ..self }
+    }
+
+    /// Sets how long a room without members stays in memory after its last call or leave. Default: 30 s.
+    pub fn with_unload_after(self, delay: Duration) -> Self {
+        Self { unload_after: delay.min(FOREVER), ..self }
+    }
+
+    /// Sets how long a join or a call waits for the room. Default: 5 s, so that the refusal reaches Phoenix clients
+    /// before their own timeout of 10 s.
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout: timeout.min(FOREVER), ..self }
+    }
+
+    /// Sets how many rooms of this pattern one node may have in memory. Default: 250,000. Joins and calls that need
+    /// another one are refused with `too many rooms`.
+    pub fn with_max_rooms(self, max_rooms: usize) -> Self {
+        Self { max_rooms, ..self }
+    }
+
+    /// Sets how many joins and calls may wait for one room, at least 1. Default: 20,000. Further ones are refused with
+    /// `room busy`.
+    pub fn with_max_waiting_calls(self, max_calls: usize) -> Self {
+        Self { max_waiting_calls: max_calls.max(1), ..self }
+    }
+
+    /// Sets the size of the largest snapshot, as JSON. Default: 4 MiB. A join that would get a larger one is refused with
+    /// `snapshot too large`, and the server logs an error.
+    pub fn with_max_snapshot_bytes(self, max_bytes: usize) -> Self {
+        Self { max_snapshot_bytes: max_bytes, ..self }
+    }
+}
+
+impl Default for RoomOptions {
+    fn default() -> Self {
+        Self::new()
+    }
+}

@@ -1,0 +1,48 @@
+//! The reasons with which the server itself refuses a join or a call. Clients compare their texts, so these must stay.
+
+use wingbeat_channels::{Outcome, Refusal};
+
+use crate::metrics;
+
+/// Why the room has not answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refused {
+    TooManyRooms,
+    Busy,
+    SnapshotTooLarge,
+    /// No node serves the room now, or the room that the member has entered is gone. The call has not run.
+    Unavailable,
+    /// The call may have run.
+    NoAnswer,
+    Crashed,
+    /// The call has run, but the save after it has failed.
+    NotSaved,
+}
+
+impl Refused {
+    fn reason(self) -> &'static str {
+        match self {
+            Self::TooManyRooms => "too many rooms",
+            Self::Busy => "room busy",
+            Self::SnapshotTooLarge => "snapshot too large",
+            Self::Unavailable => "room unavailable",
+            Self::NoAnswer => "no answer",
+            Self::Crashed => "room crashed",
+            Self::NotSaved => "not saved",
+        }
+    }
+}
+
+/// Counts the refusal, too.
+impl From<Refused> for Refusal {
+    fn from(refused: Refused) -> Self {
+        metrics::count("wingbeat_rooms_refusals_total", "reason", refused.reason());
+        Self::reason(refused.reason())
+    }
+}
+
+impl From<Refused> for Outcome {
+    fn from(refused: Refused) -> Self {
+        Refusal::from(refused).into()
+    }
+}

@@ -1,0 +1,191 @@
+//! The beginning of a room, its saves, and its end.
+
+use std::error::Error;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use wingbeat_channels::{Refusal, hooks};
+
+use super::{End, Phase, Runner, callback, now};
+use crate::cluster::keeper::NotGranted;
+use crate::metrics;
+use crate::refused::Refused;
+use crate::schedule::Schedule;
+use crate::slot::Work;
+
+/// The longest delay between two attempts to save a room that has to end.
+const MAX_LAST_RETRY: Duration = Duration::from_millis(500);
+
+/// Why a room was not loaded.
+enum NotOpened {
+    /// Its callers may try again: at this node, if it is known.
+    Elsewhere(Option<Arc<str>>),
+    Refused(Refusal),
+}
+
+impl From<Refused> for NotOpened {
+    fn from(refused: Refused) -> Self {
+        Self::Refused(refused.into())
+    }
+}
+
+impl Runner {
+    /// Claims and loads the room. If that fails, answers `first` and all other requests that wait.
+    pub(super) async fn open(&mut self, first: Work) -> Option<Work> {
+        let Err(failure) = self.try_open().await else { return Some(first) };
+        let first = match first {
+            Work::Request(request) => Some(request),
+            Work::Wake => None,
+        };
+        self.node.remove(&self.slot);
+        for request in first.into_iter().chain(self.slot.end()) {
+            match &failure {
+                NotOpened::Elsewhere(owner) => request.miss(owner.clone()),
+                NotOpened::Refused(refusal) => request.refuse(refusal.clone()),
+            }
+        }
+        None
+    }
+
+    async fn try_open(&mut self) -> Result<(), NotOpened> {
+        self.claim().await?;
+        let (kind, topic) = (&self.slot.kind, &self.slot.topic);
+        let (room, max_rooms) = (kind.type_name, kind.options.max_rooms);
+        self.phase = Phase::Loading;
+        if kind.rooms.fetch_add(1, Ordering::Relaxed) >= max_rooms {
+            tracing::warn!(room, %topic, max_rooms, "this node has too many rooms; see RoomOptions::with_max_rooms");
+            return Err(Refused::TooManyRooms.into());
+        }
+        let loaded = callback::run_store(self.tenure.as_ref(), self.instance.load()).await;
+        if let Err(error) = loaded.map_err(|_| NotOpened::Elsewhere(None))? {
+            let refusal = Refusal::from(error);
+            hooks::log_refusal(&refusal, "load", room, topic);
+            metrics::count(
+                "wingbeat_rooms_loads_total",
+                "result",
+                if refusal.source().is_some() { "failed" } else { "refused" },
+            );
+            return Err(NotOpened::Refused(refusal));
+        }
+        let audience = self.instance.audience();
+        audience.skips_save = false;
+        tracing::info!(room, %topic, generation = audience.generation, "a room is loaded on this node");
+        metrics::count("wingbeat_rooms_loads_total", "result", "ok");
+        metrics::add_loaded(1);
+        (self.phase, self.schedule) = (Phase::Loaded(End::Cancelled), Schedule::new(kind.options.tick, now()));
+        Ok(())
+    }
+
+    async fn claim(&mut self) -> Result<(), NotOpened> {
+        let Some(cluster) = self.node.cluster.get() else {
+            self.instance.audience().generation = self.node.next_generation();
+            return Ok(());
+        };
+        let tenure = cluster.keeper.claim(&self.slot.topic).await.map_err(|not_granted| match not_granted {
+            NotGranted::Held(owner) => NotOpened::Elsewhere(Some(owner)),
+            NotGranted::NotYet => NotOpened::Elsewhere(None),
+            NotGranted::BrokerAway => Refused::Unavailable.into(),
+        })?;
+        // In this order: from the first step on, the guest takes no more members for the topic.
+        self.slot.generation.store(tenure.generation, Ordering::Relaxed);
+        cluster.guest.end_mirror(&self.slot.topic, |_| true);
+        let audience = self.instance.audience();
+        (audience.generation, audience.cluster) =
+            (tenure.generation, Some((tenure.lease.clone(), cluster.wire.clone())));
+        self.tenure = Some(tenure);
+        Ok(())
+    }
+
+    /// Saves the room, and sends the replies that wait for that. Returns the delay until the next attempt if it fails.
+    pub(super) async fn save(&mut self) -> Result<Option<Duration>, End> {
+        if self.slot.is_superseded() {
+            return Err(End::Lost);
+        }
+        let saved = callback::run_store(self.tenure.as_ref(), self.instance.save()).await?;
+        self.instance.audience().skips_save = false;
+        let serves = self.serves();
+        for (caller, outcome) in std::mem::take(&mut self.unsaved) {
+            match &saved {
+                Ok(()) if serves => caller.answer(outcome),
+                Ok(()) => caller.answer(Refused::NoAnswer),
+                Err(_) => caller.answer(Refused::NotSaved),
+            }
+        }
+        let (room, topic) = (self.slot.kind.type_name, &self.slot.topic);
+        metrics::count("wingbeat_rooms_saves_total", "result", if saved.is_ok() { "ok" } else { "failed" });
+        let Err(error) = saved else {
+            tracing::debug!(room, %topic, "a room is saved");
+            self.schedule.note_saved();
+            return Ok(None);
+        };
+        let delay = self.schedule.note_failed_save(now());
+        tracing::error!(room, %topic, error = &*error as &dyn Error, "a room cannot be saved; it stays in memory, trying again");
+        Ok(Some(delay))
+    }
+
+    /// Saves what can still be saved, and ends the room. Only the end of the lease or of the drain stops the attempts.
+    pub(super) async fn finish(mut self: Box<Self>, mut end: End) {
+        if end == End::Lost {
+            self.instance.audience().dismiss();
+        }
+        while self.schedule.is_changed() && end != End::Panic {
+            match self.save().await {
+                Ok(None) => {}
+                Ok(Some(delay)) => tokio::time::sleep(delay.min(MAX_LAST_RETRY)).await,
+                Err(lost) => {
+                    end = lost;
+                    break;
+                }
+            }
+        }
+        self.phase = Phase::Loaded(end);
+    }
+
+    fn report(&self, end: End) {
+        let (room, topic) = (self.slot.kind.type_name, &self.slot.topic);
+        let cause = match end {
+            End::Idle => "idle",
+            End::Drain => "drain",
+            End::Panic => "panic",
+            End::Lost => "lost",
+            End::Cancelled => "cancelled",
+        };
+        metrics::count("wingbeat_rooms_ends_total", "cause", cause);
+        metrics::add_loaded(-1);
+        match end {
+            End::Panic => {
+                tracing::error!(room, %topic, "a room panicked; it is loaded again, without its unsaved changes");
+            }
+            _ if self.schedule.is_changed() => {
+                tracing::error!(room, %topic, cause, "a room ends without a save; its last changes are lost");
+            }
+            End::Lost => tracing::warn!(room, %topic, "this node has lost a room; its members join again"),
+            _ => tracing::info!(room, %topic, cause, "a room is saved and unloaded"),
+        }
+    }
+}
+
+impl Drop for Runner {
+    fn drop(&mut self) {
+        self.cancel_alarm();
+        // Before the room is gone from the directory, because it may hold a file that its next load needs.
+        if catch_unwind(AssertUnwindSafe(|| self.instance.unload())).is_err() {
+            tracing::error!(room = self.slot.kind.type_name, "a Drop panicked");
+        }
+        self.unsaved.drain(..).for_each(|(caller, _)| caller.answer(Refused::NoAnswer));
+        self.instance.audience().dismiss();
+        if let Phase::Loaded(end) = self.phase {
+            self.report(end);
+        }
+        if self.phase != Phase::Claiming {
+            self.slot.kind.rooms.fetch_sub(1, Ordering::Relaxed);
+        }
+        if let Some(tenure) = &self.tenure {
+            self.node.release(&self.slot, tenure.generation, &self.guard);
+        }
+        self.node.remove(&self.slot);
+        self.slot.end().into_iter().for_each(|request| request.miss(None));
+    }
+}

@@ -1,0 +1,200 @@
+//! Runs one room: claims and loads it, handles its requests and deadlines one at a time, and ends it.
+//!
+//! Every way out drops the [`Runner`], also a cancelled task. So its `Drop` is what tells the members and frees the
+//! topic.
+
+mod callback;
+mod life;
+mod requests;
+
+use std::sync::Arc;
+use std::task::{Context, Waker};
+use std::time::{Duration, Instant};
+
+use callback::Interruption;
+use tokio::task::AbortHandle;
+use wingbeat_channels::Outcome;
+use wingbeat_transport::TaskGuard;
+
+use crate::audience::Audience;
+use crate::cluster::lease::Tenure;
+use crate::instance::Instance;
+use crate::node::Node;
+use crate::request::Caller;
+use crate::schedule::Schedule;
+use crate::slot::{Slot, Work};
+
+/// After this many requests in a row, a room lets its worker do other things.
+const WORK_PER_TURN: usize = 16;
+
+/// One room with all that only its current callback may touch.
+pub(crate) struct Runner {
+    node: Arc<Node>,
+    slot: Arc<Slot>,
+    instance: Box<dyn Instance>,
+    phase: Phase,
+    /// Set in a cluster, once this node owns the room.
+    tenure: Option<Tenure>,
+    schedule: Schedule,
+    /// The task that wakes the room, and when it does.
+    alarm: Option<(Instant, AbortHandle)>,
+    /// The replies that wait for a save.
+    unsaved: Vec<(Caller, Outcome)>,
+    /// A drain waits for the room.
+    guard: TaskGuard,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Claiming,
+    /// The room counts towards the limit from here on.
+    Loading,
+    /// With the cause of the end, if the runner were dropped now.
+    Loaded(End),
+}
+
+/// Why a room ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum End {
+    Idle,
+    Drain,
+    Panic,
+    /// The lease has ended, or another node has the room.
+    Lost,
+    /// The time of the drain is over.
+    Cancelled,
+}
+
+impl From<Interruption> for End {
+    fn from(interruption: Interruption) -> Self {
+        match interruption {
+            Interruption::Panic => Self::Panic,
+            Interruption::LeaseOver => Self::Lost,
+        }
+    }
+}
+
+impl Runner {
+    pub(crate) fn new(node: Arc<Node>, slot: Arc<Slot>, guard: TaskGuard) -> Box<Self> {
+        let instance = (slot.kind.new)(Audience::new(node.endpoint.clone(), slot.topic.clone()));
+        let (phase, schedule, unsaved) = (Phase::Claiming, Schedule::default(), Vec::new());
+        Box::new(Self { node, slot, instance, phase, tenure: None, schedule, alarm: None, unsaved, guard })
+    }
+
+    /// Runs the room in the caller's thread. Only if it has to wait does it become a task.
+    pub(crate) fn start_here(self: Box<Self>, work: Work) {
+        let guard = self.guard.clone();
+        let mut running = Box::pin(self.run(work));
+        // The task polls it again at once, with a real waker.
+        if running.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
+            guard.spawn(running);
+        }
+    }
+
+    /// Runs the room as a task of its worker. It must not run in the job itself, whose broadcasts would overtake those
+    /// that the worker's current callback has made.
+    pub(crate) fn start_on_worker(self: Box<Self>, work: Work) {
+        let (node, worker) = (self.node.clone(), self.slot.worker);
+        if let Some(workers) = node.endpoint.workers() {
+            // If the worker has ended, the runner is dropped.
+            let _ = workers.run_always(worker, move |_| self.guard.clone().spawn(self.run(work)));
+        }
+    }
+
+    async fn run(mut self: Box<Self>, mut work: Work) {
+        let slot = self.slot.clone();
+        if self.phase == Phase::Claiming {
+            let Some(first) = Box::pin(self.open(work)).await else { return };
+            work = first;
+        }
+        for count in 1.. {
+            if let Err(end) = self.step(work).await {
+                return Box::pin(self.finish(end)).await;
+            }
+            self.set_alarm();
+            let Some(next) = slot.next(self) else { return };
+            (self, work) = next;
+            if count % WORK_PER_TURN == 0 {
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+
+    async fn step(&mut self, work: Work) -> Result<(), End> {
+        match work {
+            Work::Request(request) if !self.serves() => request.miss(None),
+            Work::Request(request) => self.handle(request).await?,
+            Work::Wake => Box::pin(self.handle_wake()).await?,
+        }
+        if !self.unsaved.is_empty() && !self.slot.has_requests() {
+            Box::pin(self.save()).await?;
+        }
+        if !self.serves() {
+            return Err(End::Lost);
+        }
+        // The channels of this node may still have calls to make.
+        if self.node.is_draining() && !self.instance.audience().has_members_here() {
+            return Err(End::Drain);
+        }
+        Ok(())
+    }
+
+    async fn handle_wake(&mut self) -> Result<(), End> {
+        self.cancel_alarm();
+        if !self.serves() {
+            return Err(End::Lost);
+        }
+        if let Some(elapsed) = self.slot.kind.options.tick.and_then(|tick| self.schedule.take_tick(tick, now())) {
+            callback::run(self.tenure.as_ref(), self.instance.handle_tick(elapsed)).await?;
+            self.note_change();
+        }
+        if self.schedule.is_save_due(now()) || self.node.is_draining() && self.schedule.is_changed() {
+            self.save().await?;
+        }
+        let is_idle = self.schedule.is_unload_due(now()) && !self.schedule.is_changed() && !self.slot.has_requests();
+        if is_idle { Err(End::Idle) } else { Ok(()) }
+    }
+
+    fn serves(&mut self) -> bool {
+        self.instance.audience().serves() && !self.slot.is_superseded()
+    }
+
+    /// Call this after each `handle_*` callback. Returns whether it has changed the room.
+    fn note_change(&mut self) -> bool {
+        let is_change = !std::mem::take(&mut self.instance.audience().skips_save);
+        if is_change && !self.schedule.is_changed() {
+            self.save_within(self.slot.kind.options.save_after);
+        }
+        is_change
+    }
+
+    fn save_within(&mut self, delay: Duration) {
+        self.schedule.save_by(now() + delay);
+    }
+
+    /// An alarm that is too early does no harm, so only an earlier deadline replaces it.
+    fn set_alarm(&mut self) {
+        let Some(at) = self.schedule.next() else { return self.cancel_alarm() };
+        if self.alarm.as_ref().is_some_and(|(set, _)| *set <= at) {
+            return;
+        }
+        self.cancel_alarm();
+        let slot = self.slot.clone();
+        let task = tokio::spawn(async move {
+            tokio::time::sleep_until(at.into()).await;
+            slot.wake_here();
+        });
+        self.alarm = Some((at, task.abort_handle()));
+    }
+
+    fn cancel_alarm(&mut self) {
+        if let Some((_, task)) = self.alarm.take() {
+            task.abort();
+        }
+    }
+}
+
+/// The time of tokio, which tests can pause.
+fn now() -> Instant {
+    tokio::time::Instant::now().into_std()
+}

@@ -1,0 +1,108 @@
+//! Handles the joins, calls and leaves of a loaded room.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use wingbeat_channels::{Payload, Refusal, hooks};
+
+use super::callback::{self, Interruption};
+use super::{End, Runner, now};
+use crate::member::Member;
+use crate::refused::Refused;
+use crate::request::{Attendee, Call, Caller, Request};
+
+/// How long a reply that waits for a save also waits for further calls, if the room has no pause.
+const MAX_BATCH_TIME: Duration = Duration::from_millis(10);
+
+impl Runner {
+    pub(super) async fn handle(&mut self, request: Request) -> Result<(), End> {
+        match request {
+            request if request.is_abandoned() => {}
+            Request::Call(from, call, caller) => self.handle_call(from, call, caller).await?,
+            Request::Join(attendee, caller) => Box::pin(self.handle_join(attendee, caller)).await?,
+            Request::Leave(id) => {
+                if let Some(attendee) = self.instance.audience().remove(id) {
+                    Box::pin(self.handle_leave(&attendee.member)).await?;
+                }
+            }
+        }
+        let is_empty = self.instance.audience().members().len() == 0;
+        self.schedule.set_unload(is_empty.then(|| now() + self.slot.kind.options.unload_after));
+        Ok(())
+    }
+
+    async fn handle_call(&mut self, from: Option<u64>, call: Call, caller: Caller) -> Result<(), End> {
+        let attendee = from.and_then(|id| self.instance.audience().attendee(id).cloned());
+        if from.is_some() && attendee.is_none() {
+            // The member has entered an earlier generation.
+            caller.answer(Refused::Unavailable);
+            return Ok(());
+        }
+        let callback = self.instance.handle_call(call, attendee.as_ref().map(|attendee| &attendee.member));
+        let outcome = match callback::run(self.tenure.as_ref(), callback).await {
+            Ok(outcome) => outcome,
+            Err(interruption) => return Err(refuse(caller, interruption)),
+        };
+        if self.note_change() && self.slot.kind.options.saves_before_reply {
+            self.save_within(MAX_BATCH_TIME);
+            self.unsaved.push((caller, outcome));
+        } else if self.serves() {
+            caller.answer(outcome);
+        } else {
+            caller.answer(Refused::NoAnswer);
+        }
+        Ok(())
+    }
+
+    async fn handle_join(&mut self, attendee: Arc<Attendee>, caller: Caller) -> Result<(), End> {
+        let member = &attendee.member;
+        let admitted = match callback::run(self.tenure.as_ref(), self.instance.handle_join(member)).await {
+            Ok(admitted) => admitted,
+            Err(interruption) => return Err(refuse(caller, interruption)),
+        };
+        self.note_change();
+        if let Err(refusal) = admitted {
+            hooks::log_refusal(&refusal, "handle_join", self.slot.kind.type_name, &self.slot.topic);
+            caller.answer(refusal);
+            return Ok(());
+        }
+        match self.snapshot(member).await {
+            _ if !self.serves() => Request::Join(attendee, caller).miss(None),
+            Ok(snapshot) => self.instance.audience().add(attendee, snapshot, caller),
+            Err(refusal) => {
+                caller.answer(refusal);
+                self.handle_leave(member).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A snapshot changes nothing, so its panic refuses only this join.
+    async fn snapshot(&mut self, member: &Member) -> Result<Payload, Refusal> {
+        let (room, topic) = (self.slot.kind.type_name, &self.slot.topic);
+        let max_bytes = self.slot.kind.options.max_snapshot_bytes;
+        let error = match callback::run(None, self.instance.snapshot(member)).await {
+            Ok(Ok(snapshot)) if snapshot.borrow().len() <= max_bytes => return Ok(snapshot),
+            Ok(Ok(snapshot)) => {
+                let bytes = snapshot.borrow().len();
+                tracing::error!(room, %topic, bytes, max_bytes, "a snapshot is too large; see RoomOptions::with_max_snapshot_bytes");
+                return Err(Refused::SnapshotTooLarge.into());
+            }
+            Ok(Err(error)) => error.outline(),
+            Err(_) => "the callback panicked".to_owned(),
+        };
+        tracing::error!(room, %topic, error, "a snapshot cannot be made; the join is refused");
+        Err(Refusal::reason("internal error"))
+    }
+
+    async fn handle_leave(&mut self, member: &Member) -> Result<(), End> {
+        callback::run(self.tenure.as_ref(), self.instance.handle_leave(member)).await?;
+        self.note_change();
+        Ok(())
+    }
+}
+
+fn refuse(caller: Caller, interruption: Interruption) -> End {
+    caller.answer(if interruption == Interruption::Panic { Refused::Crashed } else { Refused::NoAnswer });
+    interruption.into()
+}

@@ -1,0 +1,106 @@
+//! When a room ticks, is saved and is unloaded. Time is an argument.
+
+use std::time::{Duration, Instant};
+
+/// The delay after a failed save. It doubles with each further failure, up to [`MAX_RETRY`].
+const FIRST_RETRY: Duration = Duration::from_millis(250);
+const MAX_RETRY: Duration = Duration::from_secs(8);
+
+/// The deadlines of one room.
+#[derive(Debug, Default)]
+pub(crate) struct Schedule {
+    /// The last tick, and the next one.
+    ticks: Option<(Instant, Instant)>,
+    /// Set while the room has unsaved changes.
+    save_at: Option<Instant>,
+    failed_saves: u32,
+    /// Set while the room has no members.
+    unload_at: Option<Instant>,
+}
+
+impl Schedule {
+    pub(crate) fn new(tick: Option<Duration>, now: Instant) -> Self {
+        Self { ticks: tick.map(|interval| (now, now + interval)), ..Self::default() }
+    }
+
+    /// The next deadline. A room with unsaved changes is unloaded only after its save, so it waits for that.
+    pub(crate) fn next(&self) -> Option<Instant> {
+        let unload_at = self.unload_at.filter(|_| self.failed_saves == 0);
+        [self.ticks.map(|(_, next)| next), self.save_at, unload_at].into_iter().flatten().min()
+    }
+
+    /// Returns the time since the last tick, if the next one is due. Ticks keep their rhythm, and missed ones are left
+    /// out.
+    pub(crate) fn take_tick(&mut self, interval: Duration, now: Instant) -> Option<Duration> {
+        let (last, due) = self.ticks.filter(|(_, due)| *due <= now)?;
+        let late = Duration::from_nanos(((now - due).as_nanos() % interval.as_nanos()) as u64);
+        self.ticks = Some((now, now + interval - late));
+        Some(now - last)
+    }
+
+    pub(crate) fn is_changed(&self) -> bool {
+        self.save_at.is_some()
+    }
+
+    /// The room must be saved at `at`, or earlier.
+    pub(crate) fn save_by(&mut self, at: Instant) {
+        self.save_at = Some(self.save_at.map_or(at, |earlier| earlier.min(at)));
+    }
+
+    pub(crate) fn is_save_due(&self, now: Instant) -> bool {
+        self.save_at.is_some_and(|at| at <= now || self.failed_saves == 0 && self.is_unload_due(now))
+    }
+
+    pub(crate) fn note_saved(&mut self) {
+        (self.save_at, self.failed_saves) = (None, 0);
+    }
+
+    /// Returns the delay until the next attempt.
+    pub(crate) fn note_failed_save(&mut self, now: Instant) -> Duration {
+        let delay = FIRST_RETRY.saturating_mul(2_u32.saturating_pow(self.failed_saves)).min(MAX_RETRY);
+        (self.save_at, self.failed_saves) = (Some(now + delay), self.failed_saves.saturating_add(1));
+        delay
+    }
+
+    pub(crate) fn set_unload(&mut self, at: Option<Instant>) {
+        self.unload_at = at;
+    }
+
+    pub(crate) fn is_unload_due(&self, now: Instant) -> bool {
+        self.unload_at.is_some_and(|at| at <= now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    #[test]
+    fn ticks_keep_their_rhythm_and_missed_ones_are_left_out() {
+        let start = Instant::now();
+        let mut schedule = Schedule::new(Some(100 * MS), start);
+        for (now, elapsed, next) in
+            [(99, None, 100), (103, Some(103), 200), (200, Some(97), 300), (750, Some(550), 800)]
+        {
+            assert_eq!(schedule.take_tick(100 * MS, start + now * MS), elapsed.map(|elapsed| elapsed * MS));
+            assert_eq!(schedule.next(), Some(start + next * MS));
+        }
+    }
+
+    #[test]
+    fn a_failed_save_delays_the_next_one_and_the_unload() {
+        let now = Instant::now();
+        let mut schedule = Schedule::new(None, now);
+        schedule.save_by(now + 1000 * MS);
+        schedule.set_unload(Some(now));
+        assert!(schedule.is_save_due(now));
+        for delay in [250, 500, 1000, 2000, 4000, 8000, 8000] {
+            assert_eq!(schedule.note_failed_save(now), delay * MS);
+            assert_eq!((schedule.next(), schedule.is_save_due(now)), (Some(now + delay * MS), false));
+        }
+        schedule.note_saved();
+        assert_eq!(schedule.next(), Some(now));
+    }
+}

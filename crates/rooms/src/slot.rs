@@ -1,0 +1,154 @@
+//! The place of one room on this node: the requests that wait for it, and its runner while it is idle.
+//!
+//! An idle room has no task. Whoever posts a request takes the runner out of the slot and starts it. The runner puts
+//! itself back when no work is left, so only one callback runs at a time.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use wingbeat_channels::Topic;
+use wingbeat_transport::WorkerId;
+
+use crate::instance::Kind;
+use crate::lock;
+use crate::refused::Refused;
+use crate::request::Request;
+use crate::runner::Runner;
+
+/// One room, from its first request to its end.
+pub(crate) struct Slot {
+    pub(crate) topic: Topic,
+    pub(crate) kind: Arc<Kind>,
+    /// The worker that runs the room for callers that are not on a worker.
+    pub(crate) worker: WorkerId,
+    /// 0 until this node owns the room.
+    pub(crate) generation: AtomicU64,
+    /// Another node has a newer generation of the room.
+    is_superseded: AtomicBool,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    idle: Option<Box<Runner>>,
+    queue: VecDeque<Request>,
+    is_woken: bool,
+    has_ended: bool,
+}
+
+/// The next thing that a runner does.
+pub(crate) enum Work {
+    /// Looks at the deadlines, the lease and the drain.
+    Wake,
+    Request(Request),
+}
+
+impl Slot {
+    /// A slot whose runner has not started yet.
+    pub(crate) fn new(topic: Topic, kind: Arc<Kind>, worker: WorkerId) -> Self {
+        let (generation, is_superseded, state) = Default::default();
+        Self { topic, kind, worker, generation, is_superseded, state }
+    }
+
+    /// Hands a request to the room. If the room is idle, it runs on its worker.
+    pub(crate) fn post(&self, request: Request) {
+        if let Some((runner, work)) = self.offer(request) {
+            runner.start_on_worker(work);
+        }
+    }
+
+    /// As [`post`](Self::post), but an idle room runs at once, until its callback has to wait. For channels, which are on
+    /// a worker already.
+    pub(crate) fn post_here(&self, request: Request) {
+        if let Some((runner, work)) = self.offer(request) {
+            runner.start_here(work);
+        }
+    }
+
+    /// Returns the runner if it is idle. Otherwise the request waits, or is refused. A leave always has room, because
+    /// there is only one for each join.
+    fn offer(&self, request: Request) -> Option<(Box<Runner>, Work)> {
+        let mut state = lock(&self.state);
+        if let Some(runner) = state.idle.take() {
+            return Some((runner, Work::Request(request)));
+        }
+        let has_room = state.queue.len() < self.kind.options.max_waiting_calls || matches!(request, Request::Leave(_));
+        let has_ended = state.has_ended;
+        if has_room && !has_ended {
+            state.queue.push_back(request);
+            return None;
+        }
+        drop(state);
+        if has_ended {
+            request.miss(None);
+        } else {
+            request.refuse(Refused::Busy);
+        }
+        None
+    }
+
+    /// Makes the room look at its deadlines, before any request that waits.
+    pub(crate) fn wake(&self) {
+        if let Some(runner) = self.take_or_note_wake() {
+            runner.start_on_worker(Work::Wake);
+        }
+    }
+
+    /// As [`wake`](Self::wake), in a task on a worker.
+    pub(crate) fn wake_here(&self) {
+        if let Some(runner) = self.take_or_note_wake() {
+            runner.start_here(Work::Wake);
+        }
+    }
+
+    fn take_or_note_wake(&self) -> Option<Box<Runner>> {
+        let mut state = lock(&self.state);
+        state.is_woken = state.idle.is_none();
+        state.idle.take()
+    }
+
+    /// Returns the runner with its next work, or keeps it if there is none.
+    pub(crate) fn next(&self, runner: Box<Runner>) -> Option<(Box<Runner>, Work)> {
+        let mut state = lock(&self.state);
+        if std::mem::take(&mut state.is_woken) {
+            return Some((runner, Work::Wake));
+        }
+        if let Some(request) = state.queue.pop_front() {
+            return Some((runner, Work::Request(request)));
+        }
+        (state.queue, state.idle) = (VecDeque::new(), Some(runner));
+        None
+    }
+
+    pub(crate) fn has_requests(&self) -> bool {
+        !lock(&self.state).queue.is_empty()
+    }
+
+    /// Returns the requests that wait. Later ones miss the room.
+    pub(crate) fn end(&self) -> VecDeque<Request> {
+        let mut state = lock(&self.state);
+        state.has_ended = true;
+        std::mem::take(&mut state.queue)
+    }
+
+    /// Drops the room if it is idle, because the workers have ended.
+    pub(crate) fn abandon(&self) {
+        let runner = lock(&self.state).idle.take();
+        drop(runner);
+    }
+
+    /// Returns whether this node owns the room. If so, and another node has used a newer `generation`, the room ends:
+    /// the broker has lost its data, and has given the room away.
+    pub(crate) fn is_owned_despite(&self, generation: u64) -> bool {
+        let own = self.generation.load(Ordering::Relaxed);
+        if own != 0 && own < generation && !self.is_superseded.swap(true, Ordering::Relaxed) {
+            self.wake();
+        }
+        own != 0
+    }
+
+    pub(crate) fn is_superseded(&self) -> bool {
+        self.is_superseded.load(Ordering::Relaxed)
+    }
+}
