@@ -3,6 +3,7 @@
 
 use std::error::Error;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
@@ -20,6 +21,10 @@ struct Arguments {
     /// Worker threads. Default: one per core.
     #[arg(long, env = "WINGBEAT_THREADS")]
     threads: Option<usize>,
+    /// The folder in which the rooms of `board:*` are saved; all nodes must share it. Without it, a single node keeps
+    /// them in memory, and a node with a broker has none.
+    #[arg(long, value_name = "DIR")]
+    rooms: Option<PathBuf>,
     /// Listen with TLS, with a new certificate that nobody trusts.
     #[cfg(feature = "tls")]
     #[arg(long)]
@@ -48,7 +53,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let (listen, threads) = (arguments.listen, arguments.threads);
     #[cfg(feature = "inspector")]
     if arguments.through_proxy {
-        return start_through_proxy(listen, threads).await;
+        return start_through_proxy(listen, threads, arguments.rooms).await;
     }
     // Listens for SIGTERM before printing the address, so that each signal causes an orderly shutdown.
     let mut terminated = Signals::new([Signal::Terminate])?;
@@ -57,8 +62,15 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let listener = if arguments.tls { listener.with_tls(self_signed()?) } else { listener };
     let (mut running, handle) = reference_app::start_at(listener, threads, |endpoint| {
         #[cfg(feature = "nodes")]
-        let endpoint = arguments.nodes.connect(endpoint);
-        endpoint
+        if arguments.nodes.has_broker() {
+            let endpoint = arguments.nodes.connect(endpoint);
+            // Without a folder, a board would lose its numbers when it moves to another node.
+            return match arguments.rooms {
+                Some(folder) => reference_app::with_boards(endpoint, Some(folder)),
+                None => endpoint,
+            };
+        }
+        reference_app::with_boards(endpoint, arguments.rooms)
     })?;
     println!("listening on {}", running.local_addr());
     terminated.recv().await;
@@ -94,6 +106,10 @@ struct Nodes {
 
 #[cfg(feature = "nodes")]
 impl Nodes {
+    fn has_broker(&self) -> bool {
+        self.nats.is_some() || self.redis.is_some()
+    }
+
     fn connect(self, endpoint: Endpoint) -> Endpoint {
         use wingbeat_nats::Nats;
         use wingbeat_redis::Redis;
@@ -111,11 +127,16 @@ impl Nodes {
 
 /// Starts the app behind the inspector's proxy. Clients must notice no difference.
 #[cfg(feature = "inspector")]
-async fn start_through_proxy(listen: SocketAddr, threads: Option<usize>) -> Result<(), Box<dyn Error>> {
+async fn start_through_proxy(
+    listen: SocketAddr,
+    threads: Option<usize>,
+    rooms: Option<PathBuf>,
+) -> Result<(), Box<dyn Error>> {
     use wingbeat_inspector::proxy::{Proxy, ProxyOptions};
     use wingbeat_inspector::{Recorder, RecorderOptions};
 
-    let running = reference_app::start(([127, 0, 0, 1], 0).into(), threads)?;
+    let with_boards = |endpoint| reference_app::with_boards(endpoint, rooms);
+    let (running, _) = reference_app::start_with(([127, 0, 0, 1], 0).into(), threads, with_boards)?;
     let target = format!("http://{}", running.local_addr()).parse()?;
     let recorder = Recorder::new(RecorderOptions::default());
     let proxy = Proxy::bind(listen, target, recorder, ProxyOptions::default()).await?;

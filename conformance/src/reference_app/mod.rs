@@ -1,9 +1,12 @@
 //! The reference app: the Phoenix app from which the transcripts were recorded, rebuilt with Wingbeat.
 //!
 //! The transcripts compare its answers with the recorded ones. So its paths, timeouts and answers must stay those of
-//! the recorded app. Topics with history, `presence:lobby`, `/echo` and `/bearer_socket` are additions for other tests.
+//! the recorded app. Topics with history, boards, `presence:lobby`, `/echo` and `/bearer_socket` are additions for other
+//! tests.
 
 mod admin;
+mod board;
+mod board_file;
 mod echo;
 mod log;
 mod presence;
@@ -20,20 +23,22 @@ use wingbeat_channels::{
 };
 use wingbeat_transport::Listener;
 
+pub use board::with_boards;
 use sockets::{AuthSocket, BearerSocket, PlainSocket, RejectSocket, UserSocket};
 
 /// The secret for tokens, the same as in the recorded app.
 const SECRET_KEY_BASE: &str = "anchor-secret-key-base-0123456789abcdefghijklmnopqrstuvwxyzABCDEF";
 
-/// Starts the app.
+/// Starts the app, with boards in memory.
 ///
 /// # Errors
 /// The server cannot listen on the address.
 pub fn start(listen: SocketAddr, threads: Option<usize>) -> Result<Running, Error> {
-    start_with(listen, threads, |endpoint| endpoint).map(|(running, _)| running)
+    start_with(listen, threads, |endpoint| with_boards(endpoint, None)).map(|(running, _)| running)
 }
 
 /// The same as [`start`], but `change` can add other features to the endpoint, such as an adapter for several nodes.
+/// The app has boards only if `change` calls [`with_boards`].
 ///
 /// # Errors
 /// The server cannot listen on the address, or the endpoint is misconfigured.

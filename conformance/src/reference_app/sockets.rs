@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use wingbeat_channels::token::VerifyOptions;
 use wingbeat_channels::{ConnectInfo, Params, Refusal, Routes, Socket};
+use wingbeat_rooms::RoomChannel;
 
+use super::board::Board;
 use super::log::Log;
 use super::presence::PresenceChannel;
 use super::room::Room;
@@ -35,6 +37,7 @@ impl Socket for UserSocket {
         routes.channel::<PresenceChannel<Self>>("presence:*");
         routes.channel::<Room<Self>>("exact");
         routes.channel::<Log<Self>>("log:*");
+        routes.channel::<RoomChannel<Self, Board>>("board:*");
     }
 
     async fn connect(params: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
