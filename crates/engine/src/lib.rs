@@ -4,8 +4,9 @@
 //! An adapter implements [`Engine`]: how to connect and how to send. [`Link`] does the rest of an
 //! [`Adapter`](wingbeat_channels::pubsub::Adapter).
 //!
-//! An adapter promises that the broadcasts of one thread arrive in order, across all topics. So a link has one queue
-//! and one task that sends it, and an [`Engine`] must keep the order in both directions.
+//! An adapter promises that the broadcasts of one thread arrive in order, across all topics. With leases, it promises
+//! that across threads, too, and for broadcasts to one node. So a link has one queue and one task that sends it, and an
+//! [`Engine`] must keep the order in both directions.
 
 mod backoff;
 mod link;

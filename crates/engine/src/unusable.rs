@@ -1,12 +1,13 @@
-//! The log of an adapter that cannot start, for example because its URL is malformed.
+//! The log and the leases of an adapter that cannot start, for example because its URL is malformed.
 
 use bytes::Bytes;
-use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, SharedLog};
+use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases, LogBounds, LogEntry, SharedLog};
 
 use crate::Fault;
 
 /// A log whose functions all return the adapter's error. The endpoint asks for the log before it starts the adapter.
-/// Without a log it would report that the adapter has none; with this one, the start reports the real error.
+/// Without a log it would report that the adapter has none; with this one, the start reports the real error. It stands
+/// in for the leases of such an adapter, too.
 #[derive(Debug)]
 pub struct UnusableLog(String);
 
@@ -32,6 +33,28 @@ impl SharedLog for UnusableLog {
     }
 
     fn read(&self, _: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
+        self.fail()
+    }
+}
+
+impl Leases for UnusableLog {
+    fn begin(&self, _: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
+        self.fail()
+    }
+
+    fn renew(&self, _: u64) -> BoxFuture<'_, Result<bool, AdapterError>> {
+        self.fail()
+    }
+
+    fn end(&self, _: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
+        self.fail()
+    }
+
+    fn claim<'a>(&'a self, _: u64, _: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
+        self.fail()
+    }
+
+    fn release<'a>(&'a self, _: &'a str, _: u64) -> BoxFuture<'a, Result<(), AdapterError>> {
         self.fail()
     }
 }

@@ -14,7 +14,7 @@ use crate::subjects::Subjects;
 use crate::urls::Urls;
 
 /// The timeout for connecting to each server, and for each response.
-const TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time between two pings. A connection that has not answered two of them is lost.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
@@ -134,7 +134,7 @@ impl Events {
                 State::Unusable(error.to_string())
             }
             Event::ServerError(error) if error.to_string().contains("Permissions Violation") => {
-                return tracing::warn!(%error, "NATS does not allow all that the log of topics with history needs");
+                return tracing::warn!(%error, "NATS does not allow all that histories or rooms need");
             }
             Event::SlowConsumer(_) if !self.is_slow.swap(true, Ordering::Relaxed) => {
                 return tracing::warn!("broadcasts of other nodes are lost: they come faster than this node reads");

@@ -10,9 +10,12 @@
 //! Errors, log lines and `Debug` output contain no credentials, so they never show a URL as it was given.
 
 mod client;
+mod leases;
+mod ledger;
 mod log;
 mod login;
 mod reader;
+mod records;
 mod server;
 mod stream;
 mod subjects;
@@ -26,10 +29,11 @@ use std::time::Duration;
 use async_nats::ConnectOptions;
 use bytes::Bytes;
 use wingbeat_channels::pubsub::{
-    Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, LogLimits, SharedLog,
+    Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, Leases, LogLimits, SharedLog,
 };
 use wingbeat_engine::{Cluster, Fault, Link, Outgoing, QueueLimits, UnusableLog, random_node_name};
 
+use crate::leases::JetStreamLeases;
 use crate::log::JetStreamLog;
 use crate::login::LoginFiles;
 use crate::server::Servers;
@@ -79,7 +83,7 @@ impl Nats {
     /// password, or only a token, before the host. Its query can have these parameters, which apply to all servers:
     ///
     /// - `handshake_first`: starts TLS before the server sends anything, for servers with the setting of this name.
-    /// - `domain=NAME`: keeps the log of topics with history in this JetStream domain.
+    /// - `domain=NAME`: keeps the log of topics with history, and the leases of rooms, in this JetStream domain.
     #[must_use]
     pub fn connect(servers: impl Into<String>) -> Self {
         let options = Options {
@@ -172,7 +176,8 @@ impl Nats {
 
     /// Sets how many servers of a NATS cluster store the log of topics with
     /// [history](wingbeat_channels::Endpoint::with_history). With 3, the log survives the loss of one server. A node
-    /// adds replicas to a log that has fewer, and removes none. Default: 1.
+    /// adds replicas to a log that has fewer, and removes none. The node that creates the stream for the leases of
+    /// rooms gives it as many replicas. Default: 1.
     #[must_use]
     pub fn with_log_replicas(mut self, servers: usize) -> Self {
         self.options.log_replicas = servers;
@@ -243,6 +248,13 @@ impl Adapter for Nats {
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
         Some(match self.link() {
             Ok(link) => Arc::new(JetStreamLog::new(link.calls(), limits, self.options.log_replicas)),
+            Err(error) => Arc::new(UnusableLog::new(&error)),
+        })
+    }
+
+    fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
+        Some(match self.link() {
+            Ok(link) => Arc::new(JetStreamLeases::new(link.calls(), duration, self.options.log_replicas)),
             Err(error) => Arc::new(UnusableLog::new(&error)),
         })
     }

@@ -1,10 +1,10 @@
-//! The subjects of a cluster, and the name of the stream that stores its log. Nodes of different releases meet on them,
-//! and users have allowed exactly these in the permissions of their NATS servers (docs/guide/nodes.md), so they must
-//! stay the same.
+//! The subjects of a cluster, and the names of its streams. Nodes of different releases meet on them, and users have
+//! allowed exactly these in the permissions of their NATS servers (docs/guide/nodes.md), so they must stay the same.
 
 use std::fmt;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use sha2::{Digest as _, Sha256};
 use wingbeat_engine::Cluster;
 
 /// The characters of a node's name that are escaped in a subject, where `.`, `*`, `>` and spaces have a special
@@ -56,6 +56,26 @@ impl Subjects {
     /// The subject of the log's entries.
     pub(crate) fn log(&self) -> String {
         format!("{}.log", self.prefix)
+    }
+
+    /// The name of the stream of the leases. With `-`, it would be that of another cluster's log.
+    pub(crate) fn leases_stream(&self) -> String {
+        self.prefix.replace('.', "_leases_")
+    }
+
+    /// A subject in the stream of the leases.
+    pub(crate) fn leases(&self, part: &str) -> String {
+        format!("{}.leases.{part}", self.prefix)
+    }
+
+    pub(crate) fn lease(&self, lease: u64) -> String {
+        self.leases(&format!("lease.{lease:016x}"))
+    }
+
+    /// The subject of a topic's owner. The topic itself may be too long for a subject.
+    pub(crate) fn topic(&self, topic: &str) -> String {
+        let hash = Sha256::digest(topic).iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>();
+        self.leases(&format!("topic.{}", hash.concat()))
     }
 }
 

@@ -10,6 +10,7 @@
 //! Errors, log lines and `Debug` output contain no credentials, so they never show a URL as it was given.
 
 mod dial;
+mod leases;
 mod log;
 mod names;
 mod primary;
@@ -26,12 +27,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use redis::{ClientTlsConfig, ConnectionInfo, IntoConnectionInfo as _, ProtocolVersion, TlsCertificates};
 use wingbeat_channels::pubsub::{
-    Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, LogLimits, SharedLog,
+    Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, Leases, LogLimits, SharedLog,
 };
 use wingbeat_engine::{
     Cluster, Fault, Link, Outgoing, PemFile, QueueLimits, UnusableLog, parse_urls, random_node_name,
 };
 
+use crate::leases::RedisLeases;
 use crate::log::RedisLog;
 use crate::names::Names;
 use crate::primary::Directory;
@@ -239,6 +241,13 @@ impl Adapter for Redis {
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
         Some(match self.link() {
             Ok(link) => Arc::new(RedisLog::new(link.calls(), limits)),
+            Err(error) => Arc::new(UnusableLog::new(&error)),
+        })
+    }
+
+    fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
+        Some(match self.link() {
+            Ok(link) => Arc::new(RedisLeases::new(link.calls(), duration)),
             Err(error) => Arc::new(UnusableLog::new(&error)),
         })
     }

@@ -25,6 +25,11 @@ impl Names {
         format!("{}:log:{part}", self.0)
     }
 
+    /// The key of the leases.
+    pub(crate) fn leases(&self) -> String {
+        format!("{}:leases", self.0)
+    }
+
     /// A channel without subscribers.
     pub(crate) fn probe_channel(&self) -> String {
         format!("{}:nobody", self.0)

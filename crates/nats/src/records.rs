@@ -1,0 +1,171 @@
+//! The JetStream stream that stores the leases. It keeps one record for each subject, and replaces it only by a
+//! compare-and-set. `ledger.rs` says what the records mean.
+//!
+//! Only the stream's leader answers a read. But a server that is cut off takes some seconds to notice that it no longer
+//! leads, so a record may be outdated. Only a write proves that it was not.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::{Instant, SystemTime};
+
+use async_nats::jetstream::context::{PublishErrorKind, RequestErrorKind};
+use async_nats::jetstream::message::{PublishMessage, StreamMessage};
+use async_nats::jetstream::response::Response;
+use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, RawMessage, StorageType};
+use async_nats::jetstream::{self, Context, ErrorCode};
+use bytes::Bytes;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use wingbeat_engine::Fault;
+
+use crate::subjects::Subjects;
+
+/// A message of the stream.
+pub(crate) struct Record {
+    pub(crate) subject: String,
+    pub(crate) sequence: u64,
+    /// When NATS stored it, in microseconds since 1970.
+    pub(crate) micros: u64,
+    payload: Bytes,
+}
+
+impl Record {
+    pub(crate) fn parse<T: DeserializeOwned>(&self) -> Result<T, Fault> {
+        serde_json::from_slice(&self.payload)
+            .map_err(|error| format!("expected a record of Wingbeat in {}: {error}", self.subject).into())
+    }
+}
+
+/// A time of NATS in microseconds, and a moment at which this time had passed.
+#[derive(Default)]
+pub(crate) struct Clock(Mutex<Option<(u64, Instant)>>);
+
+impl Clock {
+    /// The time of NATS, or a little less. It is 0 until this node has written a record.
+    pub(crate) fn micros(&self) -> u64 {
+        let known = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        known.map_or(0, |(micros, since)| micros + since.elapsed().as_micros() as u64)
+    }
+
+    pub(crate) fn set(&self, micros: u64) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((micros, Instant::now()));
+    }
+}
+
+/// The stream, as one connection reaches it.
+#[derive(Clone)]
+pub(crate) struct Records {
+    jetstream: Context,
+    stream: String,
+    /// The wildcard for the subjects of all records.
+    all: String,
+}
+
+impl Records {
+    pub(crate) fn new(jetstream: Context, subjects: &Subjects) -> Self {
+        Self { jetstream, stream: subjects.leases_stream(), all: subjects.leases(">") }
+    }
+
+    /// Creates the stream if it does not exist. An existing stream stays as it is, but must not drop records.
+    pub(crate) async fn ensure(&self, replicas: usize) -> Result<(), Fault> {
+        let wanted = Config {
+            name: self.stream.clone(),
+            subjects: vec![self.all.clone()],
+            max_messages_per_subject: 1,
+            discard: DiscardPolicy::New,
+            num_replicas: replicas,
+            // After a power failure, the file of a single server can lack the last records and still have the epoch.
+            storage: if replicas > 1 { StorageType::File } else { StorageType::Memory },
+            ..Config::default()
+        };
+        let Info { config, .. } = match self.request("INFO", &()).await {
+            Err(error) if is_missing_stream(&error) => self.request("CREATE", &wanted).await?,
+            info => info?,
+        };
+        let Config { name, max_age, discard, retention, num_replicas, .. } = config;
+        if !max_age.is_zero() || discard != wanted.discard || retention != wanted.retention {
+            return Err(format!(
+                "expected no max_age, discard new and retention by limits in the stream {name}, it has {max_age:?}, \
+                 {discard:?} and {retention:?}; see `nats stream edit {name}`"
+            )
+            .into());
+        }
+        if num_replicas < replicas {
+            tracing::warn!("expected {replicas} replicas of the stream {name}, it has {num_replicas}; delete it");
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn read(&self, subject: &str) -> Result<Option<Record>, Fault> {
+        self.message(json!({ "last_by_subj": subject })).await
+    }
+
+    /// Returns the first record after the sequence number `after`.
+    pub(crate) async fn next(&self, after: u64) -> Result<Option<Record>, Fault> {
+        self.message(json!({ "seq": after + 1, "next_by_subj": self.all })).await
+    }
+
+    /// Writes a record if the subject still has the record `old`, or still has none. Returns the new sequence number.
+    pub(crate) async fn replace(
+        &self,
+        subject: &str,
+        old: Option<&Record>,
+        value: &impl Serialize,
+    ) -> Result<Option<u64>, Fault> {
+        let message = PublishMessage::build().payload(serde_json::to_vec(value)?.into()).expected_stream(&self.stream);
+        let message = message.expected_last_subject_sequence(old.map_or(0, |old| old.sequence));
+        match self.jetstream.send_publish(subject.to_owned(), message).await?.await {
+            Ok(ack) => Ok(Some(ack.sequence)),
+            Err(error) if error.kind() == PublishErrorKind::WrongLastSequence => Ok(None),
+            // The answer of a NATS cluster while its servers store another write to the subject.
+            Err(error)
+                if std::error::Error::source(&error).and_then(code)
+                    == Some(ErrorCode::STREAM_WRONG_LAST_SEQUENCE_CONSTANT) =>
+            {
+                Ok(None)
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Removes a record without a trace, unless it was replaced. A removal by the sequence number alone could hit
+    /// another subject, in a stream that was created again.
+    pub(crate) async fn remove(&self, record: &Record) -> Result<(), Fault> {
+        let request = json!({ "filter": record.subject, "seq": record.sequence + 1 });
+        self.request::<IgnoredAny>("PURGE", &request).await.map(drop)
+    }
+
+    async fn message(&self, request: Value) -> Result<Option<Record>, Fault> {
+        #[derive(Deserialize)]
+        struct Found {
+            message: RawMessage,
+        }
+
+        let StreamMessage { subject, sequence, payload, time, .. } = match self.request("MSG.GET", &request).await {
+            Ok(Found { message }) => message.try_into()?,
+            Err(error) if code(&*error) == Some(ErrorCode::NO_MESSAGE_FOUND) => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        let micros = SystemTime::from(time).duration_since(SystemTime::UNIX_EPOCH)?.as_micros() as u64;
+        Ok(Some(Record { subject: subject.to_string(), sequence, micros, payload }))
+    }
+
+    async fn request<T: DeserializeOwned>(&self, verb: &str, body: &impl Serialize) -> Result<T, Fault> {
+        match self.jetstream.request(format!("STREAM.{verb}.{}", self.stream), body).await {
+            Ok(Response::Ok(answer)) => Ok(answer),
+            Ok(Response::Err { error }) => Err(error.into()),
+            Err(error) if error.kind() == RequestErrorKind::NoResponders => {
+                Err("rooms need JetStream, but NATS does not offer it: start nats-server with --jetstream".into())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+pub(crate) fn is_missing_stream(error: &Fault) -> bool {
+    code(&**error) == Some(ErrorCode::STREAM_NOT_FOUND)
+}
+
+fn code(error: &(dyn std::error::Error + 'static)) -> Option<ErrorCode> {
+    error.downcast_ref().map(jetstream::Error::error_code)
+}
