@@ -1,6 +1,7 @@
 //! Tests that every [`Adapter`] must pass. Any crate can run them for its own adapter. To show that a node does not get
 //! a message, a test sends another one and expects that as the next.
 
+mod leases;
 mod log;
 
 use std::pin::pin;
@@ -30,7 +31,8 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const TOPIC: &str = "suite:1";
 
 /// Runs all tests of adapters (rows P7 to P10, P14 to P16, A11, A31, R23) with clusters of three nodes, and panics at
-/// the first that fails. Also tests the [log](Adapter::log), if the adapter has one.
+/// the first that fails. Also tests the [log](Adapter::log) and the [leases](Adapter::leases), if the adapter has
+/// them. The tests of leases wait some seconds for one to end.
 ///
 /// `connect(cluster, node)` creates the adapter of one node. Nodes of the same cluster must reach each other, but no
 /// other nodes. Each run uses new names for its clusters, so you can use an engine that is already running.
@@ -76,6 +78,10 @@ pub async fn adapter_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> 
     if connect("log?", "a").await.log(limits).is_some() {
         log::all_hear_one_order(&connect).await;
         log::late_nodes_get_old_messages(&connect).await;
+    }
+    if connect("leases?", "a").await.leases(TIMEOUT).is_some() {
+        leases::run(&connect).await;
+        leases::order_is_kept_across_threads_and_receivers(&cluster("threads").await).await;
     }
 }
 
