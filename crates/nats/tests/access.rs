@@ -9,8 +9,8 @@ use wingbeat_nats::Nats;
 
 use crate::node::{Folder, Node, eventually, free_port};
 
-/// The permissions that docs/guide/nodes.md recommends.
-const RIGHTS: &str = r#"
+/// The permissions that docs/guide/nodes.md recommends, without those for rooms.
+pub(crate) const RIGHTS: &str = r#"
 authorization {
   users = [{
     user: shop, password: secret

@@ -4,6 +4,7 @@ mod access;
 mod cluster;
 #[cfg(feature = "credentials")]
 mod credentials;
+mod leases;
 mod node;
 mod servers;
 mod stream;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use tokio::time::{sleep, timeout};
-use wingbeat_channels::pubsub::{Adapter as _, LogLimits, SharedLog};
+use wingbeat_channels::pubsub::{Adapter as _, Leases, LogLimits, SharedLog};
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
 use wingbeat_nats::Nats;
 
@@ -37,6 +37,10 @@ impl Node {
     /// The log, as histories of this age would use it.
     pub(crate) fn log(&self, max_age: Duration) -> Arc<dyn SharedLog> {
         self.adapter.log(LogLimits::new(max_age, 1 << 20)).expect("it has a log")
+    }
+
+    pub(crate) fn leases(&self, duration: Duration) -> Arc<dyn Leases> {
+        self.adapter.leases(duration).expect("it has leases")
     }
 
     /// Broadcasts until `other` hears it.

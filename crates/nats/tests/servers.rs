@@ -15,7 +15,7 @@ use crate::node::{Folder, Node, TIMEOUT, eventually, free_port};
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Starts three servers. `config` returns more lines for the server with this index.
-fn cluster(config: impl Fn(usize) -> String) -> Option<[Server; 3]> {
+pub(crate) fn cluster(config: impl Fn(usize) -> String) -> Option<[Server; 3]> {
     let ports = [(); 3].map(|()| free_port());
     let routes = ports.map(|port| format!("nats://127.0.0.1:{port}"));
     let start = |index: usize| {

@@ -14,7 +14,7 @@ use crate::node::{Node, TIMEOUT};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-async fn operator(server: &Server) -> Context {
+pub(crate) async fn operator(server: &Server) -> Context {
     jetstream::new(async_nats::connect(server.url()).await.expect("a connection"))
 }
 

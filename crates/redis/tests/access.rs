@@ -9,8 +9,8 @@ use wingbeat_redis::Redis;
 
 use crate::node::{Folder, Node};
 
-/// The permissions that docs/guide/nodes.md recommends, without those that it calls optional.
-const RIGHTS: &str = "user default off ~* +@all
+/// The permissions that docs/guide/nodes.md recommends, without `+info`, which only Sentinel and rooms need.
+pub(crate) const RIGHTS: &str = "user default off ~* +@all
 user shop on >secret ~wingbeat:{shop}:* resetchannels &wingbeat:{shop}:* +@all -@admin -@dangerous";
 
 #[tokio::test]

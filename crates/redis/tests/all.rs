@@ -2,6 +2,7 @@
 
 mod access;
 mod cluster;
+mod leases;
 mod lost_log;
 mod node;
 mod replicas;

@@ -7,6 +7,7 @@ use wingbeat_engine::testing::{
 };
 use wingbeat_redis::Redis;
 
+use crate::leases::Owner;
 use crate::node::{Folder, Node, eventually, free_port, host_and_port, primary_and_replica, run, says};
 
 /// Starts a Sentinel that knows `primary` as `shop`.
@@ -43,6 +44,7 @@ async fn nodes_follow_when_the_primary_dies() {
     let sentinel =
         sentinel(&primary, "sentinel down-after-milliseconds shop 2000\nsentinel failover-timeout shop 5000");
     let (node, other) = (Node::start(connect(&sentinel)), Node::start(connect(&sentinel)));
+    let room = Owner::start(connect(&sentinel)).await;
     node.append(1).await;
     says(&replica, "XLEN wingbeat:{default}:log:entries", "1").await;
     says(&sentinel, "SENTINEL REPLICAS shop", "\"ok\"").await;
@@ -50,6 +52,7 @@ async fn nodes_follow_when_the_primary_dies() {
     node.append(2).await;
     node.reaches(&other).await;
     assert_eq!(other.last_offset().await, 2);
+    room.expect_new_epoch().await;
 }
 
 /// The old primary refuses to become a replica, like one that the Sentinel cannot reach.

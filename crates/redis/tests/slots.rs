@@ -7,6 +7,7 @@ use wingbeat_channels::testing::adapter_suite;
 use wingbeat_engine::testing::{Server, a_log_keeps_its_order};
 use wingbeat_redis::Redis;
 
+use crate::leases::Owner;
 use crate::node::{Folder, Node, eventually, free_port, host_and_port, run, says};
 
 const KEY: &str = "wingbeat:{default}:log:state";
@@ -68,11 +69,13 @@ async fn nodes_follow_when_the_only_server_in_their_url_dies() {
     let Some([mut owner, _second, _third, replica]) = cluster().await else { return };
     let [node, other] = [(); 2].map(|()| Node::start(Redis::connect(owner.url())));
     node.append(1).await;
-    says(&replica, "INFO keyspace", "keys=4").await;
+    let room = Owner::start(Redis::connect(owner.url())).await;
+    says(&replica, "INFO keyspace", "keys=5").await;
     owner.kill();
     node.append(2).await;
     node.reaches(&other).await;
     assert_eq!(other.last_offset().await, 2);
+    room.expect_new_epoch().await;
 }
 
 #[tokio::test]
@@ -80,6 +83,7 @@ async fn nodes_follow_a_slot_that_moves() {
     let Some([old, new, third]) = cluster().await else { return };
     let [node, idle] = [(); 2].map(|()| Node::start(Redis::connect(third.url())));
     node.append(1).await;
+    let room = Owner::start(Redis::connect(third.url())).await;
     let slot: u16 = run(&old, &format!("CLUSTER KEYSLOT {KEY}")).expect("a slot");
     run::<()>(&new, &format!("CLUSTER SETSLOT {slot} IMPORTING {}", id(&old))).expect("it imports");
     run::<()>(&old, &format!("CLUSTER SETSLOT {slot} MIGRATING {}", id(&new))).expect("it migrates");
@@ -96,8 +100,9 @@ async fn nodes_follow_a_slot_that_moves() {
         node.append(id).await;
     }
     assert_eq!(node.last_offset().await, 2);
+    room.expect_new_epoch().await;
     // The idle node uses no key, and still moves.
-    says(&new, "PUBSUB NUMSUB wingbeat:{default}:all", "int(2)").await;
+    says(&new, "PUBSUB NUMSUB wingbeat:{default}:all", "int(3)").await;
 }
 
 #[tokio::test]

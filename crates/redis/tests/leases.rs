@@ -1,0 +1,183 @@
+//! Tests the stored form of leases, their permissions, and a Redis that loses them. The suite for all adapters has their
+//! other rules.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use wingbeat_channels::pubsub::{Adapter as _, Claim, Leases};
+use wingbeat_engine::testing::Server;
+use wingbeat_redis::Redis;
+
+use crate::access::RIGHTS;
+use crate::node::{Node, eventually, host_and_port, primary_and_replica, run, says};
+
+const KEY: &str = "wingbeat:{default}:leases";
+
+const TOPIC: &str = "room:1";
+
+/// A node whose lease 1 owns [`TOPIC`].
+pub(crate) struct Owner {
+    leases: Arc<dyn Leases>,
+    epoch: u64,
+    generation: u64,
+    _node: Node,
+}
+
+impl Owner {
+    pub(crate) async fn start(adapter: Redis) -> Self {
+        let node = Node::start(adapter.with_node_name("node a"));
+        let leases = node.adapter.leases(Duration::from_secs(600)).expect("it has leases");
+        let epoch = leases.begin(1).await.expect("a lease");
+        Self { generation: take(&*leases, 1, TOPIC).await, leases, epoch, _node: node }
+    }
+
+    /// Checks that the lease has ended with its epoch, and that the generations of the next one are greater.
+    pub(crate) async fn expect_new_epoch(&self) {
+        let claim = eventually("Redis answers", async || self.leases.claim(1, "room:2").await.ok()).await;
+        assert_eq!(claim, Claim::NoLease);
+        assert!(!self.leases.renew(1).await.expect("an answer"));
+        assert_ne!(self.leases.begin(2).await.expect("a lease"), self.epoch);
+        assert!(take(&*self.leases, 2, TOPIC).await > self.generation);
+    }
+
+    async fn expect_same_epoch(&self) {
+        assert!(eventually("Redis answers", async || self.leases.renew(1).await.ok()).await);
+        assert_eq!(self.leases.begin(2).await.expect("a lease"), self.epoch);
+        assert_eq!(self.leases.claim(2, TOPIC).await.expect("an answer"), Claim::Held { node: "node a".into() });
+    }
+}
+
+async fn take(leases: &dyn Leases, lease: u64, topic: &str) -> u64 {
+    match leases.claim(lease, topic).await {
+        Ok(Claim::Granted { generation }) => generation,
+        claim => panic!("expected to get {topic}, got {claim:?}"),
+    }
+}
+
+fn fields(server: &Server) -> HashMap<String, String> {
+    run(server, &format!("HGETALL {KEY}")).expect("a hash")
+}
+
+#[tokio::test]
+async fn the_hash_keeps_its_form() {
+    let Some(server) = Server::redis("") else { return };
+    let _without_rooms = Node::start(Redis::connect(server.url()));
+    assert_eq!(run::<u64>(&server, "DBSIZE"), Ok(0));
+    let Owner { epoch, generation, .. } = Owner::start(Redis::connect(server.url())).await;
+    assert_eq!(run::<Vec<String>>(&server, "KEYS *").expect("keys"), [KEY]);
+    let (fields, info) = (fields(&server), run::<redis::InfoDict>(&server, "INFO").expect("an answer"));
+    let deadline: u64 = fields["lease:0000000000000001"].replace(" node a", "").parse().expect("a time");
+    assert!((epoch..=generation).contains(&(deadline - 600_000_000)), "{fields:?}");
+    let expected = [
+        ("server", ["run_id", "master_replid2"].map(|name| info.get::<String>(name).expect("a field")).join(" ")),
+        ("epoch", epoch.to_string()),
+        ("generation", generation.to_string()),
+        ("cursor", fields["cursor"].parse::<u64>().expect("a cursor of HSCAN").to_string()),
+        ("lease:0000000000000001", format!("{deadline} node a")),
+        ("topic:room:1", format!("0000000000000001 {generation}")),
+    ];
+    assert_eq!(fields, expected.map(|(field, value)| (field.to_owned(), value)).into());
+}
+
+#[tokio::test]
+async fn generations_grow_if_the_clock_was_set_back() {
+    let Some(server) = Server::redis("") else { return };
+    let owner = Owner::start(Redis::connect(server.url())).await;
+    let ahead = owner.generation + 3_600_000_000;
+    run::<()>(&server, &format!("HSET {KEY} generation {ahead}")).expect("it is allowed");
+    assert_eq!(take(&*owner.leases, 1, TOPIC).await, ahead + 1);
+}
+
+#[tokio::test]
+async fn a_flush_starts_an_epoch() {
+    let Some(server) = Server::redis("") else { return };
+    let owner = Owner::start(Redis::connect(server.url())).await;
+    run::<()>(&server, "FLUSHALL").expect("it is allowed");
+    owner.expect_new_epoch().await;
+}
+
+#[tokio::test]
+async fn an_eviction_starts_an_epoch() {
+    let Some(server) = Server::redis("maxmemory-policy allkeys-random") else { return };
+    let owner = Owner::start(Redis::connect(server.url())).await;
+    run::<()>(&server, "CONFIG SET maxmemory 1").expect("it is allowed");
+    says(&server, "DBSIZE", "int(0)").await;
+    run::<()>(&server, "CONFIG SET maxmemory 0").expect("it is allowed");
+    owner.expect_new_epoch().await;
+}
+
+/// Nothing tells whether the file has the last writes.
+#[tokio::test]
+async fn a_restart_with_the_data_starts_an_epoch() {
+    let Some(mut server) = Server::redis("") else { return };
+    let owner = Owner::start(Redis::connect(server.url())).await;
+    server.kill();
+    server.start();
+    says(&server, &format!("HKEYS {KEY}"), TOPIC).await;
+    owner.expect_new_epoch().await;
+}
+
+#[tokio::test]
+async fn a_failover_starts_an_epoch_even_if_the_first_primary_comes_back() {
+    for failovers in [1, 2] {
+        let Some(servers) = primary_and_replica("").await else { return };
+        let owner = Owner::start(Redis::connect(format!("{},{}", servers[0].url(), servers[1].url()))).await;
+        for (old, new) in [(0, 1), (1, 0)].into_iter().take(failovers) {
+            eventually("a failover starts", async || run::<()>(&servers[old], "FAILOVER").ok()).await;
+            says(&servers[new], "ROLE", "master").await;
+            says(&servers[old], "INFO replication", "no-failover").await;
+        }
+        owner.expect_new_epoch().await;
+    }
+}
+
+#[tokio::test]
+async fn a_reconnect_and_a_new_replica_keep_the_epoch() {
+    let Some(server) = Server::redis("repl-diskless-sync-delay 0") else { return };
+    let owner = Owner::start(Redis::connect(server.url())).await;
+    let _replica = Server::redis(&format!("replicaof {}", host_and_port(&server)));
+    says(&server, "INFO replication", "state=online").await;
+    assert_ne!(run::<u64>(&server, "CLIENT KILL TYPE normal"), Ok(0));
+    owner.expect_same_epoch().await;
+}
+
+#[tokio::test]
+async fn renewals_remove_what_a_killed_node_has_left() {
+    let Some(server) = Server::redis("") else { return };
+    let owner = Owner::start(Redis::connect(server.url())).await;
+    let kept = fields(&server).len();
+    owner.leases.begin(3).await.expect("a lease");
+    for number in 0..1_000 {
+        take(&*owner.leases, 3, &format!("left:{number}")).await;
+    }
+    let mut operator = redis::Client::open(server.url()).and_then(|client| client.get_connection()).expect("open");
+    redis::cmd("HSET").arg(&[KEY, "lease:0000000000000003", "1 overdue"]).exec(&mut operator).expect("it is allowed");
+    for _ in 0..10 {
+        assert!(owner.leases.renew(1).await.expect("an answer"));
+    }
+    assert_eq!(fields(&server).len(), kept);
+    owner.expect_same_epoch().await;
+}
+
+#[tokio::test]
+async fn the_rights_of_the_guide_are_enough_and_an_error_names_a_missing_one() {
+    let connect = |server: &Server| Redis::connect(server.url()).with_cluster("shop").with_user("shop", "secret");
+    let Some(server) = Server::redis(&format!("{RIGHTS} +info")) else { return };
+    let owner = Owner::start(connect(&server)).await;
+    owner.expect_same_epoch().await;
+    owner.leases.release(TOPIC, owner.generation).await.expect("it is allowed");
+    owner.leases.end(1).await.expect("it is allowed");
+
+    let Some(server) = Server::redis(RIGHTS) else { return };
+    let node = Node::start(connect(&server));
+    let error = node.adapter.leases(Duration::from_secs(1)).expect("leases").begin(1).await.expect_err("no INFO");
+    assert!(error.to_string().contains("+info"), "{error}");
+}
+
+#[tokio::test]
+async fn an_adapter_that_cannot_start_has_leases_that_say_why() {
+    let leases = Redis::connect("redis://127.0.0.1").with_cluster("a.b").leases(Duration::from_secs(1));
+    let error = leases.expect("it has leases").begin(1).await.expect_err("a wrong name");
+    assert!(error.to_string().contains("expected a cluster name"), "{error}");
+}
