@@ -11,7 +11,8 @@ use super::adapter::{AdapterError, BoxFuture};
 /// The caller has its own timeouts, and may drop any future.
 pub trait Leases: Send + Sync + 'static {
     /// Begins `lease` for this node. It lasts at least for the duration that
-    /// [`Adapter::leases`](super::Adapter::leases) has got, and ends soon after that.
+    /// [`Adapter::leases`](super::Adapter::leases) has got, and ends soon after that. After an error, the caller may
+    /// repeat this with the same lease.
     ///
     /// Returns the epoch of the engine: a number that changes whenever the engine may have lost leases or owners, as in
     /// a restart without its data or a failover. A node that sees a new epoch waits until all earlier leases have ended.
