@@ -2,6 +2,7 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFile } from "node:fs/promises";
 import { connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
@@ -53,6 +54,12 @@ export class Node {
   async isReady() {
     const answer = await fetch(`http://${this.address}/ready`).catch(() => undefined);
     return answer?.status === 200;
+  }
+
+  /** Sends SIGSTOP, and waits until the process has stopped. */
+  async freeze() {
+    this.child.kill("SIGSTOP");
+    while (!(await readFile(`/proc/${this.child.pid}/stat`, "utf8")).includes(") T ")) await pause(1);
   }
 
   /** Stops the node, which then drains, or kills it. Returns how long that took, in milliseconds. */

@@ -4,7 +4,7 @@
 
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -99,6 +99,12 @@ export class Engine {
   async start() {
     this.#child = spawn(this.#kind.program, this.#kind.arguments(this.#port, this.#folder), { stdio: "ignore" });
     await untilListening(this.#port);
+  }
+
+  /** Deletes the files of an engine that does not run. */
+  async erase() {
+    await rm(this.#folder, { recursive: true });
+    await mkdir(this.#folder);
   }
 
   /** Kills the engine, as a power failure would. */

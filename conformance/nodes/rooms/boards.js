@@ -1,0 +1,176 @@
+// Keeps boards on three nodes busy while a test replaces or breaks parts of the cluster. At the start, each board has a
+// writer on each node, and a quiet member on a node that is not its owner.
+
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { mkdtemp, readdir, readFile, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
+
+import { Cluster } from "../cluster.js";
+import { Engine } from "../engines.js";
+import { Relay } from "../relay.js";
+import { Ledger } from "./ledger.js";
+import { connect, Member } from "./member.js";
+
+/** @typedef {import("node:test").TestContext} TestContext */
+/** @typedef {import("../cluster.js").Node} Node */
+/** @typedef {{ ledger: Ledger, owner: Node, writers: Member[], quiet: Member }} Board */
+
+/** The time between two calls of a board, in milliseconds. */
+const INTERVAL = 250;
+
+/** The timeout of each wait, in milliseconds: a lease, the longest delay of a rejoin, and a reserve. */
+const PATIENCE = 45_000;
+
+/**
+ * Starts three nodes that share a folder for their boards.
+ * @param {TestContext} t
+ * @param {string} name the engine
+ * @param {string} url
+ */
+export async function startNodes(t, name, url) {
+  const folder = await mkdtemp(join(tmpdir(), "wingbeat-boards-"));
+  try {
+    return { folder, cluster: await Cluster.start(t, 3, name, url, ["--threads", "2", "--rooms", folder]) };
+  } finally {
+    // After the hook that stops the nodes, which write to the folder.
+    t.after(() => rm(folder, { recursive: true }));
+  }
+}
+
+/** @template T @param {T[]} list @param {number} [index] random by default; it wraps around */
+export function pick(list, index = Math.floor(Math.random() * list.length)) {
+  return /** @type {T} */ (list[index % list.length]);
+}
+
+export class Boards {
+  /** @type {Board[]} */
+  all = [];
+  /** @type {import("../fleet.js").Socket[]} */
+  #sockets = [];
+  #isWriting = true;
+
+  /** @param {{ engine: Engine, relay: Relay | undefined, cluster: Cluster, folder: string }} parts */
+  constructor({ engine, relay, cluster, folder }) {
+    this.engine = engine;
+    this.relay = relay;
+    this.cluster = cluster;
+    this.folder = folder;
+  }
+
+  /**
+   * Starts an engine, its nodes and the members of `count` boards, which stop when the test ends.
+   * @param {TestContext} t
+   * @param {"nats" | "redis"} name
+   * @param {{ count: number, hasRelay?: boolean }} options the relay is between the nodes and the engine
+   */
+  static async start(t, name, { count, hasRelay }) {
+    const engine = await Engine.start(t, name);
+    const relay = hasRelay ? await Relay.start(t, Number(new URL(engine.url).port)) : undefined;
+    const nodes = await startNodes(t, name, relay ? `${name}://${relay.address}` : engine.url);
+    const boards = new Boards({ engine, relay, ...nodes });
+    t.after(() => {
+      boards.stopWriting();
+      for (const socket of boards.#sockets) socket.disconnect();
+    });
+    for (let index = 0; index < count; index += 1) boards.all.push(await boards.#open(index));
+    for (const board of boards.all) boards.#write(board);
+    // Longer than the time in which a change may be unsaved, so that a crash must keep some changes.
+    await boards.confirm(8);
+    return boards;
+  }
+
+  /** Adds a member on this node. @param {Ledger} ledger @param {Node} node */
+  join(ledger, node) {
+    const socket = connect(node.address, () => pick(this.cluster.nodes).address);
+    this.#sockets.push(socket);
+    return new Member(socket, ledger);
+  }
+
+  /**
+   * Waits until `isTrue` holds for each board.
+   * @param {string} expected describes it
+   * @param {(board: Board) => boolean | Promise<boolean>} isTrue
+   */
+  async until(expected, isTrue) {
+    const deadline = performance.now() + PATIENCE;
+    for (const board of this.all) {
+      while (!(await isTrue(board))) {
+        assert.ok(performance.now() < deadline, `expected ${expected} in ${board.ledger.topic} within ${PATIENCE} ms`);
+        await pause(50);
+      }
+    }
+  }
+
+  /** Waits until each board has confirmed `count` new calls. @param {number} count */
+  confirm(count) {
+    const since = performance.now();
+    return this.until(`${count} confirmed calls`, ({ ledger }) => ledger.confirmedSince(since).length >= count);
+  }
+
+  /** Waits until all members have joined, and each writer has a new confirmed call. */
+  recover() {
+    const since = performance.now();
+    return this.until("a confirmed call of each writer", ({ ledger, writers, quiet }) => {
+      const confirmed = ledger.confirmedSince(since).map(({ member }) => member);
+      return quiet.isJoined && writers.every((writer) => confirmed.includes(writer));
+    });
+  }
+
+  stopWriting() {
+    this.#isWriting = false;
+  }
+
+  /** The numbers in the file of a board; see `conformance/src/reference_app/board_file.rs`. @param {Ledger} ledger */
+  async saved({ topic }) {
+    const folder = join(this.folder, createHash("sha256").update(topic).digest("hex"));
+    const generation = Math.max(...(await readdir(folder)).map(Number));
+    // The file is missing before the first save, and for a moment when another node loads the board.
+    return JSON.parse(await readFile(join(folder, `${generation}`, "items.json"), "utf8").catch(() => "[]"));
+  }
+
+  /** Stops writing. All members, a new one and the file must then have the same board, which the ledger checks. */
+  async check() {
+    this.stopWriting();
+    const late = new Map(this.all.map(({ ledger }) => [ledger, this.join(ledger, pick(this.cluster.nodes))]));
+    await this.until("the same numbers in the file and at all members", async ({ ledger, writers, quiet }) => {
+      const saved = await this.saved(ledger);
+      const members = [...writers, quiet, late.get(ledger)];
+      return members.every((member) => member?.isJoined && isDeepStrictEqual(member.items, saved));
+    });
+    const faults = this.all.flatMap(({ ledger, quiet }) => ledger.faults(quiet.items));
+    assert.deepEqual(faults.slice(0, 10), []);
+  }
+
+  toString() {
+    const calls = this.all.flatMap(({ ledger }) => ledger.calls);
+    const confirmed = calls.filter(({ length }) => length !== undefined).length;
+    const refused = calls.filter(({ refusal }) => refusal).length;
+    return `${this.all.length} rooms; ${calls.length} calls, ${confirmed} confirmed, ${refused} refused`;
+  }
+
+  /** The node of the first join becomes the owner. @param {number} index @returns {Promise<Board>} */
+  async #open(index) {
+    const ledger = new Ledger(`board:${index}`);
+    const node = (/** @type {number} */ offset) => pick(this.cluster.nodes, index + offset);
+    const first = this.join(ledger, node(0));
+    await first.joined;
+    const writers = [first, this.join(ledger, node(1)), this.join(ledger, node(2))];
+    const quiet = this.join(ledger, node(1));
+    await Promise.all([...writers, quiet].map(({ joined }) => joined));
+    return { ledger, owner: node(0), writers, quiet };
+  }
+
+  /** The writers that are joined take turns. They do not wait for replies. @param {Board} board */
+  async #write({ writers }) {
+    await pause(Math.random() * INTERVAL);
+    for (let turn = 0; this.#isWriting; turn += 1) {
+      const joined = writers.filter(({ isJoined }) => isJoined);
+      if (joined.length > 0) pick(joined, turn).add();
+      await pause(INTERVAL);
+    }
+  }
+}
