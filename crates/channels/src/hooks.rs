@@ -44,6 +44,11 @@ pub fn extension<E: Extension>(endpoint: &EndpointHandle) -> Option<Arc<E>> {
     downcast(endpoint.pubsub().extension()?)
 }
 
+/// Whether the endpoint has started, and its extension has not ended.
+pub fn is_running(endpoint: &EndpointHandle) -> bool {
+    endpoint.workers().is_some() && !endpoint.pubsub().has_extension_ended()
+}
+
 fn downcast<E: Extension>(extension: Arc<dyn Extension>) -> Option<Arc<E>> {
     (extension as Arc<dyn Any + Send + Sync>).downcast().ok()
 }

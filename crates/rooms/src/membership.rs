@@ -44,9 +44,9 @@ pub async fn enter<R: Room>(
         meta: meta.into_payload().map_err(Refusal::internal)?,
     };
     let search = Search::new::<R>(cx.endpoint(), cx.topic().clone())?;
-    let entered = timeout(search.kind.options.timeout, join(search, member, follower)).await;
+    let entered = timeout(search.kind.options.timeout, join(search, member, &follower)).await;
     let (stay, snapshot) = entered.map_err(|_| Refused::Unavailable)??;
-    Ok((Membership { stay, room: PhantomData }, snapshot))
+    Ok((Membership { stay, _follower: follower, room: PhantomData }, snapshot))
 }
 
 fn follower<C: Channel>(cx: &Context<C>) -> Follower {
@@ -55,7 +55,7 @@ fn follower<C: Channel>(cx: &Context<C>) -> Follower {
 }
 
 /// Each attempt is another member, which leaves if the attempt fails or is dropped.
-async fn join(mut search: Search, mut member: Member, follower: Follower) -> Result<(Stay, Payload), Refusal> {
+async fn join(mut search: Search, mut member: Member, follower: &Follower) -> Result<(Stay, Payload), Refusal> {
     loop {
         let id = search.node.next_id();
         member.id = id;
@@ -84,6 +84,8 @@ async fn join(mut search: Search, mut member: Member, follower: Follower) -> Res
 #[must_use = "the channel must keep its membership, or it leaves the room"]
 pub struct Membership<R> {
     stay: Stay,
+    /// If the room ends before the join has its reply, only the follower knows it.
+    _follower: Follower,
     room: PhantomData<fn() -> R>,
 }
 

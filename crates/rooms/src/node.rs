@@ -43,13 +43,11 @@ impl Node {
 
     /// The rooms of `endpoint` and the kind of `topic`, which must be `R`.
     pub(crate) fn of<R: Room>(endpoint: &EndpointHandle, topic: &str) -> Result<(Arc<Self>, Arc<Kind>), Refusal> {
-        // The endpoint has not started, or has ended.
-        let is_running = endpoint.workers().is_some();
-        let node = hooks::extension::<Self>(endpoint).filter(|_| is_running);
+        let node = hooks::extension::<Self>(endpoint);
         let kind = node.as_ref().and_then(|node| node.kind(topic));
         match node.zip(kind) {
+            _ if !hooks::is_running(endpoint) => Err(Refused::Unavailable.into()),
             Some((node, kind)) if kind.type_id == TypeId::of::<R>() => Ok((node, kind)),
-            None if !is_running => Err(Refused::Unavailable.into()),
             found => {
                 let (wanted, found) = (type_name::<R>(), found.map_or("none", |(_, kind)| kind.type_name));
                 Err(Refusal::internal(format!(

@@ -35,6 +35,10 @@ impl PubSub {
         is_usable
     }
 
+    pub(crate) fn has_extension_ended(&self) -> bool {
+        self.local.extension.get().is_some_and(|extension| extension.strong_count() == 0)
+    }
+
     pub(crate) fn extension(&self) -> Option<Arc<dyn Extension>> {
         self.local.extension.get()?.upgrade()
     }

@@ -171,3 +171,83 @@ pub(super) fn payload(kind: BodyKind, body: &[u8]) -> Result<Payload, serde_json
         BodyKind::Binary => Payload::Binary(bytes::Bytes::copy_from_slice(body)),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn head<M>(message: M) -> Head<M> {
+        Head { to: vec![(7, 2)], all: false, split: false, body: None, message }
+    }
+
+    /// Nodes of other releases write and read exactly these lines.
+    #[test]
+    fn the_format_stays() {
+        let (topic, event) = (|| "t".into(), || "e".into());
+        for (message, json) in [
+            (Message::Open, r#""open""#),
+            (Message::Heartbeat, r#""heartbeat""#),
+            (Message::Reset, r#""reset""#),
+            (Message::Part, r#""part""#),
+            (
+                Message::Join { id: 1, topic: topic(), socket_id: None },
+                r#"{"join":{"id":1,"topic":"t","socket_id":null}}"#,
+            ),
+            (Message::Call { id: 1, topic: topic(), member: Some(2) }, r#"{"call":{"id":1,"topic":"t","member":2}}"#),
+            (Message::Leave { member: 2 }, r#"{"leave":{"member":2}}"#),
+            (Message::Entered { id: 1, generation: 9 }, r#"{"entered":{"id":1,"generation":9}}"#),
+            (
+                Message::answer(1, Outcome::stop_with(Reason::Normal, Reply::status("ok"))).0,
+                r#"{"answer":{"id":1,"status":"ok","stop":{"named":"normal"}}}"#,
+            ),
+            (Message::Miss { id: 1 }, r#"{"miss":{"id":1}}"#),
+            (
+                Message::Broadcast { topic: topic(), generation: 9, event: event(), except: None },
+                r#"{"broadcast":{"topic":"t","generation":9,"event":"e","except":null}}"#,
+            ),
+            (
+                Message::Push { topic: topic(), member: 2, event: event() },
+                r#"{"push":{"topic":"t","member":2,"event":"e"}}"#,
+            ),
+            (Message::Ended { topic: topic(), generation: 9 }, r#"{"ended":{"topic":"t","generation":9}}"#),
+        ] {
+            let line = format!("{{\"to\":[[7,2]],\"message\":{json}}}\n");
+            assert_eq!(String::from_utf8(encode(&head(&message), &[])).unwrap(), line);
+            assert_eq!(decode(line.as_bytes()).unwrap().0, head(message));
+        }
+        let line = br#"{"to":[[7,2]],"all":true,"split":true,"body":"binary","message":"part","newer":1}"#;
+        assert_eq!(
+            decode(line).unwrap().0,
+            Head { all: true, split: true, body: Some(BodyKind::Binary), ..head(Message::Part) }
+        );
+    }
+
+    #[test]
+    fn an_outcome_arrives_as_it_was_sent() {
+        for sent in [
+            Outcome::NoReply,
+            Outcome::ok([1]),
+            Outcome::Reply(Reply::with("odd", Payload::Binary("\n".into()))),
+            Outcome::stop(Reason::Kicked),
+            Outcome::stop(Reason::Other("normal".into())),
+            Outcome::stop_with(Reason::ShutdownFor("tea".into()), Reply::status("ok")),
+        ] {
+            let (Message::Answer { status, stop, .. }, body) = Message::answer(1, sent.clone()) else { unreachable!() };
+            assert_eq!(format!("{:?}", outcome(status, stop, body)), format!("{sent:?}"));
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn any_text_and_body_arrive_and_no_cut_head_is_read(text in "(.|\n)*", body: Vec<u8>, member: u64, cut: usize) {
+            let message = Message::Push { topic: text.clone().into(), member, event: text.into() };
+            let encoded = encode(&head(&message), &body);
+            prop_assert_eq!(decode(&encoded).unwrap(), (head(message), &body[..]));
+            prop_assert!(decode(&encoded[..cut % (encoded.len() - body.len() - 1)]).is_err());
+        }
+    }
+}

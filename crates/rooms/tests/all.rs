@@ -1,0 +1,8 @@
+//! All tests of this folder, in one program, so that their dependencies are linked only once. A file that is not named
+//! here does not run.
+
+mod app;
+mod calls;
+mod cluster;
+mod joins;
+mod life;

@@ -1,0 +1,242 @@
+//! Several nodes on a hub: one owner, hand-overs, and a node that is cut off. The simulation has all other faults.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+use wingbeat_channels::Adapter;
+use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Hub, HubNode, Inbound, Leases};
+use wingbeat_channels::testing::{assert_push, assert_reply, refute_push};
+use wingbeat_rooms::RoomOptions;
+use wingbeat_transport::Drain;
+
+use crate::app::*;
+
+/// A node of a hub that counts what it asks of the broker. While it is cut off, all of that is lost.
+#[derive(Clone)]
+struct Link {
+    node: HubNode,
+    leases: Option<Arc<dyn Leases>>,
+    is_cut: Arc<AtomicBool>,
+    requests: Arc<AtomicUsize>,
+}
+
+impl Link {
+    fn new(hub: &Hub, name: &str) -> Self {
+        let node = hub.node(name);
+        Self { leases: node.leases(10 * SECOND), node, is_cut: Arc::default(), requests: Arc::default() }
+    }
+
+    fn cut(&self, is_cut: bool) {
+        self.is_cut.store(is_cut, Ordering::Relaxed);
+    }
+
+    fn passes(&self) -> bool {
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        !self.is_cut.load(Ordering::Relaxed)
+    }
+
+    fn ask<'a, T: 'a>(
+        &'a self,
+        request: impl FnOnce(&'a dyn Leases) -> BoxFuture<'a, Result<T, AdapterError>>,
+    ) -> BoxFuture<'a, Result<T, AdapterError>> {
+        if self.passes() { request(self.leases.as_deref().unwrap()) } else { Box::pin(std::future::pending()) }
+    }
+}
+
+impl Adapter for Link {
+    fn node_name(&self) -> &str {
+        self.node.node_name()
+    }
+
+    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
+        self.node.start(inbound)
+    }
+
+    fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        if topic.starts_with("phx_presence") || !self.passes() { Ok(()) } else { self.node.broadcast(topic, envelope) }
+    }
+
+    fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        let passes = !topic.starts_with("phx_presence") && self.passes();
+        if passes { self.node.direct_broadcast(node, topic, envelope) } else { Ok(()) }
+    }
+
+    fn shutdown(&self) {
+        self.node.shutdown();
+    }
+
+    fn leases(&self, _: Duration) -> Option<Arc<dyn Leases>> {
+        self.leases.as_ref().map(|_| Arc::new(self.clone()) as _)
+    }
+}
+
+impl Leases for Link {
+    fn begin(&self, lease: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
+        self.ask(|leases| leases.begin(lease))
+    }
+
+    fn renew(&self, lease: u64) -> BoxFuture<'_, Result<bool, AdapterError>> {
+        self.ask(|leases| leases.renew(lease))
+    }
+
+    fn end(&self, lease: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
+        self.ask(|leases| leases.end(lease))
+    }
+
+    fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
+        self.ask(|leases| leases.claim(lease, topic))
+    }
+
+    fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>> {
+        self.ask(|leases| leases.release(topic, generation))
+    }
+}
+
+/// Runs a test with two nodes. The first has loaded `list:1`, and its link can be cut.
+fn two_nodes(options: RoomOptions, test: impl AsyncFnOnce((Node, Link), Node, Store)) {
+    run(async {
+        let (hub, store) = (Hub::new(), Store::default());
+        let link = Link::new(&hub, "owner");
+        let owner = Node::on(link.clone(), &store, &options);
+        owner.call(Edit::Members).await.unwrap();
+        test((owner, link), Node::on(hub.node("guest"), &store, &options), store).await;
+    });
+}
+
+#[test]
+fn an_adapter_without_leases_keeps_the_endpoint_from_starting() {
+    let link = Link { leases: None, ..Link::new(&Hub::new(), "one") };
+    let error = endpoint(&Store::default(), &RoomOptions::new()).with_adapter(link).into_service().unwrap_err();
+    let sentence = "rooms need an adapter with leases: without them each node would load its own room for a topic";
+    assert_eq!(error.to_string(), sentence);
+}
+
+#[test]
+fn nodes_that_join_at_once_share_one_room() {
+    run(async {
+        let (hub, store) = (Hub::new(), Store::default());
+        let [a, b, c] = ["a", "b", "c"].map(|name| Node::on(hub.node(name), &store, &RoomOptions::new()));
+        let ((_, ann), (_, bob), (_, cy)) = tokio::join!(a.join(), b.join(), c.join());
+        for (n, channel) in [&ann, &bob, &cy].into_iter().enumerate() {
+            let added = channel.push("add", json!({ "n": n }));
+            assert_reply!(channel, added, "ok", { "length": n + 1 });
+            for member in [&ann, &bob, &cy] {
+                assert_push!(member, "added", { "n": n });
+            }
+        }
+        assert_eq!(store.get().loads.len(), 1);
+    });
+}
+
+#[test]
+fn a_drain_hands_the_room_over_without_waiting_for_the_lease() {
+    two_nodes(RoomOptions::new().with_save_after(3600 * SECOND), async |(owner, _), guest, store| {
+        let (_, channel) = guest.join().await;
+        guest.call(Edit::Add { n: 1 }).await.unwrap();
+        let begun = Instant::now();
+        let rejoin = async {
+            assert_push!(channel, "phx_error");
+            guest.join().await.0
+        };
+        let ((), snapshot) = tokio::join!(owner.0.drain(Drain::default()), rejoin);
+        assert_eq!((&snapshot["items"], begun.elapsed().as_secs()), (&json!([1]), 0));
+        assert!(store.get().loads.is_sorted_by(|earlier, later| earlier < later));
+    });
+}
+
+#[test]
+fn a_lost_last_broadcast_ends_the_members_of_a_quiet_room() {
+    two_nodes(RoomOptions::new(), async |(owner, link), guest, _| {
+        let ((_, here), (_, there)) = (owner.join().await, guest.join().await);
+        link.cut(true);
+        owner.call(Edit::Add { n: 1 }).await.unwrap();
+        link.cut(false);
+        assert_push!(there, "phx_error", within = 1100 * MS);
+        assert_push!(here, "left");
+        refute_push!(here, "phx_error");
+        assert_eq!(guest.join().await.0["items"], json!([1]));
+    });
+}
+
+#[test]
+fn a_short_outage_in_which_nothing_is_lost_ends_no_member() {
+    two_nodes(RoomOptions::new(), async |(owner, link), guest, store| {
+        let (_, there) = guest.join().await;
+        link.cut(true);
+        sleep(4 * SECOND).await;
+        let refused = there.push("add", json!({ "n": 1 }));
+        assert_reply!(there, refused, "error", { "reason": "room unavailable" });
+        link.cut(false);
+        refute_push!(there, "phx_error", within = 60 * SECOND);
+        owner.call(Edit::Add { n: 2 }).await.unwrap();
+        assert_push!(there, "added", { "n": 2 });
+        assert_eq!(store.get().loads.len(), 1);
+    });
+}
+
+#[test]
+fn an_owner_that_is_cut_off_saves_and_stops_before_another_node_has_the_room() {
+    two_nodes(RoomOptions::new().with_save_after(3600 * SECOND), async |(owner, link), guest, store| {
+        let ((_, here), (_, there)) = (owner.join().await, guest.join().await);
+        link.cut(true);
+        let begun = Instant::now();
+        sleep(6 * SECOND).await;
+        owner.call(Edit::Add { n: 1 }).await.unwrap();
+        assert_push!(here, "phx_error", within = 2010 * MS);
+        assert_eq!(owner.try_join("list:1", json!({})).await.unwrap_err(), "room unavailable");
+        assert_eq!((store.list(), begun.elapsed().as_secs() <= 8), (Some(vec![1]), true));
+        let (snapshot, _channel) = guest.join().await;
+        assert_eq!(snapshot["items"], json!([1]));
+        assert!((9..=10).contains(&begun.elapsed().as_secs()), "{:?}", begun.elapsed());
+        assert_push!(there, "phx_error");
+        link.cut(false);
+        sleep(5 * SECOND).await;
+        assert_eq!(owner.call(Edit::Add { n: 2 }).await, Ok(json!({ "length": 2 })));
+        assert_eq!(store.get().loads.len(), 2);
+    });
+}
+
+#[test]
+fn a_save_that_outlasts_the_lease_is_cancelled() {
+    two_nodes(RoomOptions::new(), async |(owner, link), _, store| {
+        store.get().delay = 12 * SECOND;
+        owner.call(Edit::Add { n: 1 }).await.unwrap();
+        link.cut(true);
+        sleep(60 * SECOND).await;
+        assert_eq!((store.list(), store.get().saves), (None, 1));
+    });
+}
+
+#[test]
+fn the_members_of_a_dead_node_leave() {
+    two_nodes(RoomOptions::new(), async |(other, link), owner, _| {
+        let (_, here) = owner.try_join("list:2", json!({})).await.unwrap();
+        let _there = other.try_join("list:2", json!({ "name": "ann" })).await.unwrap();
+        link.cut(true);
+        assert_push!(here, "left", { "name": "ann" }, within = 13 * SECOND);
+    });
+}
+
+#[test]
+fn many_idle_rooms_cost_the_broker_as_many_requests_as_one() {
+    two_nodes(RoomOptions::new(), async |(owner, link), guest, _| {
+        let requests_in_a_minute = async || {
+            sleep(500 * MS).await;
+            link.requests.store(0, Ordering::Relaxed);
+            sleep(60 * SECOND).await;
+            link.requests.load(Ordering::Relaxed)
+        };
+        let mut members = vec![guest.join().await];
+        let for_one = requests_in_a_minute().await;
+        for number in 2..50 {
+            for node in [&owner, &guest] {
+                members.push(node.try_join(&format!("list:{number}"), json!({})).await.unwrap());
+            }
+        }
+        assert_eq!((for_one, requests_in_a_minute().await), (120, 120));
+    });
+}
