@@ -149,6 +149,24 @@ fn a_drain_hands_the_room_over_without_waiting_for_the_lease() {
 }
 
 #[test]
+fn a_node_that_comes_back_under_its_name_is_asked_at_once() {
+    run(async {
+        let (hub, store, options) = (Hub::new(), Store::default(), RoomOptions::new());
+        let link = hub.node("owner");
+        let (old, guest) = (Node::on(link.clone(), &store, &options), Node::on(hub.node("guest"), &store, &options));
+        old.call(Edit::Members).await.unwrap();
+        guest.call(Edit::Add { n: 1 }).await.unwrap();
+        old.0.drain(Drain::default()).await;
+        link.shutdown();
+        sleep(3 * SECOND).await;
+        let (new, begun) = (Node::on(hub.node("owner"), &store, &options), Instant::now());
+        new.call(Edit::Members).await.unwrap();
+        assert_eq!(guest.join().await.0["items"], json!([1]));
+        assert!(begun.elapsed() <= 1500 * MS, "{:?}", begun.elapsed());
+    });
+}
+
+#[test]
 fn a_lost_last_broadcast_ends_the_members_of_a_quiet_room() {
     two_nodes(RoomOptions::new(), async |(owner, link), guest, _| {
         let ((_, here), (_, there)) = (owner.join().await, guest.join().await);

@@ -179,6 +179,10 @@ impl Wire {
                 self.reset(&session.node, *id);
             }
         }
+        // A new process with the same name ignores heartbeats to all, but answers this one with a reset.
+        for (id, session) in sessions.iter().filter(|(_, it)| it.heard_at.elapsed() > HEARTBEAT_INTERVAL * 3 / 2) {
+            self.transmit(Some(&session.node), &head(vec![(*id, session.sent)], &Message::Heartbeat), &[]);
+        }
         if !sessions.is_empty() {
             let to = sessions.iter().map(|(id, session)| (*id, session.sent)).collect();
             self.transmit(None, &Head { all: true, ..head(to, &Message::Heartbeat) }, &[]);
