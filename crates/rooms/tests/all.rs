@@ -6,3 +6,4 @@ mod calls;
 mod cluster;
 mod joins;
 mod life;
+mod threads;

@@ -177,7 +177,7 @@ impl<S: Socket> OpenSocket<S> {
             let member = Member { id, serializer: self.client.serializer, lane };
             let recovering = history.and_then(|history| self.recover((&topic, &join_ref, member), &history, cx));
             let index = recovering.unwrap_or_else(|| registry.subscribe(&topic, member));
-            Joiners::settle(&topic, id, index, cx);
+            Joiners::settle(&topic, (id, index), payload.as_ref(), cx);
             let member_index = Some(index);
             self.slots.push(topic.clone(), Stage::Idle(ActiveJoin { join_ref, instance, member_index }, actor));
         }

@@ -52,6 +52,7 @@ impl Store {
 
 pub(crate) struct List {
     items: Vec<u64>,
+    count: u64,
     store: Store,
 }
 
@@ -78,6 +79,8 @@ pub(crate) enum Edit {
     Whisper {
         to: u64,
     },
+    /// Changes only a number, so that the snapshot stays small.
+    Count,
     Members,
     Refuse,
     Stop {
@@ -100,12 +103,12 @@ impl Room for List {
             _ => {}
         }
         let items = store.get().lists.get(topic.as_str()).cloned().unwrap_or_default();
-        Ok(Self { items, store })
+        Ok(Self { items, count: 0, store })
     }
 
     fn snapshot(&self, member: &Member) -> impl Serialize {
         assert_ne!(meta(member)["name"], "panic");
-        json!({ "items": self.items, "you": member.id() })
+        json!({ "items": self.items, "count": self.count, "you": member.id() })
     }
 
     async fn handle_call(&mut self, edit: Edit, from: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
@@ -127,6 +130,11 @@ impl Room for List {
             }
             Edit::Members => {
                 return Outcome::ok(json!({ "count": cx.members().len(), "socket": from.and_then(Member::socket_id) }));
+            }
+            Edit::Count => {
+                self.count += 1;
+                cx.broadcast("counted", json!({ "count": self.count }));
+                return Outcome::ok(json!({}));
             }
             Edit::Refuse => return Outcome::reason("no"),
             Edit::Stop { is_error: true } => return Outcome::stop(Reason::Other("bad".into())),

@@ -19,6 +19,8 @@ pub(super) struct Backlog {
     pub(super) segments: VecDeque<Segment>,
     pub(super) bytes: usize,
     pub(super) messages: usize,
+    /// By how many bytes the limit of the connection is raised until the backlog is written.
+    pub(super) allowance: usize,
     /// The number of segments at the front that are known not to refer to the cork.
     kept: usize,
     /// What may be dropped, by group. There are few groups, usually one.

@@ -106,7 +106,8 @@ impl Output {
         if self.is_empty() {
             return (0, 0);
         }
-        let bytes = (self.held() + bytes).saturating_sub(limits.max_bytes);
+        let allowance = self.backlog.as_ref().map_or(0, |backlog| backlog.allowance);
+        let bytes = (self.held() + bytes).saturating_sub(allowance).saturating_sub(limits.max_bytes);
         (bytes, (self.messages() + 1).saturating_sub(limits.max_messages))
     }
 }
@@ -201,6 +202,14 @@ impl Output {
     pub(crate) fn has_little(&self, limits: OutputLimits) -> bool {
         let most = limits.max_bytes;
         self.len() <= (most / 2).max(PAUSE_OUTPUT_BYTES.min(most))
+    }
+
+    /// Raises the limit by `bytes` until the queue is empty. Of several calls only the largest counts.
+    pub(crate) fn allow(&mut self, bytes: usize) {
+        if !self.is_empty() {
+            let backlog = self.sealed();
+            backlog.allowance = backlog.allowance.max(bytes);
+        }
     }
 
     /// Adds `range` of the cork, as `messages` messages.

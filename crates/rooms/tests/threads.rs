@@ -1,0 +1,125 @@
+//! Rooms on a real server with several workers, and clients on TCP.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
+use wingbeat_rooms::{RoomOptions, WithRoom};
+
+use crate::app::*;
+
+fn start(options: RoomOptions) -> (Running, EndpointHandle) {
+    let mut config = Config::new().with_secret_key_base("s".repeat(64));
+    config.transport = config.transport.with_threads(4);
+    config.transport.listeners = vec![SocketAddr::from(([127, 0, 0, 1], 0)).into()];
+    config.rate_limits = wingbeat_channels::RateLimits::none();
+    let endpoint = Endpoint::new(config).with_state(Store::default()).with_room::<List>("list:*", options);
+    let handle = endpoint.handle();
+    (endpoint.socket::<User>("/socket").start(not_found()).unwrap(), handle)
+}
+
+/// A WebSocket client that reads only when the test says so.
+struct Client(BufReader<TcpStream>);
+
+impl Client {
+    fn connect(running: &Running) -> Self {
+        let mut stream = TcpStream::connect(running.local_addr()).unwrap();
+        stream.set_nodelay(true).unwrap();
+        stream.set_read_timeout(Some(60 * SECOND)).unwrap();
+        let request = "GET /socket/websocket?vsn=2.0.0 HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\n\
+                       Connection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n";
+        stream.write_all(request.as_bytes()).unwrap();
+        let mut reader = BufReader::new(stream);
+        let head: Vec<_> = reader.by_ref().lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+        assert!(head[0].contains("101"), "{head:?}");
+        Self(reader)
+    }
+
+    fn push(&mut self, event: &str, payload: Value) {
+        let text = json!(["1", "1", "list:1", event, payload]).to_string();
+        let frame = [&[0x81, 0x80 | u8::try_from(text.len()).unwrap(), 0, 0, 0, 0], text.as_bytes()].concat();
+        self.0.get_mut().write_all(&frame).unwrap();
+    }
+
+    fn read_bytes(&mut self, count: usize) -> Vec<u8> {
+        let mut bytes = vec![0; count];
+        self.0.read_exact(&mut bytes).unwrap();
+        bytes
+    }
+
+    /// Returns the event and the payload of the next message.
+    fn read(&mut self) -> (String, Value) {
+        let head = self.read_bytes(2);
+        assert_eq!(head[0], 0x81, "the server has closed the connection");
+        let length = match head[1] {
+            126 => self.read_bytes(2),
+            127 => self.read_bytes(8),
+            short => vec![short],
+        };
+        let text = self.read_bytes(length.into_iter().fold(0, |sum, byte| sum << 8 | usize::from(byte)));
+        let (_, _, _, event, payload): (Value, Value, Value, _, _) = serde_json::from_slice(&text).unwrap();
+        (event, payload)
+    }
+
+    fn read_until(&mut self, wanted: &str) -> Value {
+        std::iter::repeat_with(|| self.read()).find(|(event, _)| event == wanted).unwrap().1
+    }
+}
+
+#[test]
+fn joins_under_writes_of_channels_and_routes_lose_double_and_reorder_nothing() {
+    let ((running, handle), is_done) = (start(RoomOptions::new()), AtomicBool::new(false));
+    let runtime = Runtime::new().unwrap();
+    thread::scope(|scope| {
+        let is_running = || !is_done.load(Ordering::Relaxed);
+        for _ in 0..3 {
+            let mut writer = Client::connect(&running);
+            scope.spawn(move || {
+                writer.push("phx_join", json!({}));
+                while writer.read_until("phx_reply")["status"] == "ok" && is_running() {
+                    writer.push("count", json!({}));
+                }
+            });
+        }
+        scope.spawn(|| {
+            while !is_done.load(Ordering::Relaxed) {
+                runtime.block_on(wingbeat_rooms::call::<List>(&handle, "list:1", Edit::Count)).unwrap();
+            }
+        });
+        let join = |wait_ms: Option<u64>| {
+            for _ in 0..150 {
+                let mut client = Client::connect(&running);
+                client.push("phx_join", json!({ "wait_ms": wait_ms }));
+                let (event, reply) = client.read();
+                assert_eq!((&*event, &reply["status"]), ("phx_reply", &json!("ok")));
+                let count = reply["response"]["count"].as_u64().unwrap();
+                (1..=10).for_each(|later| assert_eq!(client.read_until("counted")["count"], count + later));
+            }
+        };
+        let joiners = [None, None, Some(1)].map(|wait_ms| scope.spawn(move || join(wait_ms)));
+        let results = joiners.map(thread::ScopedJoinHandle::join);
+        is_done.store(true, Ordering::Relaxed);
+        assert!(results.iter().all(Result::is_ok));
+    });
+}
+
+#[test]
+fn a_client_that_is_still_reading_a_large_snapshot_gets_the_next_change() {
+    let (running, handle) = start(RoomOptions::new().with_max_snapshot_bytes(32 << 20).with_timeout(60 * SECOND));
+    let runtime = Runtime::new().unwrap();
+    let call = |edit| runtime.block_on(wingbeat_rooms::call::<List>(&handle, "list:1", edit)).unwrap();
+    call(Edit::Fill { count: 2_000_000 });
+    let mut client = Client::connect(&running);
+    client.push("phx_join", json!({}));
+    // The reply has begun, and most of it cannot be written.
+    client.0.fill_buf().unwrap();
+    call(Edit::Add { n: 7 });
+    // The worker lists its clients after the broadcast.
+    assert_eq!(runtime.block_on(handle.list_sockets()).len(), 1);
+    assert_eq!(client.read().1["response"]["items"][1_999_999], 1_999_999);
+    assert_eq!(client.read(), ("added".into(), json!({ "n": 7 })));
+}
