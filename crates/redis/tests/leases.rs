@@ -1,5 +1,5 @@
-//! Tests the stored form of leases, their permissions, and a Redis that loses them. The suite for all adapters has their
-//! other rules.
+//! Tests the stored form of leases, their permissions, and a Redis that loses them. The suite for all adapters has
+//! their other rules.
 
 use std::collections::HashMap;
 use std::sync::Arc;
