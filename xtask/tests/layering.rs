@@ -293,7 +293,8 @@ fn assert_layers(folder: &str, layers: &[&[&str]]) {
 /// Files that import each other in a circle are hard to understand, because one must read all of them.
 #[test]
 fn circles_of_imports_are_small() {
-    for (folder, limit) in [("crates/channels", 8), ("crates/channels-client", 1), ("crates/transport", 5)] {
+    let limits = [("crates/channels", 8), ("crates/channels-client", 1), ("crates/rooms", 3), ("crates/transport", 5)];
+    for (folder, limit) in limits {
         let imports = imports(folder);
         let circle = imports.largest_circle();
         assert!(circle.len() <= limit, "{} files of {folder} import each other: {circle:?}", circle.len());

@@ -156,6 +156,9 @@ mod guide {
     struct Observing;
     #[doc = include_str!("../../../docs/guide/presence.md")]
     struct Presence;
+    #[cfg(all(feature = "rooms", feature = "testing"))]
+    #[doc = include_str!("../../../docs/guide/rooms.md")]
+    struct Rooms;
     #[cfg(feature = "supabase")]
     #[doc = include_str!("../../../docs/guide/supabase.md")]
     struct Supabase;
