@@ -74,17 +74,20 @@ pub fn note_broadcast(endpoint: &EndpointHandle, topic: &Topic, event: &str, pay
     endpoint.telemetry().note_broadcast(topic, event, payload);
 }
 
-/// Delivers a [checked](check) broadcast on this node, also to followers whose join has no reply yet.
-///
-/// # Errors
-/// A worker has not taken it.
+/// Delivers a [checked](check) broadcast on this node, also to followers whose join has no reply yet. Returns `false` if
+/// a worker has missed it, so that all followers of the topic must fail.
+#[must_use]
 pub fn deliver(
     endpoint: &EndpointHandle,
     topic: &Topic,
     (event, payload): (&str, Payload),
     except: Option<&Follower>,
-) -> Result<(), SendError> {
-    endpoint.pubsub().deliver_change(topic, event, payload, except)
+) -> bool {
+    let delivered = endpoint.pubsub().deliver_change(topic, event, payload, except);
+    if delivered == Err(SendError::Busy) {
+        tracing::warn!(%topic, "a worker's inbox has no room for a broadcast of a room; its members join again");
+    }
+    delivered.is_ok()
 }
 
 /// The status and the payload of a reply.

@@ -97,8 +97,7 @@ impl Audience {
             Some(Place::Here(follower)) => Some(follower),
             _ => None,
         };
-        if let Err(error) = hooks::deliver(&self.endpoint, &self.topic, (event, payload), except) {
-            tracing::warn!(topic = %self.topic, %error, "a worker has missed a broadcast of a room; its members join again");
+        if !hooks::deliver(&self.endpoint, &self.topic, (event, payload), except) {
             self.fail_members_here();
         }
     }

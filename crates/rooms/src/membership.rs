@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio::task::yield_now;
 use wingbeat_channels::hooks::{self, Follower};
 use wingbeat_channels::{Channel, Context, IntoPayload, Outcome, Payload, PayloadError, Refusal, Topic};
 use wingbeat_transport::timeout;
@@ -116,14 +117,20 @@ impl<R: Room> Membership<R> {
             Location::Elsewhere(remote) => return Box::pin(remote.call(self.stay.id, Payload::json(&call))).await,
         };
         let (sender, mut answer) = oneshot::channel();
-        slot.post_here(Request::Call(Some(self.stay.id), Call::Value(Box::new(call)), Caller::Here(sender)));
-        let answer = match answer.try_recv() {
-            Ok(answer) => Some(answer),
-            Err(oneshot::error::TryRecvError::Closed) => None,
-            Err(_) => Box::pin(timeout(slot.kind.options.timeout, answer)).await.ok().and_then(Result::ok),
-        };
-        outcome(answer)
+        let has_run =
+            slot.post_here(Request::Call(Some(self.stay.id), Call::Value(Box::new(call)), Caller::Here(sender)));
+        if has_run && let Ok(answer) = answer.try_recv() {
+            return outcome(Some(answer));
+        }
+        Box::pin(wait(slot.kind.options.timeout, async { answer.await.ok() })).await
     }
+}
+
+/// Waits for an answer from another thread, whose broadcasts may still be in the inbox of this worker. So this always
+/// makes the callback a task, even if the answer is there at once: the reply of a task goes through the inbox, too.
+async fn wait(limit: Duration, answer: impl Future<Output = Option<Answer>>) -> Outcome {
+    let (answer, ()) = tokio::join!(timeout(limit, answer), yield_now());
+    outcome(answer.ok().flatten())
 }
 
 impl Remote {
@@ -134,7 +141,7 @@ impl Remote {
             (_, Err(error)) => panic!("a call cannot be sent to another node: {error}"),
         };
         let call = cluster.guest.call((self.session, self.node.next_id()), &self.topic, Some(member), &call);
-        outcome(timeout(self.timeout, call).await.ok().flatten())
+        wait(self.timeout, call).await
     }
 }
 

@@ -59,11 +59,9 @@ impl Slot {
     }
 
     /// As [`post`](Self::post), but an idle room runs at once, until its callback has to wait. For channels, which are on
-    /// a worker already.
-    pub(crate) fn post_here(&self, request: Request) {
-        if let Some((runner, work)) = self.offer(request) {
-            runner.start_here(work);
-        }
+    /// a worker already. Returns whether the room was idle.
+    pub(crate) fn post_here(&self, request: Request) -> bool {
+        self.offer(request).map(|(runner, work)| runner.start_here(work)).is_some()
     }
 
     /// Returns the runner if it is idle. Otherwise the request waits, or is refused. A leave always has room, because

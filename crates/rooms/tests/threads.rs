@@ -80,8 +80,16 @@ fn joins_under_writes_of_channels_and_routes_lose_double_and_reorder_nothing() {
             let mut writer = Client::connect(&running);
             scope.spawn(move || {
                 writer.push("phx_join", json!({}));
-                while writer.read_until("phx_reply")["status"] == "ok" && is_running() {
-                    writer.push("count", json!({}));
+                let mut count = 0;
+                while is_running() {
+                    let (event, payload) = writer.read();
+                    if event == "counted" {
+                        count = payload["count"].as_u64().unwrap();
+                    } else if event == "phx_reply" {
+                        let counted = payload["response"]["counted"].as_u64().unwrap_or_default();
+                        assert!(payload["status"] == "ok" && counted <= count, "{payload} came after {count}");
+                        writer.push("count", json!({}));
+                    }
                 }
             });
         }

@@ -186,8 +186,7 @@ impl Guest {
 
     fn deliver(&self, state: &mut State, topic: &Topic, message: (&str, Payload), except: Option<u64>) {
         let except = except.and_then(|id| state.mirrors.get(topic)?.members.get(&id));
-        if let Err(error) = hooks::deliver(&self.endpoint, topic, message, except) {
-            tracing::warn!(%topic, %error, "a worker has missed a broadcast of a room; its members join again");
+        if !hooks::deliver(&self.endpoint, topic, message, except) {
             state.end_mirror(topic, |_| true);
         }
     }

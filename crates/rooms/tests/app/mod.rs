@@ -134,7 +134,7 @@ impl Room for List {
             Edit::Count => {
                 self.count += 1;
                 cx.broadcast("counted", json!({ "count": self.count }));
-                return Outcome::ok(json!({}));
+                return Outcome::ok(json!({ "counted": self.count }));
             }
             Edit::Refuse => return Outcome::reason("no"),
             Edit::Stop { is_error: true } => return Outcome::stop(Reason::Other("bad".into())),
