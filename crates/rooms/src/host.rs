@@ -50,7 +50,7 @@ impl Host<'_> {
             (Message::Join { id, topic, socket_id }, Some(session), Some(meta)) => {
                 self.handle_join(
                     session,
-                    &Topic::from(&*topic),
+                    Topic::from(&*topic),
                     Member { id, socket_id: socket_id.map(Into::into), meta },
                 );
             }
@@ -66,27 +66,32 @@ impl Host<'_> {
         }
     }
 
-    fn handle_join(&mut self, session: SessionId, topic: &Topic, member: Member) {
-        self.members.entry(session).or_default().insert(member.id, topic.clone());
-        let caller = self.caller(session, member.id);
-        self.open(topic, Request::Join(Arc::new(Attendee { member, place: Place::Guest(session) }), caller));
+    fn handle_join(&mut self, session: SessionId, topic: Topic, member: Member) {
+        let (id, attendee) = (member.id, Arc::new(Attendee { member, place: Place::Guest(session) }));
+        if self.open(&topic, Request::Join(attendee, self.caller(session, id))) {
+            self.members.entry(session).or_default().insert(id, topic);
+        }
     }
 
     fn handle_call(&self, (session, id): (SessionId, u64), topic: &str, member: Option<u64>, call: Payload) {
         let request = Request::Call(member, Call::Json(call), self.caller(session, id));
-        match member.map(|_| self.node.find(topic)) {
-            None => self.open(&topic.into(), request),
-            Some(Some(slot)) => slot.post(request),
-            Some(None) => request.miss(None),
+        if member.is_none() {
+            self.open(&topic.into(), request);
+        } else if let Some(slot) = self.node.find(topic) {
+            slot.post(request);
+        } else {
+            request.miss(None);
         }
     }
 
-    /// Loads the room if it is not here: the broker has named this node, perhaps because a release was lost.
-    fn open(&self, topic: &Topic, request: Request) {
-        match self.node.kind(topic) {
-            Some(kind) if !self.node.is_draining() => drop(self.node.post(topic, &kind, request)),
-            _ => request.miss(None),
-        }
+    /// Loads the room if it is not here: the broker has named this node, perhaps because a release was lost. Returns
+    /// whether the room has taken the request.
+    fn open(&self, topic: &Topic, request: Request) -> bool {
+        let Some(kind) = self.node.kind(topic).filter(|_| !self.node.is_draining()) else {
+            request.miss(None);
+            return false;
+        };
+        self.node.post(topic, &kind, request).is_some()
     }
 
     fn caller(&self, session: SessionId, id: u64) -> Caller {

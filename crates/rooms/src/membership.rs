@@ -46,7 +46,7 @@ pub async fn enter<R: Room>(
     };
     let search = Search::new::<R>(cx.endpoint(), cx.topic().clone())?;
     let entered = timeout(search.kind.options.timeout, join(search, member, &follower)).await;
-    let (stay, snapshot) = entered.map_err(|_| Refused::Unavailable)??;
+    let (snapshot, stay) = entered.map_err(|_| Refused::Unavailable)??;
     Ok((Membership { stay, _follower: follower, room: PhantomData }, snapshot))
 }
 
@@ -56,23 +56,23 @@ fn follower<C: Channel>(cx: &Context<C>) -> Follower {
 }
 
 /// Each attempt is another member, which leaves if the attempt fails or is dropped.
-async fn join(mut search: Search, mut member: Member, follower: &Follower) -> Result<(Stay, Payload), Refusal> {
+async fn join(mut search: Search, mut member: Member, follower: &Follower) -> Result<(Payload, Stay), Refusal> {
     loop {
         let id = search.node.next_id();
         member.id = id;
         let (stay, answer) = if let Some((cluster, session)) = search.guest() {
             let (node, topic, timeout) = (search.node.clone(), search.topic.clone(), search.kind.options.timeout);
             let stay = Stay { id, room: Location::Elsewhere(Box::new(Remote { node, session, topic, timeout })) };
-            (stay, cluster.guest.join(session, &search.topic, &member, follower.clone()).await)
+            (Some(stay), cluster.guest.join(session, &search.topic, &member, follower.clone()).await)
         } else {
             let (sender, answer) = oneshot::channel();
             let attendee = Arc::new(Attendee { member: member.clone(), place: Place::Here(follower.clone()) });
             let slot = search.node.post(&search.topic, &search.kind, Request::Join(attendee, Caller::Here(sender)));
-            let stay = Stay { id, room: Location::Here(slot) };
+            let stay = slot.map(|slot| Stay { id, room: Location::Here(slot) });
             (stay, answer.await.map_err(|_| Refused::Unavailable)?)
         };
         match answer {
-            Answer::Outcome(outcome) => return Ok((stay, into_result(outcome)?)),
+            Answer::Outcome(outcome) => return Ok((into_result(outcome)?, stay.ok_or(Refused::Unavailable)?)),
             Answer::Miss { owner, .. } => {
                 drop(stay);
                 search.note_miss(owner).await;
@@ -156,7 +156,7 @@ fn outcome(answer: Option<Answer>) -> Outcome {
 impl Drop for Stay {
     fn drop(&mut self) {
         match &self.room {
-            Location::Here(slot) => slot.post(Request::Leave(self.id)),
+            Location::Here(slot) => drop(slot.post(Request::Leave(self.id))),
             Location::Elsewhere(remote) => {
                 if let Some(cluster) = remote.node.cluster.get() {
                     cluster.guest.leave(remote.session, &remote.topic, self.id);

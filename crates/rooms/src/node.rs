@@ -73,21 +73,21 @@ impl Node {
         lock(&self.rooms).get(topic).cloned()
     }
 
-    /// Hands a request to the room of `topic`. If there is none here, a new one claims the topic and is loaded.
-    pub(crate) fn post(self: &Arc<Self>, topic: &Topic, kind: &Arc<Kind>, request: Request) -> Arc<Slot> {
+    /// Hands a request to the room of `topic`. If there is none here, a new one claims the topic and is loaded. Returns
+    /// the room, unless it has refused the request at once.
+    pub(crate) fn post(self: &Arc<Self>, topic: &Topic, kind: &Arc<Kind>, request: Request) -> Option<Arc<Slot>> {
         let workers = self.endpoint.workers().expect("requests come only after the start");
         let mut rooms = lock(&self.rooms);
         if let Some(slot) = rooms.get(topic).cloned() {
             drop(rooms);
-            slot.post(request);
-            return slot;
+            return slot.post(request).then_some(slot);
         }
         let worker = workers.ids().nth(rooms.len() % workers.len()).expect("there is at least one worker");
         let slot = Arc::new(Slot::new(topic.clone(), kind.clone(), worker));
         rooms.insert(topic.clone(), slot.clone());
         drop(rooms);
         Runner::new(self.clone(), slot.clone(), workers.task_guard(worker)).start_on_worker(Work::Request(request));
-        slot
+        Some(slot)
     }
 
     pub(crate) fn remove(&self, slot: &Arc<Slot>) {

@@ -37,6 +37,13 @@ struct State {
     has_ended: bool,
 }
 
+#[derive(PartialEq, Eq)]
+enum Offered {
+    Started,
+    Queued,
+    Refused,
+}
+
 /// The next thing that a runner does.
 pub(crate) enum Work {
     /// Looks at the deadlines, the lease and the drain.
@@ -51,31 +58,30 @@ impl Slot {
         Self { topic, kind, worker, generation, is_superseded, state }
     }
 
-    /// Hands a request to the room. If the room is idle, it runs on its worker.
-    pub(crate) fn post(&self, request: Request) {
-        if let Some((runner, work)) = self.offer(request) {
-            runner.start_on_worker(work);
-        }
+    /// Hands a request to the room. If the room is idle, it runs on its worker. Returns `false` if the request is refused.
+    pub(crate) fn post(&self, request: Request) -> bool {
+        self.offer(request, Runner::start_on_worker) != Offered::Refused
     }
 
     /// As [`post`](Self::post), but an idle room runs at once, until its callback has to wait. For channels, which are on
     /// a worker already. Returns whether the room was idle.
     pub(crate) fn post_here(&self, request: Request) -> bool {
-        self.offer(request).map(|(runner, work)| runner.start_here(work)).is_some()
+        self.offer(request, Runner::start_here) == Offered::Started
     }
 
-    /// Returns the runner if it is idle. Otherwise the request waits, or is refused. A leave always has room, because
-    /// there is only one for each join.
-    fn offer(&self, request: Request) -> Option<(Box<Runner>, Work)> {
+    /// A leave has room even in a full queue: only a join that was taken has one.
+    fn offer(&self, request: Request, start: impl FnOnce(Box<Runner>, Work)) -> Offered {
         let mut state = lock(&self.state);
         if let Some(runner) = state.idle.take() {
-            return Some((runner, Work::Request(request)));
+            drop(state);
+            start(runner, Work::Request(request));
+            return Offered::Started;
         }
         let has_room = state.queue.len() < self.kind.options.max_waiting_calls || matches!(request, Request::Leave(_));
         let has_ended = state.has_ended;
         if has_room && !has_ended {
             state.queue.push_back(request);
-            return None;
+            return Offered::Queued;
         }
         drop(state);
         if has_ended {
@@ -83,7 +89,7 @@ impl Slot {
         } else {
             request.refuse(Refused::Busy);
         }
-        None
+        Offered::Refused
     }
 
     /// Makes the room look at its deadlines, before any request that waits.

@@ -3,8 +3,9 @@
 use serde_json::json;
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
-use wingbeat_channels::testing::{assert_push, assert_reply, refute_push};
-use wingbeat_rooms::RoomOptions;
+use wingbeat_channels::testing::{TestEndpoint, assert_push, assert_reply, refute_push};
+use wingbeat_channels::{Config, Endpoint};
+use wingbeat_rooms::{RoomOptions, WithRoom};
 
 use crate::app::*;
 
@@ -87,6 +88,40 @@ fn a_join_whose_room_ends_before_the_reply_ends_after_it() {
         let (_, channel) = joined.unwrap();
         assert_push!(channel, "phx_error");
         refute_push!(channel, "added");
+    });
+}
+
+#[test]
+fn members_that_miss_a_broadcast_because_their_worker_is_behind_end_before_the_next_one() {
+    run(async {
+        let mut config = Config::new();
+        config.transport.max_inbox_commands = 8;
+        let endpoint = Endpoint::new(config).with_state(Store::default()).socket::<User>("/socket");
+        let node = Node(TestEndpoint::start(endpoint.with_room::<List>("list:*", RoomOptions::new().with_tick(MS))));
+        let (_, channel) = node.join().await;
+        // The room ticks, but the worker does not run.
+        sleep(50 * MS).await;
+        assert_push!(channel, "phx_error");
+        for length in 1..=8 {
+            assert_push!(channel, "tick", { "length": length });
+        }
+        refute_push!(channel, "tick");
+    });
+}
+
+#[test]
+fn a_member_that_was_kicked_gets_no_push_while_its_call_waits() {
+    here_and_elsewhere(RoomOptions::new(), async |node, _| {
+        let (snapshot, channel) = node.join().await;
+        let member = snapshot["you"].as_u64().unwrap();
+        let kick = async {
+            channel.push("add", json!({ "n": 2 }));
+            sleep(10 * MS).await;
+            node.0.handle().kick("users:7", "list:1").unwrap();
+        };
+        let _ = tokio::join!(biased; node.call(Edit::Slow { n: 1, ms: 100 }), node.call(Edit::Whisper { to: member }), kick);
+        assert_push!(channel, "phx_close");
+        refute_push!(channel, "said");
     });
 }
 

@@ -6,6 +6,7 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use wingbeat_phoenix::{Payload, Topic};
@@ -35,6 +36,8 @@ struct Inner {
     topic: Topic,
     id: MemberId,
     stage: Mutex<Stage>,
+    /// The job that ends the channel was sent. It passes a full inbox, so there must be only one.
+    is_failing: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -52,12 +55,8 @@ pub(crate) struct Joiners(RefCell<HashMap<Topic, HashMap<MemberId, Weak<Inner>>>
 
 impl Follower {
     pub(crate) fn new(pubsub: &PubSub, topic: Topic, id: MemberId) -> Self {
-        Self(Arc::new(Inner {
-            local: pubsub.local.clone(),
-            topic,
-            id,
-            stage: Mutex::new(Stage::Joining(Vec::new(), 0)),
-        }))
+        let (stage, is_failing) = (Mutex::new(Stage::Joining(Vec::new(), 0)), AtomicBool::new(false));
+        Self(Arc::new(Inner { local: pubsub.local.clone(), topic, id, stage, is_failing }))
     }
 
     /// Marks the place of the snapshot, then calls `begun`. Only after that may `join` return. If the worker's inbox is
@@ -81,6 +80,9 @@ impl Follower {
 
     /// Stops all broadcasts to the client, and ends its channel with `phx_error`, so that it joins again.
     pub fn fail(&self) {
+        if self.0.is_failing.swap(true, Ordering::Relaxed) {
+            return;
+        }
         let this = self.0.clone();
         let fail = move |turn: &mut Turn| this.fail(turn);
         // Only another thread finds the inbox full, and its jobs are always in order.
