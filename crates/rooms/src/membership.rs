@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio::task::yield_now;
 use wingbeat_channels::hooks::{self, Follower};
 use wingbeat_channels::{Channel, Context, IntoPayload, Outcome, Payload, PayloadError, Refusal, Topic};
 use wingbeat_transport::timeout;
@@ -45,7 +46,7 @@ pub async fn enter<R: Room>(
     };
     let search = Search::new::<R>(cx.endpoint(), cx.topic().clone())?;
     let entered = timeout(search.kind.options.timeout, join(search, member, &follower)).await;
-    let (stay, snapshot) = entered.map_err(|_| Refused::Unavailable)??;
+    let (snapshot, stay) = entered.map_err(|_| Refused::Unavailable)??;
     Ok((Membership { stay, _follower: follower, room: PhantomData }, snapshot))
 }
 
@@ -55,23 +56,23 @@ fn follower<C: Channel>(cx: &Context<C>) -> Follower {
 }
 
 /// Each attempt is another member, which leaves if the attempt fails or is dropped.
-async fn join(mut search: Search, mut member: Member, follower: &Follower) -> Result<(Stay, Payload), Refusal> {
+async fn join(mut search: Search, mut member: Member, follower: &Follower) -> Result<(Payload, Stay), Refusal> {
     loop {
         let id = search.node.next_id();
         member.id = id;
         let (stay, answer) = if let Some((cluster, session)) = search.guest() {
             let (node, topic, timeout) = (search.node.clone(), search.topic.clone(), search.kind.options.timeout);
             let stay = Stay { id, room: Location::Elsewhere(Box::new(Remote { node, session, topic, timeout })) };
-            (stay, cluster.guest.join(session, &search.topic, &member, follower.clone()).await)
+            (Some(stay), cluster.guest.join(session, &search.topic, &member, follower.clone()).await)
         } else {
             let (sender, answer) = oneshot::channel();
             let attendee = Arc::new(Attendee { member: member.clone(), place: Place::Here(follower.clone()) });
             let slot = search.node.post(&search.topic, &search.kind, Request::Join(attendee, Caller::Here(sender)));
-            let stay = Stay { id, room: Location::Here(slot) };
+            let stay = slot.map(|slot| Stay { id, room: Location::Here(slot) });
             (stay, answer.await.map_err(|_| Refused::Unavailable)?)
         };
         match answer {
-            Answer::Outcome(outcome) => return Ok((stay, into_result(outcome)?)),
+            Answer::Outcome(outcome) => return Ok((into_result(outcome)?, stay.ok_or(Refused::Unavailable)?)),
             Answer::Miss { owner, .. } => {
                 drop(stay);
                 search.note_miss(owner).await;
@@ -116,14 +117,20 @@ impl<R: Room> Membership<R> {
             Location::Elsewhere(remote) => return Box::pin(remote.call(self.stay.id, Payload::json(&call))).await,
         };
         let (sender, mut answer) = oneshot::channel();
-        slot.post_here(Request::Call(Some(self.stay.id), Call::Value(Box::new(call)), Caller::Here(sender)));
-        let answer = match answer.try_recv() {
-            Ok(answer) => Some(answer),
-            Err(oneshot::error::TryRecvError::Closed) => None,
-            Err(_) => Box::pin(timeout(slot.kind.options.timeout, answer)).await.ok().and_then(Result::ok),
-        };
-        outcome(answer)
+        let has_run =
+            slot.post_here(Request::Call(Some(self.stay.id), Call::Value(Box::new(call)), Caller::Here(sender)));
+        if has_run && let Ok(answer) = answer.try_recv() {
+            return outcome(Some(answer));
+        }
+        Box::pin(wait(slot.kind.options.timeout, async { answer.await.ok() })).await
     }
+}
+
+/// Waits for an answer from another thread, whose broadcasts may still be in the inbox of this worker. So this always
+/// makes the callback a task, even if the answer is there at once: the reply of a task goes through the inbox, too.
+async fn wait(limit: Duration, answer: impl Future<Output = Option<Answer>>) -> Outcome {
+    let (answer, ()) = tokio::join!(timeout(limit, answer), yield_now());
+    outcome(answer.ok().flatten())
 }
 
 impl Remote {
@@ -134,7 +141,7 @@ impl Remote {
             (_, Err(error)) => panic!("a call cannot be sent to another node: {error}"),
         };
         let call = cluster.guest.call((self.session, self.node.next_id()), &self.topic, Some(member), &call);
-        outcome(timeout(self.timeout, call).await.ok().flatten())
+        wait(self.timeout, call).await
     }
 }
 
@@ -149,7 +156,7 @@ fn outcome(answer: Option<Answer>) -> Outcome {
 impl Drop for Stay {
     fn drop(&mut self) {
         match &self.room {
-            Location::Here(slot) => slot.post(Request::Leave(self.id)),
+            Location::Here(slot) => drop(slot.post(Request::Leave(self.id))),
             Location::Elsewhere(remote) => {
                 if let Some(cluster) = remote.node.cluster.get() {
                     cluster.guest.leave(remote.session, &remote.topic, self.id);
