@@ -24,7 +24,7 @@ pub(crate) enum Suite {
     },
     /// Tests our server with npm's phoenix, 1.7 and the latest, a Python client, and our own clients.
     Phoenix,
-    /// Tests several nodes on NATS and Redis: a rolling deploy under load, and killed nodes.
+    /// Tests several nodes on NATS and Redis: a rolling deploy under load, killed nodes, and rooms.
     Nodes,
     /// Tests our Supabase server with npm's realtime-js, the latest and one from two years ago.
     Supabase,

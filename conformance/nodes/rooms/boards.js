@@ -83,9 +83,14 @@ export class Boards {
     return boards;
   }
 
-  /** Adds a member on this node. @param {Ledger} ledger @param {Node} node */
+  /**
+   * Adds a member on this node. It reconnects to the newest node, as behind a balancer that chooses the fewest
+   * connections. So the writers of a board stay on different nodes during a deploy.
+   * @param {Ledger} ledger
+   * @param {Node} node
+   */
   join(ledger, node) {
-    const socket = connect(node.address, () => pick(this.cluster.nodes).address);
+    const socket = connect(node.address, () => (this.cluster.nodes.at(-1) ?? node).address);
     this.#sockets.push(socket);
     return new Member(socket, ledger);
   }

@@ -48,7 +48,11 @@ export class Ledger {
     this.#faults.push(fault);
   }
 
-  /** The owner has stopped between these times, so its unsaved changes may be lost. @param {number} from @param {number} until */
+  /**
+   * The owner has stopped between these times, so its unsaved changes may be lost.
+   * @param {number} from
+   * @param {number} until
+   */
   noteCrash(from, until) {
     this.#unsaved = { from: from - SAVED_WITHIN, until };
   }
