@@ -19,8 +19,11 @@ import { connect, Member } from "./member.js";
 /** @typedef {import("../cluster.js").Node} Node */
 /** @typedef {{ ledger: Ledger, owner: Node, writers: Member[], quiet: Member }} Board */
 
-/** The time between two calls of a board, in milliseconds. */
-const INTERVAL = 250;
+/** The calls per second of one board, and of all. With more, two cores have no time left for a wave of rejoins. */
+const MAX_RATE = { each: 4, all: 600 };
+
+/** The time between two checks of a condition, in milliseconds. */
+const POLL_INTERVAL = 50;
 
 /** The timeout of each wait, in milliseconds: a lease, the longest delay of a rejoin, and a reserve. */
 const PATIENCE = 45_000;
@@ -105,7 +108,7 @@ export class Boards {
     for (const board of this.all) {
       while (!(await isTrue(board))) {
         assert.ok(performance.now() < deadline, `expected ${expected} in ${board.ledger.topic} within ${PATIENCE} ms`);
-        await pause(50);
+        await pause(POLL_INTERVAL);
       }
     }
   }
@@ -171,11 +174,12 @@ export class Boards {
 
   /** The writers that are joined take turns. They do not wait for replies. @param {Board} board */
   async #write({ writers }) {
-    await pause(Math.random() * INTERVAL);
+    const interval = 1_000 / Math.min(MAX_RATE.each, MAX_RATE.all / this.all.length);
+    await pause(Math.random() * interval);
     for (let turn = 0; this.#isWriting; turn += 1) {
       const joined = writers.filter(({ isJoined }) => isJoined);
       if (joined.length > 0) pick(joined, turn).add();
-      await pause(INTERVAL);
+      await pause(joined.length > 0 ? interval : POLL_INTERVAL);
     }
   }
 }

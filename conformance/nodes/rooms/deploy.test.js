@@ -14,7 +14,7 @@ const REPLACEMENTS = 6;
 const MAX_PAUSE = 2_000;
 
 for (const { name, skip } of ENGINES) {
-  test(`a rolling deploy on ${name} loses no change, and pauses no room for long`, { skip, timeout: 300_000 }, async (t) => {
+  test(`a rolling deploy on ${name} loses no change and pauses rooms briefly`, { skip, timeout: 300_000 }, async (t) => {
     const boards = await Boards.start(t, name, { count });
     const { cluster } = boards;
     for (let replaced = 0; replaced < REPLACEMENTS; replaced += 1) {

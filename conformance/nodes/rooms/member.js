@@ -76,7 +76,7 @@ export class Member {
         .push("add", { n: call.n }, CALL_TIMEOUT)
         .receive("ok", (/** @type {{ length: number }} */ { length }) => {
           this.ledger.confirm(call, length);
-          if (this.items[length - 1] !== call.n) this.ledger.report(`the reply to ${call.n} came without its broadcast`);
+          if (this.items[length - 1] !== call.n) this.ledger.report(`the reply to ${call.n} overtook its broadcast`);
           resolve(undefined);
         })
         .receive("error", (/** @type {{ reason: string }} */ { reason }) => {

@@ -1,7 +1,7 @@
 //! The file of a board, in a folder that all nodes share: `FOLDER/SHA-256 OF THE TOPIC/GENERATION/items.json`.
 //!
-//! A load renames the innermost folder to its own generation. The path of each earlier owner is then gone, so its writes
-//! fail, also one that has begun. A lock between processes would not do: a stopped process would keep it for ever.
+//! A load renames the innermost folder to its own generation. The path of each earlier owner is then gone, so its
+//! writes fail, also one that has begun. A lock between processes would not do: a stopped one would keep it for ever.
 //!
 //! All functions block. They do not sync, so a board survives the end of a process but not of the machine.
 

@@ -1,8 +1,8 @@
 //! The reference app: the Phoenix app from which the transcripts were recorded, rebuilt with Wingbeat.
 //!
 //! The transcripts compare its answers with the recorded ones. So its paths, timeouts and answers must stay those of
-//! the recorded app. Topics with history, boards, `presence:lobby`, `/echo` and `/bearer_socket` are additions for other
-//! tests.
+//! the recorded app. Topics with history, boards, `presence:lobby`, `/echo` and `/bearer_socket` are additions for
+//! other tests.
 
 mod admin;
 mod board;
