@@ -64,6 +64,10 @@ impl Follower {
     pub fn begin(&self, begun: impl FnOnce() + Send + 'static) {
         let this = self.0.clone();
         let _ = self.0.run_in_order(move |turn| {
+            // An earlier attempt of the join may have begun, too.
+            if let stage @ Stage::Joining(..) = &mut *lock(&this.stage) {
+                *stage = Stage::Joining(Vec::new(), 0);
+            }
             let joiners = turn.local::<Joiners>();
             joiners.0.borrow_mut().entry(this.topic.clone()).or_default().insert(this.id, Arc::downgrade(&this));
             begun();
