@@ -16,7 +16,11 @@ use crate::request::{Attendee, Caller, Place};
 pub(crate) struct Audience {
     pub(crate) endpoint: EndpointHandle,
     pub(crate) topic: Topic,
+    /// The generation of the load, by which other nodes know the room.
     pub(crate) generation: u64,
+    /// Added to the generation for the store, because a failed save may still land after the next one. Generations are
+    /// times in microseconds, so that of the next load is greater all the same.
+    pub(crate) failed_saves: u64,
     /// In a cluster: the lease under which this node owns the room, and the way to other nodes.
     pub(crate) cluster: Option<(Arc<Lease>, Arc<Wire>)>,
     /// The current callback has changed nothing that must be saved.
@@ -31,7 +35,17 @@ pub(crate) struct Audience {
 impl Audience {
     pub(crate) fn new(endpoint: EndpointHandle, topic: Topic) -> Self {
         let (attendees, guests) = Default::default();
-        Self { endpoint, topic, generation: 0, cluster: None, skips_save: false, is_silent: false, attendees, guests }
+        Self {
+            endpoint,
+            topic,
+            generation: 0,
+            failed_saves: 0,
+            cluster: None,
+            skips_save: false,
+            is_silent: false,
+            attendees,
+            guests,
+        }
     }
 
     /// Whether the room may still answer and broadcast.

@@ -29,12 +29,13 @@ impl<R: Room> RoomContext<R> {
         &self.audience.endpoint
     }
 
-    /// A number that is greater at each load of this topic, on any node. It is below 2^53.
+    /// A number that is greater at each load of this topic, on any node, and after each failed save. It is below 2^53.
     ///
-    /// A node that has lost the room may still have a save on its way. To stop it, store the generation with the room,
-    /// in [`load`](Room::load) and in [`save`](Room::save), and write only if the stored one is not greater.
+    /// A save that has timed out, or one of a node that has lost the room, may still be on its way. To stop it, store the
+    /// generation with the room, in [`load`](Room::load) and in [`save`](Room::save), and write only if the stored one is
+    /// not greater.
     pub fn generation(&self) -> u64 {
-        self.audience.generation
+        self.audience.generation + self.audience.failed_saves
     }
 
     /// The members on all nodes, in no particular order.

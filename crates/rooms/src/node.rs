@@ -30,14 +30,12 @@ pub(crate) struct Node {
     /// The last id of a member or a call. It starts at a random number, so that nodes do not share ids.
     id: AtomicU64,
     /// The last generation, if there is no cluster.
-    generation: AtomicU64,
+    generation: Mutex<u64>,
 }
 
 impl Node {
     pub(crate) fn new(endpoint: EndpointHandle) -> Self {
-        let (kinds, cluster, rooms, is_draining) = Default::default();
-        // The time in microseconds, so that the generations of the next process are greater.
-        let generation = (SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64).into();
+        let (kinds, cluster, rooms, is_draining, generation) = Default::default();
         Self { endpoint, kinds, cluster, rooms, is_draining, id: random_id().into(), generation }
     }
 
@@ -65,8 +63,11 @@ impl Node {
         self.id.fetch_add(1, Ordering::Relaxed) + 1
     }
 
+    /// The time in microseconds, as a broker gives it, so that the generations of the next process are greater.
     pub(crate) fn next_generation(&self) -> u64 {
-        self.generation.fetch_add(1, Ordering::Relaxed) + 1
+        let (mut last, now) = (lock(&self.generation), SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
+        *last = (now.as_micros() as u64).max(*last + 1);
+        *last
     }
 
     pub(crate) fn find(&self, topic: &str) -> Option<Arc<Slot>> {

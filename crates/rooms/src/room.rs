@@ -77,7 +77,7 @@ pub trait Room: Sized + Send + 'static {
     }
 
     /// Stores the room, within 30 s; joins and calls wait meanwhile. If it fails or panics, the server logs the error,
-    /// keeps the room in memory, and tries again. In a cluster, write only if the store has no greater
+    /// keeps the room in memory, and tries again. Write only if the store has no greater
     /// [generation](RoomContext::generation). Default: stores nothing.
     fn save(&mut self, cx: &mut RoomContext<Self>) -> impl Future<Output = Result<(), RoomError>> + Send {
         let _ = cx;

@@ -225,7 +225,7 @@ fn a_save_that_outlasts_the_lease_is_cancelled() {
         owner.call(Edit::Add { n: 1 }).await.unwrap();
         link.cut(true);
         sleep(60 * SECOND).await;
-        assert_eq!((store.list(), store.get().saves), (None, 1));
+        assert_eq!((store.list(), store.get().saves.len()), (None, 1));
     });
 }
 

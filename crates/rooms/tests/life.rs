@@ -35,7 +35,7 @@ fn a_room_is_saved_once_some_time_after_its_first_change() {
         sleep(20 * MS).await;
         assert_eq!(store.list(), Some(vec![0, 1, 2]));
         sleep(100 * SECOND).await;
-        assert_eq!(store.get().saves, 1);
+        assert_eq!(store.get().saves.len(), 1);
     });
 }
 
@@ -51,7 +51,7 @@ fn replies_can_wait_for_a_save_which_they_share() {
         assert_reply!(channel, first, "ok");
         assert_eq!((second.is_ok(), third.is_ok(), store.list()), (true, true, Some(vec![1, 2, 3])));
         node.call(Edit::Members).await.unwrap();
-        assert_eq!(store.get().saves, 2);
+        assert_eq!(store.get().saves.len(), 2);
 
         store.get().is_broken = true;
         assert_eq!(node.call(Edit::Add { n: 4 }).await, Err("not saved".into()));
@@ -68,10 +68,13 @@ fn a_room_whose_saves_fail_stays_in_memory_and_serves() {
         store.get().is_broken = true;
         sleep(600 * SECOND).await;
         assert_eq!(node.call(Edit::Add { n: 2 }).await, Ok(json!({ "length": 2 })));
-        assert!((70..90).contains(&store.get().saves));
+        assert!((70..90).contains(&store.get().saves.len()));
         store.get().is_broken = false;
         sleep(31 * SECOND).await;
         assert_eq!((store.list(), store.get().drops), (Some(vec![1, 2]), 1));
+        node.call(Edit::Members).await.unwrap();
+        let stored = store.get();
+        assert!(stored.saves.iter().chain(&stored.loads[1..]).is_sorted_by(|earlier, later| earlier < later));
     });
 }
 
@@ -98,7 +101,7 @@ fn a_join_during_the_last_save_waits_for_it() {
         node.call(Edit::Add { n: 1 }).await.unwrap();
         store.get().delay = 2 * SECOND;
         sleep(31 * SECOND).await;
-        assert_eq!((store.list(), store.get().saves), (None, 1));
+        assert_eq!((store.list(), store.get().saves.len()), (None, 1));
         let (snapshot, _channel) = node.join().await;
         assert_eq!((&snapshot["items"], store.list()), (&json!([1]), Some(vec![1])));
         assert_eq!(store.get().loads.len(), 1);

@@ -104,7 +104,9 @@ impl Runner {
             return Err(End::Lost);
         }
         let saved = callback::run_store(self.tenure.as_ref(), self.instance.save()).await?;
-        self.instance.audience().skips_save = false;
+        let audience = self.instance.audience();
+        audience.skips_save = false;
+        audience.failed_saves += u64::from(saved.is_err());
         let serves = self.serves();
         for (caller, outcome) in std::mem::take(&mut self.unsaved) {
             match &saved {

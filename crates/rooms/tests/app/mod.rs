@@ -22,10 +22,10 @@ pub(crate) struct Store(Arc<Mutex<Stored>>);
 #[derive(Default)]
 pub(crate) struct Stored {
     pub(crate) lists: HashMap<String, Vec<u64>>,
-    /// The generation of each load.
+    /// The generation of each load, and of each save that has begun.
     pub(crate) loads: Vec<u64>,
-    /// The number of saves that have begun, and of rooms that were dropped.
-    pub(crate) saves: usize,
+    pub(crate) saves: Vec<u64>,
+    /// The number of rooms that were dropped.
     pub(crate) drops: usize,
     /// How long a load and a save take.
     pub(crate) delay: Duration,
@@ -164,7 +164,7 @@ impl Room for List {
     }
 
     async fn save(&mut self, cx: &mut RoomContext<Self>) -> Result<(), RoomError> {
-        self.store.get().saves += 1;
+        self.store.get().saves.push(cx.generation());
         self.store.wait().await?;
         self.store.get().lists.insert(cx.topic().to_string(), self.items.clone());
         Ok(())
