@@ -10,6 +10,7 @@ use crate::cluster::lease::Lease;
 use crate::cluster::message::Message;
 use crate::cluster::wire::{SessionId, Wire};
 use crate::member::Member;
+use crate::refused::Refused;
 use crate::request::{Attendee, Caller, Place};
 
 /// The part of a room's context that does not depend on its type.
@@ -69,7 +70,8 @@ impl Audience {
     /// Adds a member. Its snapshot goes the same way as broadcasts, so it is between the earlier and the later ones.
     pub(crate) fn add(&mut self, attendee: Arc<Attendee>, snapshot: Payload, caller: Caller) {
         match (&attendee.place, caller) {
-            (Place::Here(follower), caller) => follower.begin(move || caller.answer(Outcome::ok(snapshot))),
+            (Place::Here(follower), caller) if follower.begin() => caller.answer(Outcome::ok(snapshot)),
+            (Place::Here(_), caller) => caller.answer(Refused::Busy),
             (Place::Guest(session), _) => {
                 *self.guests.entry(*session).or_default() += 1;
                 self.send(

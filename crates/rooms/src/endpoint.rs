@@ -47,16 +47,20 @@ impl Extension for Node {
 
     fn start(self: Arc<Self>, workers: &Workers) {
         metrics::describe();
-        let worker = workers.ids().next().expect("there is at least one worker");
-        let guard = workers.task_guard(worker);
-        // An error only means that the worker has ended.
-        let _ = workers.run_always(worker, move |turn| {
-            let mut tasks = JoinSet::new();
-            tasks.spawn(host::serve(self.clone()));
-            tasks.spawn(keep_lease(self.clone()));
-            guard.spawn(drain(self.clone(), turn.workers().clone()));
-            turn.local::<OnceCell<Started>>().get_or_init(|| Started { node: self, _tasks: tasks });
-        });
+        for worker in workers.ids() {
+            let (node, guard) = (self.clone(), workers.task_guard(worker));
+            // An error only means that the worker has ended.
+            let _ = workers.run_always(worker, move |turn| {
+                let (mut tasks, ringing) = (JoinSet::new(), node.clone());
+                tasks.spawn(async move { ringing.alarms(worker).run(Slot::wake_here).await });
+                if worker.index() == 0 {
+                    tasks.spawn(host::serve(node.clone()));
+                    tasks.spawn(keep_lease(node.clone()));
+                    guard.spawn(drain(node.clone(), turn.workers().clone()));
+                }
+                turn.local::<OnceCell<Started>>().get_or_init(|| Started { node, _tasks: tasks });
+            });
+        }
     }
 
     fn receive(&self, envelope: Envelope) {
@@ -66,8 +70,8 @@ impl Extension for Node {
     }
 }
 
-/// Keeps the rooms and their tasks for as long as the first worker exists. Tasks of the application may call a room
-/// until then.
+/// Keeps the rooms and their tasks for as long as the workers exist, which end together. Tasks of the application
+/// may call a room until then.
 struct Started {
     node: Arc<Node>,
     _tasks: JoinSet<()>,

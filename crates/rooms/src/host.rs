@@ -14,6 +14,8 @@ use crate::cluster::wire::{HEARTBEAT_INTERVAL, SessionId};
 use crate::member::Member;
 use crate::node::Node;
 use crate::request::{Attendee, Call, Caller, Place, Request};
+use crate::runner::Runner;
+use crate::slot::Offered;
 
 /// Runs until the workers end. Returns at once if there is no cluster.
 pub(crate) async fn serve(node: Arc<Node>) {
@@ -91,7 +93,7 @@ impl Host<'_> {
             request.miss(None);
             return false;
         };
-        self.node.post(topic, &kind, request).is_some()
+        self.node.offer((topic, &kind), request, Runner::start_on_worker).0 != Offered::Refused
     }
 
     fn caller(&self, session: SessionId, id: u64) -> Caller {

@@ -66,6 +66,7 @@
 //!
 //! If another node owns the room, `cluster/guest` sends the call there, and `host` puts it into the queue.
 
+mod alarms;
 mod audience;
 mod channel;
 mod cluster;

@@ -16,8 +16,9 @@ use crate::node::Node;
 use crate::refused::Refused;
 use crate::request::{Answer, Attendee, Call, Caller, Place, Request};
 use crate::room::Room;
+use crate::runner::Runner;
 use crate::search::{Search, into_result};
-use crate::slot::Slot;
+use crate::slot::{Offered, Slot};
 
 /// Enters the room of the channel's topic, on whichever node it is. Call it in [`Channel::join`], once the client is
 /// authorized. The room gets `meta` as [`Member::meta`]. Returns the membership, which the channel must keep, and the
@@ -63,13 +64,17 @@ async fn join(mut search: Search, mut member: Member, follower: &Follower) -> Re
         let (stay, answer) = if let Some((cluster, session)) = search.guest() {
             let (node, topic, timeout) = (search.node.clone(), search.topic.clone(), search.kind.options.timeout);
             let stay = Stay { id, room: Location::Elsewhere(Box::new(Remote { node, session, topic, timeout })) };
-            (Some(stay), cluster.guest.join(session, &search.topic, &member, follower.clone()).await)
+            (Some(stay), as_task(cluster.guest.join(session, &search.topic, &member, follower.clone())).await)
         } else {
-            let (sender, answer) = oneshot::channel();
+            let (sender, mut answer) = oneshot::channel();
             let attendee = Arc::new(Attendee { member: member.clone(), place: Place::Here(follower.clone()) });
-            let slot = search.node.post(&search.topic, &search.kind, Request::Join(attendee, Caller::Here(sender)));
-            let stay = slot.map(|slot| Stay { id, room: Location::Here(slot) });
-            (stay, answer.await.map_err(|_| Refused::Unavailable)?)
+            let request = Request::Join(attendee, Caller::Here(sender));
+            let (offered, slot) = search.node.offer((&search.topic, &search.kind), request, Runner::start_here);
+            let stay = (offered != Offered::Refused).then(|| Stay { id, room: Location::Here(slot) });
+            match answered_here(offered, &mut answer) {
+                Some(answer) => (stay, answer),
+                None => (stay, as_task(answer).await.map_err(|_| Refused::Unavailable)?),
+            }
         };
         match answer {
             Answer::Outcome(outcome) => return Ok((into_result(outcome)?, stay.ok_or(Refused::Unavailable)?)),
@@ -117,20 +122,23 @@ impl<R: Room> Membership<R> {
             Location::Elsewhere(remote) => return Box::pin(remote.call(self.stay.id, Payload::json(&call))).await,
         };
         let (sender, mut answer) = oneshot::channel();
-        let has_run =
-            slot.post_here(Request::Call(Some(self.stay.id), Call::Value(Box::new(call)), Caller::Here(sender)));
-        if has_run && let Ok(answer) = answer.try_recv() {
-            return outcome(Some(answer));
-        }
-        Box::pin(wait(slot.kind.options.timeout, async { answer.await.ok() })).await
+        let request = Request::Call(Some(self.stay.id), Call::Value(Box::new(call)), Caller::Here(sender));
+        outcome(match answered_here(slot.offer(request, Runner::start_here), &mut answer) {
+            None => Box::pin(as_task(timeout(slot.kind.options.timeout, answer))).await.ok().and_then(Result::ok),
+            answer => answer,
+        })
     }
 }
 
-/// Waits for an answer from another thread, whose broadcasts may still be in the inbox of this worker. So this always
-/// makes the callback a task, even if the answer is there at once: the reply of a task goes through the inbox, too.
-async fn wait(limit: Duration, answer: impl Future<Output = Option<Answer>>) -> Outcome {
-    let (answer, ()) = tokio::join!(timeout(limit, answer), yield_now());
-    outcome(answer.ok().flatten())
+/// The answer, if this thread has given it already.
+fn answered_here(offered: Offered, answer: &mut oneshot::Receiver<Answer>) -> Option<Answer> {
+    if offered == Offered::Queued { None } else { answer.try_recv().ok() }
+}
+
+/// Waits for an answer from another thread, whose broadcasts may still be in the inbox of this worker. So this makes the
+/// channel's callback a task, even if the answer is there at once: the result of a task goes through the inbox, too.
+async fn as_task<T>(answer: impl Future<Output = T>) -> T {
+    tokio::join!(answer, yield_now()).0
 }
 
 impl Remote {
@@ -141,7 +149,7 @@ impl Remote {
             (_, Err(error)) => panic!("a call cannot be sent to another node: {error}"),
         };
         let call = cluster.guest.call((self.session, self.node.next_id()), &self.topic, Some(member), &call);
-        wait(self.timeout, call).await
+        outcome(as_task(timeout(self.timeout, call)).await.ok().flatten())
     }
 }
 

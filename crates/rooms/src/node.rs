@@ -7,16 +7,20 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::SystemTime;
 
 use wingbeat_channels::{EndpointHandle, Refusal, Topic, hooks};
-use wingbeat_transport::TaskGuard;
+use wingbeat_transport::{TaskGuard, WorkerId, Workers};
 
+use crate::alarms::Alarms;
 use crate::cluster::Cluster;
 use crate::instance::Kind;
 use crate::refused::Refused;
 use crate::request::Request;
 use crate::room::Room;
 use crate::runner::Runner;
-use crate::slot::{Slot, Work};
+use crate::slot::{Offered, Slot, Start, Work};
 use crate::{lock, random_id};
+
+/// A drain releases only so many rooms one by one, which is early but slow. The end of the lease frees all others at once.
+const MAX_DRAIN_RELEASES: u64 = 1000;
 
 /// The rooms of one endpoint.
 pub(crate) struct Node {
@@ -25,9 +29,12 @@ pub(crate) struct Node {
     /// Set before the start, if the endpoint has an adapter.
     pub(crate) cluster: OnceLock<Cluster>,
     rooms: Mutex<HashMap<Topic, Arc<Slot>>>,
+    alarms: OnceLock<Box<[Alarms<Slot>]>>,
     /// A drain has closed all connections, so rooms end as soon as they can.
     is_draining: AtomicBool,
-    /// The last id of a member or a call. It starts at a random number, so that nodes do not share ids.
+    /// The number of rooms that have ended since then.
+    drain_releases: AtomicU64,
+    /// The last id of a member, a call or a slot. It starts at a random number, so that nodes do not share ids.
     id: AtomicU64,
     /// The last generation, if there is no cluster.
     generation: Mutex<u64>,
@@ -35,8 +42,18 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn new(endpoint: EndpointHandle) -> Self {
-        let (kinds, cluster, rooms, is_draining, generation) = Default::default();
-        Self { endpoint, kinds, cluster, rooms, is_draining, id: random_id().into(), generation }
+        let (kinds, cluster, rooms, alarms, is_draining, drain_releases, generation) = Default::default();
+        Self {
+            endpoint,
+            kinds,
+            cluster,
+            rooms,
+            alarms,
+            is_draining,
+            drain_releases,
+            id: random_id().into(),
+            generation,
+        }
     }
 
     /// The rooms of `endpoint` and the kind of `topic`, which must be `R`.
@@ -74,21 +91,32 @@ impl Node {
         lock(&self.rooms).get(topic).cloned()
     }
 
-    /// Hands a request to the room of `topic`. If there is none here, a new one claims the topic and is loaded. Returns
-    /// the room, unless it has refused the request at once.
-    pub(crate) fn post(self: &Arc<Self>, topic: &Topic, kind: &Arc<Kind>, request: Request) -> Option<Arc<Slot>> {
+    /// [Offers](Slot::offer) a request to the room of `topic`. If there is none here, a new one claims the topic and is
+    /// loaded.
+    pub(crate) fn offer(
+        self: &Arc<Self>,
+        (topic, kind): (&Topic, &Arc<Kind>),
+        request: Request,
+        start: Start,
+    ) -> (Offered, Arc<Slot>) {
         let workers = self.endpoint.workers().expect("requests come only after the start");
         let mut rooms = lock(&self.rooms);
         if let Some(slot) = rooms.get(topic).cloned() {
             drop(rooms);
-            return slot.post(request).then_some(slot);
+            return (slot.offer(request, start), slot);
         }
         let worker = workers.ids().nth(rooms.len() % workers.len()).expect("there is at least one worker");
-        let slot = Arc::new(Slot::new(topic.clone(), kind.clone(), worker));
+        let slot = Arc::new(Slot::new(self.next_id(), topic.clone(), kind.clone(), worker));
         rooms.insert(topic.clone(), slot.clone());
         drop(rooms);
-        Runner::new(self.clone(), slot.clone(), workers.task_guard(worker)).start_on_worker(Work::Request(request));
-        Some(slot)
+        start(Runner::new(self.clone(), slot.clone(), workers.task_guard(worker)), Work::Request(request));
+        (Offered::Started, slot)
+    }
+
+    /// The alarms of the rooms of `worker`.
+    pub(crate) fn alarms(&self, worker: WorkerId) -> &Alarms<Slot> {
+        let new = || self.endpoint.workers().into_iter().flat_map(Workers::ids).map(|_| Alarms::new()).collect();
+        &self.alarms.get_or_init(new)[worker.index()]
     }
 
     pub(crate) fn remove(&self, slot: &Arc<Slot>) {
@@ -104,6 +132,9 @@ impl Node {
     /// Tells the broker that this node no longer owns a room. A drain waits for that.
     pub(crate) fn release(&self, slot: &Slot, generation: u64, guard: &TaskGuard) {
         let Some((cluster, workers)) = self.cluster.get().zip(self.endpoint.workers()) else { return };
+        if self.is_draining() && self.drain_releases.fetch_add(1, Ordering::Relaxed) >= MAX_DRAIN_RELEASES {
+            return;
+        }
         let (release, guard) = (cluster.keeper.clone().release(slot.topic.clone(), generation), guard.clone());
         // If the worker has ended, the room is free when the lease ends.
         let _ = workers.run_always(slot.worker, move |_| guard.spawn(release));

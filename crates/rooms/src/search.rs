@@ -17,6 +17,7 @@ use crate::node::Node;
 use crate::refused::Refused;
 use crate::request::{Answer, Call, Caller, Request};
 use crate::room::Room;
+use crate::runner::Runner;
 
 /// The delay after the first miss. It doubles with each further one, up to [`MAX_DELAY`].
 const FIRST_DELAY: Duration = Duration::from_millis(5);
@@ -97,7 +98,8 @@ impl Search {
                 }
             } else {
                 let (sender, answer) = oneshot::channel();
-                self.node.post(&self.topic, &self.kind, Request::Call(None, call, Caller::Here(sender)));
+                let request = Request::Call(None, call, Caller::Here(sender));
+                self.node.offer((&self.topic, &self.kind), request, Runner::start_on_worker);
                 answer.await.ok()
             };
             match answer {

@@ -18,9 +18,10 @@ use crate::runner::Runner;
 
 /// One room, from its first request to its end.
 pub(crate) struct Slot {
+    pub(crate) id: u64,
     pub(crate) topic: Topic,
     pub(crate) kind: Arc<Kind>,
-    /// The worker that runs the room for callers that are not on a worker.
+    /// The worker that runs the room for its deadlines, and for callers that are not on a worker.
     pub(crate) worker: WorkerId,
     /// 0 until this node owns the room.
     pub(crate) generation: AtomicU64,
@@ -37,10 +38,15 @@ struct State {
     has_ended: bool,
 }
 
-#[derive(PartialEq, Eq)]
-enum Offered {
+/// [`Runner::start_here`] for channels, which are on a worker already, or [`Runner::start_on_worker`].
+pub(crate) type Start = fn(Box<Runner>, Work);
+
+/// What has become of a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Offered {
     Started,
     Queued,
+    /// Its caller has the answer.
     Refused,
 }
 
@@ -53,24 +59,19 @@ pub(crate) enum Work {
 
 impl Slot {
     /// A slot whose runner has not started yet.
-    pub(crate) fn new(topic: Topic, kind: Arc<Kind>, worker: WorkerId) -> Self {
+    pub(crate) fn new(id: u64, topic: Topic, kind: Arc<Kind>, worker: WorkerId) -> Self {
         let (generation, is_superseded, state) = Default::default();
-        Self { topic, kind, worker, generation, is_superseded, state }
+        Self { id, topic, kind, worker, generation, is_superseded, state }
     }
 
-    /// Hands a request to the room. If the room is idle, it runs on its worker. Returns `false` if the request is refused.
-    pub(crate) fn post(&self, request: Request) -> bool {
-        self.offer(request, Runner::start_on_worker) != Offered::Refused
+    /// Hands a request to the room. If the room is idle, it runs on its worker.
+    pub(crate) fn post(&self, request: Request) -> Offered {
+        self.offer(request, Runner::start_on_worker)
     }
 
-    /// As [`post`](Self::post), but an idle room runs at once, until its callback has to wait. For channels, which are on
-    /// a worker already. Returns whether the room was idle.
-    pub(crate) fn post_here(&self, request: Request) -> bool {
-        self.offer(request, Runner::start_here) == Offered::Started
-    }
-
-    /// A leave has room even in a full queue: only a join that was taken has one.
-    fn offer(&self, request: Request, start: impl FnOnce(Box<Runner>, Work)) -> Offered {
+    /// Hands a request to the room, and calls `start` if the room is idle. A leave has room even in a full queue: only a
+    /// join that was taken has one.
+    pub(crate) fn offer(&self, request: Request, start: Start) -> Offered {
         let mut state = lock(&self.state);
         if let Some(runner) = state.idle.take() {
             drop(state);

@@ -59,19 +59,20 @@ impl Follower {
         Self(Arc::new(Inner { local: pubsub.local.clone(), topic, id, stage, is_failing }))
     }
 
-    /// Marks the place of the snapshot, then calls `begun`. Only after that may `join` return. If the worker's inbox is
-    /// full, `begun` is dropped.
-    pub fn begin(&self, begun: impl FnOnce() + Send + 'static) {
+    /// Marks the place of the snapshot. The result of `join` must not overtake this: if another thread has called it,
+    /// `join` must be a task. Returns `false` if the worker's inbox is full.
+    #[must_use]
+    pub fn begin(&self) -> bool {
         let this = self.0.clone();
-        let _ = self.0.run_in_order(move |turn| {
+        let begun = self.0.run_in_order(move |turn| {
             // An earlier attempt of the join may have begun, too.
             if let stage @ Stage::Joining(..) = &mut *lock(&this.stage) {
                 *stage = Stage::Joining(Vec::new(), 0);
             }
             let joiners = turn.local::<Joiners>();
             joiners.0.borrow_mut().entry(this.topic.clone()).or_default().insert(this.id, Arc::downgrade(&this));
-            begun();
         });
+        begun.is_ok()
     }
 
     /// Sends `event` to this client only. The payload is an object or bytes.

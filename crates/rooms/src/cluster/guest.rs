@@ -160,8 +160,9 @@ impl Guest {
                 if let Some(Waiting { sender, joiner: Some((topic, follower)), .. }) = state.requests.remove(&id)
                     && !is_owned(&topic, generation)
                     && state.admit(&topic, Some(session), generation)
+                    && follower.begin()
                 {
-                    follower.begin(move || drop(sender.send(Answer::Outcome(Outcome::ok(snapshot)))));
+                    let _ = sender.send(Answer::Outcome(Outcome::ok(snapshot)));
                     let mirror =
                         state.mirrors.entry(topic).or_insert(Mirror { session, generation, members: HashMap::new() });
                     mirror.members.insert(id, follower);

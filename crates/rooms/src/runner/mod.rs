@@ -12,7 +12,6 @@ use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
 use callback::Interruption;
-use tokio::task::AbortHandle;
 use wingbeat_channels::Outcome;
 use wingbeat_transport::TaskGuard;
 
@@ -36,8 +35,8 @@ pub(crate) struct Runner {
     /// Set in a cluster, once this node owns the room.
     tenure: Option<Tenure>,
     schedule: Schedule,
-    /// The task that wakes the room, and when it does.
-    alarm: Option<(Instant, AbortHandle)>,
+    /// When the room is woken.
+    alarm: Option<Instant>,
     /// The replies that wait for a save.
     unsaved: Vec<(Caller, Outcome)>,
     /// A drain waits for the room.
@@ -97,7 +96,7 @@ impl Runner {
         let (node, worker) = (self.node.clone(), self.slot.worker);
         if let Some(workers) = node.endpoint.workers() {
             // If the worker has ended, the runner is dropped.
-            let _ = workers.run_always(worker, move |_| self.guard.clone().spawn(self.run(work)));
+            let _ = workers.run_always(worker, move |_| self.guard.clone().spawn(Box::pin(self.run(work))));
         }
     }
 
@@ -175,21 +174,16 @@ impl Runner {
     /// An alarm that is too early does no harm, so only an earlier deadline replaces it.
     fn set_alarm(&mut self) {
         let Some(at) = self.schedule.next() else { return self.cancel_alarm() };
-        if self.alarm.as_ref().is_some_and(|(set, _)| *set <= at) {
-            return;
+        if self.alarm.is_none_or(|set| at < set) {
+            self.cancel_alarm();
+            self.node.alarms(self.slot.worker).set((at, self.slot.id), self.slot.clone());
+            self.alarm = Some(at);
         }
-        self.cancel_alarm();
-        let slot = self.slot.clone();
-        let task = tokio::spawn(async move {
-            tokio::time::sleep_until(at.into()).await;
-            slot.wake_here();
-        });
-        self.alarm = Some((at, task.abort_handle()));
     }
 
     fn cancel_alarm(&mut self) {
-        if let Some((_, task)) = self.alarm.take() {
-            task.abort();
+        if let Some(at) = self.alarm.take() {
+            self.node.alarms(self.slot.worker).cancel((at, self.slot.id));
         }
     }
 }

@@ -1,0 +1,63 @@
+//! The deadlines of all rooms of one worker, with one task for all of them. A task for each room would double the memory
+//! of an idle one.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use tokio::sync::Notify;
+use tokio::task::yield_now;
+use tokio::time::timeout_at;
+
+use crate::lock;
+
+/// After this many alarms in a row, the worker does other things.
+const ALARMS_PER_TURN: usize = 64;
+
+/// Values that wait for a time. A number tells those with the same time apart.
+pub(crate) struct Alarms<T> {
+    waiting: Mutex<BTreeMap<(Instant, u64), Arc<T>>>,
+    /// There is a new first alarm.
+    changed: Notify,
+}
+
+impl<T> Alarms<T> {
+    pub(crate) fn new() -> Self {
+        Self { waiting: Mutex::default(), changed: Notify::new() }
+    }
+
+    pub(crate) fn set(&self, key: (Instant, u64), value: Arc<T>) {
+        let mut waiting = lock(&self.waiting);
+        if waiting.first_key_value().is_none_or(|(first, _)| key < *first) {
+            self.changed.notify_one();
+        }
+        waiting.insert(key, value);
+    }
+
+    pub(crate) fn cancel(&self, key: (Instant, u64)) {
+        lock(&self.waiting).remove(&key);
+    }
+
+    /// Calls `ring` with each value whose time has come, for ever.
+    pub(crate) async fn run(&self, ring: impl Fn(&T)) {
+        loop {
+            for _ in 0..ALARMS_PER_TURN {
+                ring(&*self.next().await);
+            }
+            yield_now().await;
+        }
+    }
+
+    async fn next(&self) -> Arc<T> {
+        loop {
+            let first = match lock(&self.waiting).first_entry() {
+                Some(first) if first.key().0 <= tokio::time::Instant::now().into_std() => return first.remove(),
+                first => first.map(|first| first.key().0),
+            };
+            match first {
+                Some(at) => drop(timeout_at(at.into(), self.changed.notified()).await),
+                None => self.changed.notified().await,
+            }
+        }
+    }
+}
