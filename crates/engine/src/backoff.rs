@@ -3,15 +3,20 @@
 
 use std::time::Duration;
 
-/// Maximum delay after a lasting connection was lost. It doubles with each failed attempt.
+/// Maximum delay after a lasting connection was lost. It doubles with the first failed attempt, and with each one after
+/// [`QUICK_ATTEMPTS`].
 const FIRST: Duration = Duration::from_millis(250);
+
+/// So many attempts take about 9 s. A node that is not back by then has lost its rooms, so it must not wait long before.
+const QUICK_ATTEMPTS: u32 = 24;
 
 /// Maximum delay, however many attempts have failed.
 const MAX: Duration = Duration::from_secs(8);
 
 /// Returns the delay after `failures` failed attempts in a row. `random` is from 0 to 1.
 pub(crate) fn delay(failures: u32, random: f64) -> Duration {
-    let longest = FIRST.saturating_mul(1 << failures.min(10)).min(MAX);
+    let doublings = failures.min(1) + failures.saturating_sub(QUICK_ATTEMPTS);
+    let longest = FIRST.saturating_mul(1 << doublings.min(10)).min(MAX);
     let certain = if failures == 0 { Duration::ZERO } else { longest / 2 };
     certain + (longest - certain).mul_f64(random.clamp(0.0, 1.0))
 }
@@ -23,9 +28,14 @@ mod tests {
     #[test]
     fn delays_grow_up_to_a_limit() {
         let range = |failures| [0.0, 1.0].map(|random| delay(failures, random).as_millis());
-        for (failures, expected) in
-            [(0, [0, 250]), (1, [250, 500]), (2, [500, 1_000]), (5, [4_000, 8_000]), (u32::MAX, [4_000, 8_000])]
-        {
+        for (failures, expected) in [
+            (0, [0, 250]),
+            (1, [250, 500]),
+            (24, [250, 500]),
+            (25, [500, 1_000]),
+            (28, [4_000, 8_000]),
+            (u32::MAX, [4_000, 8_000]),
+        ] {
             assert_eq!(range(failures), expected, "after {failures} failures");
         }
     }

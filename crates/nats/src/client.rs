@@ -64,6 +64,7 @@ impl Client {
             .no_echo()
             .connection_timeout(TIMEOUT)
             .request_timeout(Some(TIMEOUT))
+            .reconnect_delay_callback(reconnect_delay)
             .ping_interval(PING_INTERVAL)
             .client_capacity(CLIENT_CAPACITY)
             .read_buffer_capacity(READ_BYTES)
@@ -144,6 +145,17 @@ impl Events {
         self.is_slow.store(false, Ordering::Relaxed);
         self.state.send_replace(state);
     }
+}
+
+/// The delay before an attempt of the NATS client. Its own default reaches 4 s so soon that a short outage would cost the
+/// node its rooms; here the attempts of the first 12 s are quick.
+fn reconnect_delay(attempt: usize) -> Duration {
+    Duration::from_millis(match attempt {
+        0..=1 => 0,
+        2..=8 => 1 << attempt,
+        9..=36 => 400,
+        _ => 4000,
+    })
 }
 
 fn connect_error(error: async_nats::ConnectError) -> ConnectError {
