@@ -3,25 +3,11 @@
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import axe from "axe-core";
-import { Character, launch, NARROW, WIDE } from "./character.js";
+import { Character, launch, NARROW, violations, WIDE } from "./character.js";
 import { Server } from "./server.js";
 
 const browser = await launch();
 after(() => browser.close());
-
-/**
- * Returns the faults that axe finds in the current state of the page.
- * @param {Character} character
- */
-async function violations({ page }) {
-  await page.evaluate(axe.source);
-  return page.evaluate(async () => {
-    const { violations } = await /** @type {any} */ (window).axe.run(document, { resultTypes: ["violations"] });
-    const where = (/** @type {any[]} */ nodes) => nodes.map(({ html }) => html);
-    return violations.map((/** @type {any} */ { id, nodes }) => [id, ...where(nodes)]);
-  });
-}
 
 for (const [size, viewport] of Object.entries({ wide: WIDE, narrow: NARROW })) {
   for (const colorScheme of /** @type {const} */ (["light", "dark"])) {

@@ -5,6 +5,7 @@
 import { mkdirSync } from "node:fs";
 import { afterEach } from "node:test";
 import { fileURLToPath } from "node:url";
+import axe from "axe-core";
 import { chromium } from "playwright-core";
 
 const SCREENSHOTS = fileURLToPath(new URL("screenshots", import.meta.url));
@@ -31,6 +32,19 @@ export async function launch() {
   });
   afterEach(() => Promise.all(browser.contexts().map((context) => context.close())));
   return browser;
+}
+
+/**
+ * Returns the faults that axe finds in the current state of the page.
+ * @param {Character} character
+ */
+export async function violations({ page }) {
+  await page.evaluate(axe.source);
+  return page.evaluate(async () => {
+    const { violations } = await /** @type {any} */ (window).axe.run(document, { resultTypes: ["violations"] });
+    const where = (/** @type {any[]} */ nodes) => nodes.map(({ html }) => html);
+    return violations.map((/** @type {any} */ { id, nodes }) => [id, ...where(nodes)]);
+  });
 }
 
 export class Character {
