@@ -1,5 +1,5 @@
-// Runs `wingbeat serve`, the program under test, on a free port. After a stop it starts again at the same port, because
-// open pages reconnect there.
+// Runs the program under test, by default `wingbeat serve`, on a free port. After a stop it starts again at the same
+// port, because open pages reconnect there.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -14,11 +14,18 @@ export class Server {
   #process = null;
   /** The output of the server on stderr, for the error of a failed test. */
   #stderr = "";
+  /** @type {[string, ...string[]]} */
+  #command = [BINARY, "serve"];
   url = "";
 
-  /** Starts a server on a free port. It stops when the test ends. @param {import("node:test").TestContext} t */
-  static async start(t) {
+  /**
+   * Starts a server on a free port. It stops when the test ends.
+   * @param {import("node:test").TestContext} t
+   * @param {[string, ...string[]]} [command] another program, with its arguments
+   */
+  static async start(t, command) {
     const server = new Server();
+    if (command) server.#command = command;
     t.after(() => server.stop("SIGKILL"));
     await server.start();
     return server;
@@ -30,9 +37,10 @@ export class Server {
    */
   async start(secret = SECRET) {
     const listen = this.url === "" ? "127.0.0.1:0" : new URL(this.url).host;
-    const child = spawn(BINARY, ["serve", "--listen", listen], {
+    const [program, ...options] = this.#command;
+    const child = spawn(program, options, {
       // The server refuses settings that it does not know.
-      env: { ...process.env, WINGBEAT_BINARY: undefined, WINGBEAT_SECRET: secret },
+      env: { ...process.env, WINGBEAT_BINARY: undefined, WINGBEAT_LISTEN: listen, WINGBEAT_SECRET: secret },
       stdio: ["ignore", "pipe", "pipe"],
     });
     this.#process = child;
@@ -44,7 +52,7 @@ export class Server {
       child.stdout.resume();
       return;
     }
-    throw new Error(`${BINARY} ended before it listened: ${this.#stderr}`);
+    throw new Error(`${program} ended before it listened: ${this.#stderr}`);
   }
 
   /**

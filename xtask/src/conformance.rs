@@ -159,10 +159,11 @@ pub(crate) fn browser(workspace: &Workspace) -> Result<Tally, Failure> {
     install::npm_packages(workspace, &folder)?;
     // The test uses a proxy from there that blocks WebSockets.
     install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
-    let binary = workspace.build("wingbeat")?;
+    install::engines(workspace)?;
+    let (binary, board) = (workspace.build("wingbeat")?, workspace.build_example("board")?);
     let mut npm = workspace.command("npm");
-    let output = workspace.run(npm.args(["test", "--silent"]).current_dir(folder).env("WINGBEAT_BINARY", binary))?;
-    Ok(Tally::of(&output))
+    npm.args(["test", "--silent"]).current_dir(folder).env("WINGBEAT_BINARY", binary).env("BOARD_EXAMPLE", board);
+    Ok(Tally::of(&workspace.run(&mut npm)?))
 }
 
 /// Tests the inspector's page: its types, its modules in Node, and the page in Chromium.

@@ -141,7 +141,7 @@ const TESTS: Lane = lane(&[
 const BROWSERS: Lane = Lane { after: Some("test"), ..lane(BROWSER_STEPS) };
 
 const BROWSER_STEPS: &[Step] = &[
-    Step { name: "browser", about: "the chat in a real browser", run: conformance::browser },
+    Step { name: "browser", about: "the chat and the board in a real browser", run: conformance::browser },
     Step { name: "inspector", about: "the inspector's page in a real browser", run: conformance::inspector },
     Step {
         name: "watched",

@@ -148,6 +148,14 @@ impl Workspace {
         Ok(self.target.join("debug").join(binary))
     }
 
+    /// Builds an example as [`Self::build`] builds a binary, and returns its path.
+    pub(crate) fn build_example(&self, example: &str) -> Result<PathBuf, Failure> {
+        if !self.is_built() {
+            self.run(&mut self.cargo(["build", "--quiet", "--workspace", "--all-features", "--example", example]))?;
+        }
+        Ok(self.target.join("debug/examples").join(example))
+    }
+
     /// Builds a binary with the profile for publishing, and returns its path.
     pub(crate) fn build_published(&self, package: &str, binary: &str) -> Result<PathBuf, Failure> {
         self.run(&mut self.cargo(["build", "--quiet", "--profile", PROFILE, "-p", package, "--bin", binary]))?;

@@ -1,5 +1,7 @@
 //! All tests of this folder, in one program, so that their dependencies are linked only once.
 
+#[cfg(all(feature = "log", feature = "rooms", feature = "testing"))]
+mod board;
 #[cfg(all(feature = "axum", feature = "log"))]
 mod client;
 #[cfg(all(feature = "axum", feature = "log"))]

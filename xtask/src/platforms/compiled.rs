@@ -37,6 +37,8 @@ pub(crate) fn targets(workspace: &Workspace) -> Result<Tally, Failure> {
         clippy.args(if workspace.is_thorough && selection == DESKTOP { ALL_PORTABLE } else { selection });
         // A setting for a library replaces its build script.
         clippy.args(libraries.iter().map(|library| format!("--config=target.{target}.{library}.rustc-link-lib=[]")));
+        // The build script of SQLite must run, because it writes the bindings. With this variable it compiles no C.
+        clippy.env("LIBSQLITE3_SYS_USE_PKG_CONFIG", "1");
         match workspace.run(clippy.args(["--", "-D", "warnings"])) {
             Ok(_) => tally += Tally::PASSED,
             Err(Failure(output)) => failures.push(output),

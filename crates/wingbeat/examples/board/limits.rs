@@ -1,0 +1,68 @@
+//! What clients may send. Each type checks its limit when it is parsed, so the room only sees valid values.
+
+use serde::{Deserialize, Serialize};
+use wingbeat::rooms::Member;
+
+pub(crate) const MAX_CARDS: usize = 200;
+
+/// The size of the board in pixels. `page/board.css` and `page/cards.js` have the same numbers.
+const WIDTH: u16 = 2400;
+const HEIGHT: u16 = 1600;
+
+/// The sender of a new card chooses its id, so it can repeat a call that got no answer.
+pub(crate) type CardId = Text<40>;
+
+/// A text of at most `MAX_CHARS` characters.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct Text<const MAX_CHARS: usize>(String);
+
+impl<const MAX_CHARS: usize> TryFrom<String> for Text<MAX_CHARS> {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        match text.chars().count() {
+            chars if chars > MAX_CHARS => Err(format!("expected at most {MAX_CHARS} characters, found {chars}")),
+            _ => Ok(Self(text)),
+        }
+    }
+}
+
+/// A point on the board, as `[x, y]`.
+#[derive(Serialize, Deserialize)]
+#[serde(try_from = "[u16; 2]")]
+pub(crate) struct Point([u16; 2]);
+
+impl TryFrom<[u16; 2]> for Point {
+    type Error = String;
+
+    fn try_from([x, y]: [u16; 2]) -> Result<Self, String> {
+        if x > WIDTH || y > HEIGHT {
+            return Err(format!("expected a point up to [{WIDTH}, {HEIGHT}], found [{x}, {y}]"));
+        }
+        Ok(Self([x, y]))
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Colour {
+    Yellow,
+    Pink,
+    Green,
+    Blue,
+    Violet,
+}
+
+/// The payload of a join.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Person {
+    name: Text<24>,
+}
+
+impl Person {
+    /// The person with whom `member` has entered the room.
+    pub(crate) fn of(member: &Member) -> Option<Self> {
+        member.meta().parse().ok()
+    }
+}

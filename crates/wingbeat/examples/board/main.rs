@@ -1,0 +1,113 @@
+//! A shared board with cards and live cursors, saved in SQLite. Open the address that it prints, in two windows.
+//!
+//!     cargo run -p wingbeat --example board --features rooms -- board.sqlite
+//!
+//! Several nodes share the file and a NATS or Redis server. Stop one of them: its cards stay, and the others go on.
+//!
+//!     PORT=4001 cargo run -p wingbeat --example board --features rooms,redis -- board.sqlite redis://127.0.0.1
+//!     PORT=4002 cargo run -p wingbeat --example board --features rooms,redis -- board.sqlite redis://127.0.0.1
+//!
+//! A script can add a card, through any node:
+//!
+//!     curl localhost:4000/cards/lunch --json '{"text": "Lunch is here", "colour": "green", "at": [80, 80]}'
+//!
+//! Start reading at `room.rs`. There is no login: everybody who reaches the server can change the board.
+
+mod limits;
+mod room;
+pub(crate) mod store;
+
+use axum::extract::{Path, State};
+use axum::http::{StatusCode, header};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use wingbeat::Drain;
+use wingbeat::prelude::*;
+use wingbeat::rooms::{self, RoomOptions, WithRoom};
+
+use limits::CardId;
+use room::{Board, BoardChannel, Card, Edit};
+use store::Store;
+
+/// The only board. With a pattern such as `board:*`, each topic would have its own.
+const TOPIC: &str = "board:team";
+
+/// The files of the page: path, content type, content.
+const PAGE: [(&str, &str, &str); 6] = [
+    ("/", "text/html", include_str!("page/index.html")),
+    ("/board.css", "text/css", include_str!("page/board.css")),
+    ("/board.js", "text/javascript", include_str!("page/board.js")),
+    ("/cards.js", "text/javascript", include_str!("page/cards.js")),
+    ("/cursors.js", "text/javascript", include_str!("page/cursors.js")),
+    ("/replica.js", "text/javascript", include_str!("page/replica.js")),
+];
+
+/// Anybody may connect.
+pub(crate) struct GuestSocket;
+
+impl Socket for GuestSocket {
+    type State = Store;
+
+    fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<BoardChannel>(TOPIC);
+    }
+
+    async fn connect(_: &Params, _: &ConnectInfo<Store>) -> Result<Self, Refusal> {
+        Ok(Self)
+    }
+}
+
+pub(crate) fn endpoint(config: Config, store: Store) -> Endpoint<Store> {
+    let endpoint = Endpoint::new(config).with_state(store);
+    endpoint.with_room::<Board>(TOPIC, RoomOptions::new()).socket::<GuestSocket>("/socket")
+}
+
+fn router(endpoint: EndpointHandle) -> Router {
+    let mut router = Router::new().route("/cards/{id}", post(add_card));
+    for (path, kind, content) in PAGE {
+        let policy = "default-src 'self'; img-src data:";
+        let headers = [(header::CONTENT_TYPE, kind), (header::CONTENT_SECURITY_POLICY, policy)];
+        router = router.route(path, get((headers, content)));
+    }
+    router.with_state(endpoint)
+}
+
+/// Calls the room, on whichever node it is. If no node has it, this one loads it.
+async fn add_card(
+    State(endpoint): State<EndpointHandle>,
+    Path(id): Path<CardId>,
+    Json(card): Json<Card>,
+) -> Result<StatusCode, (StatusCode, String)> {
+    match rooms::call::<Board>(&endpoint, TOPIC, Edit::Add { id, card }).await {
+        Ok(_) => Ok(StatusCode::NO_CONTENT),
+        Err(refusal) => Err((StatusCode::CONFLICT, refusal.as_reason().unwrap_or_default())),
+    }
+}
+
+fn with_broker(endpoint: Endpoint<Store>, url: Option<String>) -> Result<Endpoint<Store>, &'static str> {
+    match url {
+        None => Ok(endpoint),
+        #[cfg(feature = "nats")]
+        Some(url) if url.starts_with("nats:") => Ok(endpoint.with_adapter(wingbeat::nats::Nats::connect(url))),
+        #[cfg(feature = "redis")]
+        Some(url) if url.starts_with("redis:") => Ok(endpoint.with_adapter(wingbeat::redis::Redis::connect(url))),
+        Some(_) => Err("expected nats://HOST with the feature `nats`, or redis://HOST with the feature `redis`"),
+    }
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    wingbeat::log::init();
+    let mut arguments = std::env::args().skip(1);
+    let store = Store::open(arguments.next().ok_or("expected the arguments SQLITE_FILE [BROKER_URL]")?)?;
+    let endpoint = with_broker(endpoint(Config::from_env()?, store), arguments.next())?;
+    let handle = endpoint.handle();
+    let running = endpoint.start(router(handle.clone()))?;
+    let address = running.local_addr();
+    // At Ctrl-C or SIGTERM, the drain saves the board and lets another node take it.
+    let drained = running.drain_at_signal(Drain::default())?;
+    println!("listening on http://{address}");
+    drained.await;
+    handle.flush().await;
+    Ok(())
+}

@@ -1,0 +1,79 @@
+//! The board, which exists once in the cluster, and the channel of one person at it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use wingbeat::prelude::*;
+use wingbeat::rooms::{Member, Membership, Room, RoomContext, RoomError, enter};
+
+use super::limits::{CardId, Colour, MAX_CARDS, Person, Point, Text};
+use super::{GuestSocket, Store};
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Card {
+    text: Text<200>,
+    colour: Colour,
+    at: Point,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "event", content = "payload", rename_all = "snake_case")]
+pub(crate) enum Edit {
+    Add { id: CardId, card: Card },
+    Write { id: CardId, text: Text<200> },
+    Paint { id: CardId, colour: Colour },
+    Move { id: CardId, at: Point },
+    Delete { id: CardId },
+    Cursor { at: Option<Point> },
+}
+
+pub(crate) struct Board(BTreeMap<CardId, Card>);
+
+impl Room for Board {
+    type State = Store;
+    type In = Edit;
+
+    async fn load(topic: &Topic, cx: &mut RoomContext<Self>) -> Result<Self, RoomError> {
+        Ok(Self(cx.state().load(topic, cx.generation()).await?))
+    }
+
+    fn snapshot(&self, member: &Member) -> impl Serialize {
+        json!({ "cards": self.0, "you": member.id() })
+    }
+
+    async fn handle_call(&mut self, edit: Edit, from: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
+        let edited = json!({ "edit": edit, "member": from.map(Member::id), "person": from.and_then(Person::of) });
+        match edit {
+            Edit::Add { .. } if self.0.len() >= MAX_CARDS => return Outcome::reason("the board is full"),
+            Edit::Add { id, card } => _ = self.0.entry(id).or_insert(card),
+            Edit::Write { id, text } => _ = self.0.entry(id).and_modify(|card| card.text = text),
+            Edit::Paint { id, colour } => _ = self.0.entry(id).and_modify(|card| card.colour = colour),
+            Edit::Move { id, at } => _ = self.0.entry(id).and_modify(|card| card.at = at),
+            Edit::Delete { id } => _ = self.0.remove(&id),
+            Edit::Cursor { .. } => cx.skip_save(),
+        }
+        cx.broadcast("edited", edited);
+        Outcome::ok(json!({}))
+    }
+
+    async fn save(&mut self, cx: &mut RoomContext<Self>) -> Result<(), RoomError> {
+        cx.state().save(cx.topic(), cx.generation(), json!(self.0)).await
+    }
+}
+
+pub(crate) struct BoardChannel(Membership<Board>);
+
+impl Channel for BoardChannel {
+    type Socket = GuestSocket;
+    type In = Edit;
+
+    async fn join(_: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        let person: Person = payload.parse()?;
+        let (membership, snapshot) = enter(cx, person).await?;
+        Ok(Joined::with(Self(membership), snapshot))
+    }
+
+    async fn handle_in(&mut self, edit: Edit, _: &mut Context<Self>) -> Outcome {
+        self.0.call(edit).await
+    }
+}
