@@ -6,6 +6,7 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use wingbeat_phoenix::{Payload, Topic};
@@ -22,6 +23,9 @@ use crate::history::lock;
 /// The most broadcasts in a backlog, and their size in bytes. Beyond it the channel fails right after its reply.
 const MAX_BACKLOG: (usize, usize) = (16_384, 16 << 20);
 
+/// A larger snapshot does not count towards the limit of its connection's output.
+const LARGE_SNAPSHOT_BYTES: usize = 64 << 10;
+
 /// One channel as a room sees it. Its methods take effect on the channel's worker, in order with broadcasts.
 #[derive(Clone, Debug)]
 pub struct Follower(Arc<Inner>);
@@ -32,6 +36,8 @@ struct Inner {
     topic: Topic,
     id: MemberId,
     stage: Mutex<Stage>,
+    /// The job that ends the channel was sent. It passes a full inbox, so there must be only one.
+    is_failing: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -49,12 +55,8 @@ pub(crate) struct Joiners(RefCell<HashMap<Topic, HashMap<MemberId, Weak<Inner>>>
 
 impl Follower {
     pub(crate) fn new(pubsub: &PubSub, topic: Topic, id: MemberId) -> Self {
-        Self(Arc::new(Inner {
-            local: pubsub.local.clone(),
-            topic,
-            id,
-            stage: Mutex::new(Stage::Joining(Vec::new(), 0)),
-        }))
+        let (stage, is_failing) = (Mutex::new(Stage::Joining(Vec::new(), 0)), AtomicBool::new(false));
+        Self(Arc::new(Inner { local: pubsub.local.clone(), topic, id, stage, is_failing }))
     }
 
     /// Marks the place of the snapshot, then calls `begun`. Only after that may `join` return. If the worker's inbox is
@@ -78,6 +80,9 @@ impl Follower {
 
     /// Stops all broadcasts to the client, and ends its channel with `phx_error`, so that it joins again.
     pub fn fail(&self) {
+        if self.0.is_failing.swap(true, Ordering::Relaxed) {
+            return;
+        }
         let this = self.0.clone();
         let fail = move |turn: &mut Turn| this.fail(turn);
         // Only another thread finds the inbox full, and its jobs are always in order.
@@ -143,10 +148,19 @@ impl Stage {
 }
 
 impl Joiners {
-    /// Sends its backlog to a channel that has just become a member, if it is a follower.
-    pub(crate) fn settle(topic: &Topic, id: MemberId, index: MemberIndex, cx: &mut transport::Context<'_>) {
+    /// Sends its backlog to a channel that has just become a member, if it is a follower. `reply` is its snapshot.
+    pub(crate) fn settle(
+        topic: &Topic,
+        (id, index): (MemberId, MemberIndex),
+        reply: Option<&Payload>,
+        cx: &mut transport::Context<'_>,
+    ) {
         let joiner = cx.turn().local::<Self>().take(topic, id, |_| true);
         let Some(follower) = joiner.and_then(|joiner| joiner.upgrade()) else { return };
+        // Otherwise the next broadcast would close a slow client that is still reading a large snapshot, at each join.
+        if let Some(bytes) = reply.map(|reply| reply.borrow().len()).filter(|bytes| *bytes > LARGE_SNAPSHOT_BYTES) {
+            cx.exempt_output(bytes);
+        }
         let stage = std::mem::replace(&mut *lock(&follower.stage), Stage::Joined(index));
         match stage {
             Stage::Joining(backlog, _) => backlog.iter().for_each(|broadcast| follower.send(broadcast, cx.turn())),
