@@ -23,8 +23,8 @@ const newFile = () => join(folder, `${files++}.sqlite`);
 
 /** Returns the cards that SQLite has. Node.js 20 cannot read the file itself. @param {string} file */
 function stored(file) {
-  const read = "import sqlite3, sys; print(*sqlite3.connect(sys.argv[1]).execute('SELECT cards FROM boards').fetchone())";
-  return JSON.parse(execFileSync("python3", ["-c", read, file], { encoding: "utf8" }));
+  const read = "import sqlite3, sys; print(*sqlite3.connect(sys.argv[1]).execute(sys.argv[2]).fetchone())";
+  return JSON.parse(execFileSync("python3", ["-c", read, file, "SELECT cards FROM boards"], { encoding: "utf8" }));
 }
 
 /**
@@ -87,7 +87,7 @@ function shown({ page }) {
 }
 
 for (const { name, skip } of ENGINES) {
-  test(`two pages move cards while their nodes are replaced, and end with the same board: ${name}`, { skip }, async (t) => {
+  test(`two pages move cards while their nodes are replaced, and end alike: ${name}`, { skip }, async (t) => {
     const [file, broker] = [newFile(), await Engine.start(t, /** @type {"nats" | "redis"} */ (name))];
     const first = await Server.start(t, [BOARD, file, broker.url]);
     const second = await Server.start(t, [BOARD, file, broker.url]);
@@ -98,8 +98,11 @@ for (const { name, skip } of ENGINES) {
     const [ada, bert] = [await arrive(first, "Ada"), await arrive(second, "Bert")];
 
     let isReplacing = true;
-    /** Each lost move would leave the person's own card short of its place. */
-    const keepMoving = async (/** @type {Character} */ person, /** @type {string} */ own, /** @type {number} */ way) => {
+    /**
+     * Drags the shared card, and moves the person's own by one pixel, until both nodes are new. Returns how often.
+     * @param {Character} person @param {string} own @param {number} way
+     */
+    const keepMoving = async (person, own, way) => {
       let moves = 0;
       for (; isReplacing; moves += 1) {
         await drag(person, "both", [way, 0]);

@@ -83,8 +83,9 @@ async fn what_is_beyond_a_limit_is_refused() {
         edit(&ada, "add", json!({ "id": id.to_string(), "card": card(&"ä".repeat(200)) })).await;
     }
     let (before, bert) = join(&endpoint, "Bert").await;
+    let push = ada.push("add", json!({ "id": "200", "card": card("") }));
+    assert_reply!(ada, push, "error", { "reason": "the board is full" });
     for (event, payload) in [
-        ("add", json!({ "id": "200", "card": card("") })),
         ("write", json!({ "id": "0", "text": "a".repeat(201) })),
         ("paint", json!({ "id": "0", "colour": "url(x)" })),
         ("move", json!({ "id": "0", "at": [2401, 0] })),
@@ -92,8 +93,9 @@ async fn what_is_beyond_a_limit_is_refused() {
         ("cursor", json!({ "at": [0, 1601] })),
         ("delete", json!({ "id": "0".repeat(41) })),
     ] {
-        let push = ada.push(event, payload);
-        assert_reply!(ada, push, "error");
+        let (_, carl) = join(&endpoint, "Carl").await;
+        carl.push(event, payload);
+        assert_push!(carl, "phx_error");
     }
     refute_push!(bert, "edited");
     assert_eq!(join(&endpoint, "Carl").await.0, before);

@@ -73,7 +73,10 @@ export function drawCards(replica) {
 function createCard(id, replica) {
   const element = copy("#card");
   const field = find("textarea", element);
-  field.addEventListener("input", () => replica.edit("write", { id, text: field.value }));
+  field.addEventListener("input", () => {
+    // An input method can exceed `maxlength`. A longer text, or half a character, would end the channel.
+    replica.edit("write", { id, text: field.value.slice(0, field.maxLength).replace(/\p{Surrogate}/gu, "") });
+  });
   find(".delete", element).addEventListener("click", () => replica.edit("delete", { id }));
   find(".paint", element).addEventListener("click", () => {
     const next = COLOURS.indexOf(element.dataset.colour ?? "") + 1;

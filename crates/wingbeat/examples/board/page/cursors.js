@@ -51,8 +51,8 @@ export function drawCursor(member, name, at) {
     return;
   }
   const element = known?.element ?? find("#cursors").appendChild(copy("#cursor"));
-  const hue = [...name].reduce((sum, letter) => (31 * sum + letter.charCodeAt(0)) % 360, 0);
-  element.style.setProperty("--hue", `${hue}`);
+  // With a step of 137 degrees, members with neighbouring ids get very different colours.
+  element.style.setProperty("--hue", `${((member % 360) * 137) % 360}`);
   element.style.translate = `${at[0]}px ${at[1]}px`;
   find("span", element).textContent = name;
   cursors.set(member, { element, timer: window.setTimeout(() => drawCursor(member, name, null), HIDE_MS) });
