@@ -13,6 +13,7 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<bool, F
     match name.as_str() {
         CODEC => codec(workspace, options),
         "nodes" => nodes(workspace, options),
+        "rooms" => rooms(workspace, options),
         "guard" if options == ["--update"] => guard::update(workspace).map(|()| true),
         "guard" => guard::check(&workspace.verbose()).map(|_| true),
         "all" => {
@@ -51,6 +52,14 @@ fn nodes(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {
         command.arg("--app").arg(programs.join("reference-app"));
     }
     Ok(command.status()?.success())
+}
+
+/// Measures rooms. One program is the server and its load.
+fn rooms(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {
+    install::engines(workspace)?;
+    let selection = ["--package", "wingbeat-bench", "--no-default-features", "--features", "rooms"];
+    let mut run = workspace.cargo(["run", "--quiet", "--profile", PROFILE, "--bin", "rooms"]);
+    Ok(run.args(selection).arg("--").args(options).status()?.success())
 }
 
 fn codec(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {

@@ -70,7 +70,7 @@ enum Command {
     },
     /// Runs a benchmark and prints a table, or one JSON object per line.
     Bench {
-        /// The benchmark and its arguments: codec, guard, or one that `cargo xtask bench help` lists.
+        /// The benchmark and its arguments: codec, guard, nodes, rooms, or one that `cargo xtask bench help` lists.
         #[arg(value_name = "NAME", trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },

@@ -13,6 +13,8 @@ pub mod payload;
 pub mod presence;
 pub mod receive;
 pub mod report;
+#[cfg(feature = "rooms")]
+pub mod rooms;
 pub mod slow;
 pub mod storm;
 pub mod target;

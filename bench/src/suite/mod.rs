@@ -15,6 +15,8 @@ mod phoenix;
 mod presence;
 mod programs;
 mod raw;
+#[cfg(feature = "rooms")]
+pub mod rooms;
 mod server;
 mod slow;
 mod table;

@@ -87,6 +87,16 @@ impl Server {
     pub(super) fn target(&self) -> Target {
         Target { address: self.address, pid: Some(self.child.id()) }
     }
+
+    /// Sends SIGTERM, and waits until the process has ended.
+    #[cfg(feature = "rooms")]
+    pub(super) fn terminate(mut self) -> io::Result<()> {
+        use rustix::process::{Pid, Signal, kill_process};
+
+        kill_process(Pid::from_child(&self.child), Signal::TERM)?;
+        let status = self.child.wait()?;
+        if status.success() { Ok(()) } else { Err(Error::other(format!("the server has ended with {status}"))) }
+    }
 }
 
 impl Drop for Server {
