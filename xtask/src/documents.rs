@@ -225,7 +225,7 @@ impl<'h> Project<'h> {
             words.get(at + 1).copied().filter(|value| !is_placeholder(value))
         };
         match words {
-            ["xtask", "bench", "codec" | "guard" | "nodes", ..] => return Ok(None),
+            ["xtask", "bench", "codec" | "guard" | "nodes" | "rooms", ..] => return Ok(None),
             // The arguments belong to the program `bench`.
             ["xtask", "bench", words @ ..] if !words.is_empty() => return self.arguments("bench", words),
             ["xtask", words @ ..] => return self.arguments(XTASK, words),
