@@ -10,13 +10,18 @@ use crate::cluster::lease::Lease;
 use crate::cluster::message::Message;
 use crate::cluster::wire::{SessionId, Wire};
 use crate::member::Member;
+use crate::refused::Refused;
 use crate::request::{Attendee, Caller, Place};
 
 /// The part of a room's context that does not depend on its type.
 pub(crate) struct Audience {
     pub(crate) endpoint: EndpointHandle,
     pub(crate) topic: Topic,
+    /// The generation of the load, by which other nodes know the room.
     pub(crate) generation: u64,
+    /// Added to the generation for the store, because a failed save may still land after the next one. Generations are
+    /// times in microseconds, so that of the next load is greater all the same.
+    pub(crate) failed_saves: u64,
     /// In a cluster: the lease under which this node owns the room, and the way to other nodes.
     pub(crate) cluster: Option<(Arc<Lease>, Arc<Wire>)>,
     /// The current callback has changed nothing that must be saved.
@@ -31,7 +36,17 @@ pub(crate) struct Audience {
 impl Audience {
     pub(crate) fn new(endpoint: EndpointHandle, topic: Topic) -> Self {
         let (attendees, guests) = Default::default();
-        Self { endpoint, topic, generation: 0, cluster: None, skips_save: false, is_silent: false, attendees, guests }
+        Self {
+            endpoint,
+            topic,
+            generation: 0,
+            failed_saves: 0,
+            cluster: None,
+            skips_save: false,
+            is_silent: false,
+            attendees,
+            guests,
+        }
     }
 
     /// Whether the room may still answer and broadcast.
@@ -55,7 +70,8 @@ impl Audience {
     /// Adds a member. Its snapshot goes the same way as broadcasts, so it is between the earlier and the later ones.
     pub(crate) fn add(&mut self, attendee: Arc<Attendee>, snapshot: Payload, caller: Caller) {
         match (&attendee.place, caller) {
-            (Place::Here(follower), caller) => follower.begin(move || caller.answer(Outcome::ok(snapshot))),
+            (Place::Here(follower), caller) if follower.begin() => caller.answer(Outcome::ok(snapshot)),
+            (Place::Here(_), caller) => caller.answer(Refused::Busy),
             (Place::Guest(session), _) => {
                 *self.guests.entry(*session).or_default() += 1;
                 self.send(
