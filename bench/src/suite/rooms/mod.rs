@@ -44,8 +44,9 @@ const TICK_TIME: Duration = Duration::from_secs(10);
 const BROKER_ROOMS: usize = 100_000;
 /// Keeps the requests of the start and of the loads out of the count.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
-const BROKER_TIME: Duration = Duration::from_secs(10);
-/// The largest ratio of two counts of requests that are the same but for one renewal of the lease, which is a tenth.
+/// A multiple of the 15 s between the heartbeats of presence, which every node sends.
+const BROKER_TIME: Duration = Duration::from_secs(30);
+/// The largest ratio of two counts of requests that differ by one heartbeat and one renewal of the lease.
 const MAX_REQUEST_RATIO: f64 = 1.15;
 
 /// A part of the benchmark.
