@@ -112,6 +112,8 @@ for (const { name, skip } of ENGINES) {
     };
     const replace = async () => {
       for (const [node, person] of /** @type {const} */ ([[first, ada], [second, bert]])) {
+        // The room has not saved this card when the signal comes, and no page sends it again.
+        assert.equal((await post(node, `before-${new URL(node.url).port}`, { at: [900, 200] })).status, 204);
         assert.equal(await node.stop("SIGTERM"), 0);
         await person.lost();
         await node.start();
@@ -133,6 +135,7 @@ for (const { name, skip } of ENGINES) {
     await Promise.all([card(ada, "last").waitFor(), card(bert, "last").waitFor()]);
     const board = await shown(ada);
     assert.deepEqual([board.ada.at, board.bert.at], [[20 + adas, 20], [20 + berts, 200]]);
+    assert.equal(Object.keys(board).filter((id) => id.startsWith("before-")).length, 2);
     assert.deepEqual(await shown(bert), board);
     assert.deepEqual(await Promise.all([first.stop("SIGTERM"), second.stop("SIGTERM")]), [0, 0]);
     assert.deepEqual(stored(file), board);

@@ -110,4 +110,6 @@ async fn an_earlier_generation_can_neither_save_nor_load() {
     store.save(&topic, 1, json!({ "by": "a late save" })).await.expect_err("outdated");
     store.load::<Value>(&topic, 1).await.expect_err("outdated");
     assert_eq!(store.load::<Value>(&topic, 3).await.expect("loaded"), json!({ "by": 1 }));
+    store.save(&topic, 4, json!({ "by": 4 })).await.expect("the save after a failed one has the next generation");
+    store.save(&topic, 3, json!({ "by": "the failed save" })).await.expect_err("outdated");
 }

@@ -1,7 +1,7 @@
 //! Keeps boards in SQLite, one row each. Several nodes can share the file.
 //!
-//! A node that has lost a room may still have a save on its way. So each load writes its generation, and no statement
-//! changes a row that has a greater one.
+//! A node that has lost a room may still have a save on its way. So each load and save writes its generation, and
+//! none changes a row that has a greater one.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,7 +16,7 @@ const CREATE: &str = "CREATE TABLE IF NOT EXISTS boards
     (topic TEXT PRIMARY KEY, generation INTEGER NOT NULL, cards TEXT NOT NULL) STRICT";
 const LOAD: &str = "INSERT INTO boards VALUES (?1, ?2, '{}')
     ON CONFLICT DO UPDATE SET generation = ?2 WHERE generation <= ?2 RETURNING cards";
-const SAVE: &str = "UPDATE boards SET cards = ?3 WHERE topic = ?1 AND generation <= ?2";
+const SAVE: &str = "UPDATE boards SET generation = ?2, cards = ?3 WHERE topic = ?1 AND generation <= ?2";
 
 /// The database.
 #[derive(Clone)]
@@ -58,5 +58,5 @@ impl Store {
 }
 
 fn outdated(generation: u64) -> RoomError {
-    format!("the board was loaded with a later generation than {generation}").into()
+    format!("the board is stored with a later generation than {generation}").into()
 }
