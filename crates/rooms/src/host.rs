@@ -101,7 +101,7 @@ impl Host<'_> {
 
     fn end(&mut self, session: SessionId) {
         self.cluster.guest.end_session(session);
-        for (member, topic) in self.members.remove(&session).unwrap_or_default() {
+        for (member, topic) in self.members.remove(&session).filter(|_| !planted!(KeepsGhosts)).unwrap_or_default() {
             self.leave(&topic, member);
         }
     }

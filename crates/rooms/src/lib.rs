@@ -66,6 +66,17 @@
 //!
 //! If another node owns the room, `cluster/guest` sends the call there, and `host` puts it into the queue.
 
+/// Whether the simulation breaks a rule on purpose here, to show that it notices. Always `false` outside of its tests.
+macro_rules! planted {
+    ($fault:ident) => {{
+        #[cfg(test)]
+        let is_planted = crate::simulation::Fault::$fault.is_planted();
+        #[cfg(not(test))]
+        let is_planted = false;
+        is_planted
+    }};
+}
+
 mod audience;
 mod channel;
 mod cluster;
@@ -84,6 +95,8 @@ mod room;
 mod runner;
 mod schedule;
 mod search;
+#[cfg(test)]
+mod simulation;
 mod slot;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -104,5 +117,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// A random number of 52 bits. JavaScript reads it exactly, also after much has been added to it.
 fn random_id() -> u64 {
+    #[cfg(test)]
+    if let Some(id) = simulation::seeded_id() {
+        return id;
+    }
     getrandom::u64().expect("the system has randomness") >> 12
 }

@@ -142,6 +142,7 @@ fn outcome(answer: Option<Answer>) -> Outcome {
     match answer {
         Some(Answer::Outcome(outcome)) => outcome,
         Some(Answer::Miss { .. }) => Refused::Unavailable.into(),
+        None if planted!(DeniesUnansweredCall) => Refused::Unavailable.into(),
         None => Refused::NoAnswer.into(),
     }
 }

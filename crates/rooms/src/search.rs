@@ -93,6 +93,7 @@ impl Search {
                 let json = to_json::<R>(call)?;
                 match cluster.guest.call((session, self.node.next_id()), &self.topic, None, &json).await {
                     Some(Answer::Miss { .. }) => Some(Answer::Miss { owner: None, call: Some(Call::Json(json)) }),
+                    None if planted!(RepeatsCall) => Some(Answer::Miss { owner: None, call: Some(Call::Json(json)) }),
                     answer => answer,
                 }
             } else {

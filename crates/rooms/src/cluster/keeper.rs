@@ -71,7 +71,7 @@ impl Keeper {
                     continue;
                 }
             };
-            if known_epoch.replace(epoch).is_some_and(|known| known != epoch) {
+            if known_epoch.replace(epoch).is_some_and(|known| known != epoch) && !planted!(IgnoresEpoch) {
                 let pause = lease::DURATION;
                 tracing::warn!(
                     ?pause,

@@ -87,6 +87,9 @@ impl Lease {
     }
 
     fn renewed_at(&self) -> Instant {
+        if planted!(ServesPastLease) {
+            return Instant::now();
+        }
         self.begun_at + Duration::from_millis(self.renewed_after.load(Ordering::Relaxed))
     }
 }

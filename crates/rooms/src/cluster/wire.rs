@@ -260,8 +260,9 @@ impl Session {
         match head.message {
             Message::Reset => return None,
             _ if number <= self.received => return Some(false),
+            Message::Heartbeat if planted!(IgnoresHeartbeatNumber) => return Some(false),
             Message::Heartbeat => return None,
-            _ if number > self.received + 1 => return None,
+            _ if number > self.received + 1 && !planted!(IgnoresHole) => return None,
             _ => self.received = number,
         }
         if head.split || head.message == Message::Part {

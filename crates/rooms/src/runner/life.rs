@@ -100,7 +100,7 @@ impl Runner {
 
     /// Saves the room, and sends the replies that wait for that. Returns the delay until the next attempt if it fails.
     pub(super) async fn save(&mut self) -> Result<Option<Duration>, End> {
-        if self.slot.is_superseded() {
+        if self.slot.is_superseded() || planted!(NoSaveInDrain) && self.node.is_draining() {
             return Err(End::Lost);
         }
         let saved = callback::run_store(self.tenure.as_ref(), self.instance.save()).await?;

@@ -43,7 +43,7 @@ impl Runner {
             Ok(outcome) => outcome,
             Err(interruption) => return Err(refuse(caller, interruption)),
         };
-        if self.note_change() && self.slot.kind.options.saves_before_reply {
+        if self.note_change() && self.slot.kind.options.saves_before_reply && !planted!(RepliesBeforeSave) {
             self.save_within(MAX_BATCH_TIME);
             self.unsaved.push((caller, outcome));
         } else if self.serves() {

@@ -1,0 +1,260 @@
+//! The application on each node: a room that keeps a list of changes, and its channel. Both tell the truth what they do.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use wingbeat_channels::{
+    Channel, ConnectInfo, Context, Joined, Outcome, Params, Payload, Refusal, Routes, Socket, Topic,
+};
+
+use super::network::MAX_ENVELOPE_BYTES;
+use super::store;
+use super::truth::{CallId, Loaded, Recipients, RoomId, Rule, TOPICS};
+use super::world::{NodeId, Outage, World, wait, world};
+use crate::{Member, Membership, Room, RoomContext, RoomError, enter};
+
+/// A call.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(tag = "event", content = "payload", rename_all = "snake_case")]
+pub(super) enum Edit {
+    /// Makes a change, and broadcasts it.
+    Add(Body),
+    /// Broadcasts to all but the caller.
+    Point(Body),
+    /// Pushes to one member.
+    Whisper(Body),
+}
+
+/// The payload of all messages. Each uses some of the fields.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Body {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) call: Option<CallId>,
+    /// The room, and the number of broadcasts and pushes that it has made before this message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) place: Option<(RoomId, usize)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) snapshot: Option<Snapshot>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(super) reason: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    padding: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Snapshot {
+    pub(super) member: u64,
+    pub(super) changes: Vec<CallId>,
+    /// A newer generation had begun to load.
+    pub(super) is_outdated: bool,
+}
+
+impl Body {
+    /// Some bodies need two or three envelopes. Their padding is its own length, again and again.
+    pub(super) fn new(call: Option<CallId>, world: &mut World) -> Self {
+        let words = if world.random.chance(3) { MAX_ENVELOPE_BYTES / 4 * (1 + world.random.index(2)) } else { 0 };
+        let words = words + world.random.index(1 + words / 8);
+        Self { call, padding: format!("{words:04}").repeat(words), ..Self::default() }
+    }
+
+    pub(super) fn is_whole(&self) -> bool {
+        let words = self.padding.len() / 4;
+        self.padding.is_empty() || self.padding == format!("{words:04}").repeat(words)
+    }
+}
+
+pub(super) struct Board {
+    id: RoomId,
+    topic: usize,
+    changes: Vec<CallId>,
+    /// The changes whose replies wait for the next save.
+    unanswered: Vec<CallId>,
+}
+
+impl Board {
+    /// Sometimes waits. In an outage it may wait for long, or panic.
+    async fn stumble(&self, node: NodeId) {
+        let time = world(|world| {
+            if !world.is_hit(Outage::Callbacks) {
+                return Some(if world.random.chance(8) { world.random.within(1..40) } else { 0 });
+            }
+            if world.random.chance(25) {
+                world.truth.rooms[self.id].has_panicked = true;
+                world.truth.reach("a room panics");
+                return None;
+            }
+            let longest = if world.random.chance(25) { 12_000 } else { 800 };
+            let time = world.random.within(1..longest);
+            world.note_fault(world.now + time, time > 800);
+            Some(time)
+        });
+        match time {
+            None => std::panic::resume_unwind(Box::new("a planned panic")),
+            Some(0) => {}
+            Some(time) => wait(node, time).await,
+        }
+    }
+
+    /// Notes a broadcast or a push, and returns its payload.
+    fn announce(&self, to: Recipients, change: Option<CallId>) -> Payload {
+        let body = world(|world| {
+            let is_outdated = world.truth.is_outdated(self.id);
+            let sent = &mut world.truth.rooms[self.id].sent;
+            sent.push((to, is_outdated));
+            Body { place: Some((self.id, sent.len() - 1)), ..Body::new(change, world) }
+        });
+        Payload::json(&body).expect("a body is JSON")
+    }
+}
+
+impl Room for Board {
+    type State = NodeId;
+    type In = Edit;
+
+    async fn load(topic: &Topic, cx: &mut RoomContext<Self>) -> Result<Self, RoomError> {
+        let topic = TOPICS.iter().position(|known| *known == topic.as_str()).expect("a known topic");
+        let (node, generation) = (*cx.state(), cx.generation());
+        world(|world| world.truth.note_load(node, topic, generation));
+        let changes = store::load(node, topic, generation).await?;
+        let id = world(|World { truth, .. }| {
+            truth.rooms.push(Loaded { node, topic, generation, changes: changes.clone(), ..Loaded::default() });
+            truth.rooms.len() - 1
+        });
+        Ok(Self { id, topic, changes, unanswered: Vec::new() })
+    }
+
+    fn snapshot(&self, member: &Member) -> impl Serialize {
+        world(|world| {
+            let is_outdated = world.truth.is_outdated(self.id);
+            if !is_outdated {
+                world.truth.check_has_saved_changes(self.topic, &self.changes);
+            }
+            let snapshot = Some(Snapshot { member: member.id(), changes: self.changes.clone(), is_outdated });
+            Body { place: Some((self.id, world.truth.rooms[self.id].sent.len())), snapshot, ..Body::new(None, world) }
+        })
+    }
+
+    async fn handle_call(&mut self, edit: Edit, from: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
+        let (Edit::Add(body) | Edit::Point(body) | Edit::Whisper(body)) = &edit;
+        let call = body.call.expect("a call has an id");
+        let members: BTreeSet<_> = cx.members().map(Member::id).collect();
+        tracing::debug!(call, room = self.id, generation = cx.generation(), "a call runs");
+        assert!(body.is_whole(), "the body of a call is damaged");
+        world(|World { truth, .. }| {
+            truth.note_run(call, self.id);
+            if members != truth.rooms[self.id].members {
+                truth.fail(Rule::Recovery, format!("{members:?} are not those that have joined and not left"));
+            }
+        });
+        self.stumble(*cx.state()).await;
+        match (&edit, from, members.iter().nth(call % members.len().max(1))) {
+            (Edit::Add(_), ..) => {
+                self.changes.push(call);
+                self.unanswered.push(call);
+                world(|world| world.truth.rooms[self.id].changes.push(call));
+                cx.broadcast("added", self.announce(Recipients::All, Some(call)));
+            }
+            (Edit::Point(_), Some(from), _) => {
+                cx.broadcast_from(from, "pointed", self.announce(Recipients::Except(from.id()), None));
+            }
+            (_, _, Some(to)) => cx.push(*to, "whispered", self.announce(Recipients::Only(*to), None)),
+            _ => {}
+        }
+        if !matches!(edit, Edit::Add(_)) {
+            cx.skip_save();
+        }
+        self.stumble(*cx.state()).await;
+        let reply = world(|world| {
+            world.truth.calls[call].is_outdated = world.truth.is_outdated(self.id);
+            Body::new(Some(call), world)
+        });
+        Outcome::ok(Payload::json(&reply).expect("a body is JSON"))
+    }
+
+    async fn handle_join(&mut self, member: &Member, cx: &mut RoomContext<Self>) -> Result<(), Refusal> {
+        cx.skip_save();
+        self.stumble(*cx.state()).await;
+        if world(|world| world.is_hit(Outage::Callbacks)) {
+            return Err(Refusal::reason("not now"));
+        }
+        world(|world| world.truth.rooms[self.id].members.insert(member.id()));
+        if member.id().is_multiple_of(4) {
+            cx.broadcast("joined", self.announce(Recipients::All, None));
+        }
+        Ok(())
+    }
+
+    async fn handle_leave(&mut self, member: &Member, cx: &mut RoomContext<Self>) {
+        cx.skip_save();
+        let was_member = world(|world| world.truth.rooms[self.id].members.remove(&member.id()));
+        assert!(was_member, "a member leaves twice, or without a join");
+        self.stumble(*cx.state()).await;
+        if member.id().is_multiple_of(4) {
+            cx.broadcast("left", self.announce(Recipients::All, None));
+        }
+    }
+
+    /// Broadcasts only during faults, or no lost broadcast would be the last one.
+    async fn handle_tick(&mut self, _: Duration, cx: &mut RoomContext<Self>) {
+        cx.skip_save();
+        if world(|world| world.now < world.faults_until) {
+            cx.broadcast("ticked", self.announce(Recipients::All, None));
+        }
+    }
+
+    async fn save(&mut self, cx: &mut RoomContext<Self>) -> Result<(), RoomError> {
+        let unanswered = std::mem::take(&mut self.unanswered);
+        store::save(*cx.state(), self.topic, cx.generation(), self.changes.clone()).await?;
+        world(|World { truth, .. }| {
+            if truth.saves_before_reply && truth.is_outdated(self.id) {
+                unanswered.into_iter().for_each(|call| truth.calls[call].is_outdated = true);
+            }
+        });
+        Ok(())
+    }
+}
+
+impl Drop for Board {
+    fn drop(&mut self) {
+        world(|world| world.note_end(self.id));
+    }
+}
+
+pub(super) struct Visitor;
+
+impl Socket for Visitor {
+    type State = NodeId;
+
+    fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<BoardChannel>("board:*");
+    }
+
+    async fn connect(_: &Params, _: &ConnectInfo<NodeId>) -> Result<Self, Refusal> {
+        Ok(Self)
+    }
+}
+
+struct BoardChannel(Membership<Board>);
+
+impl Channel for BoardChannel {
+    type Socket = Visitor;
+    type In = Edit;
+
+    /// Sometimes waits after it has entered the room, and in an outage may then refuse.
+    async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        let (membership, snapshot) = enter(cx, Payload::empty()).await?;
+        if let Some(time) = world(|world| world.random.chance(25).then(|| world.random.within(1..600))) {
+            wait(*cx.state(), time).await;
+            if world(|world| world.is_hit(Outage::Callbacks)) {
+                return Err(Refusal::reason("not now"));
+            }
+        }
+        Ok(Joined::with(Self(membership), snapshot))
+    }
+
+    async fn handle_in(&mut self, edit: Edit, _: &mut Context<Self>) -> Outcome {
+        self.0.call(edit).await
+    }
+}

@@ -1,0 +1,118 @@
+//! The leases of the cluster. Requests fail, take effect late or lose their answer, and the broker forgets everything.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
+
+use super::world::{Fate, Millis, NodeId, Outage, World, world};
+
+#[derive(Default)]
+pub(super) struct Broker {
+    epoch: u64,
+    /// When the epoch has begun, unless it is the first.
+    forgot_at: Option<Millis>,
+    /// The node of each lease, and its end.
+    leases: BTreeMap<u64, (NodeId, Millis)>,
+    /// The lease and the generation of each topic.
+    owners: BTreeMap<String, (u64, u64)>,
+    generation: u64,
+}
+
+impl Broker {
+    pub(super) fn forget(&mut self, now: Millis) {
+        *self = Self { epoch: self.epoch + 1, forgot_at: Some(now), generation: self.generation, ..Self::default() };
+    }
+
+    /// The node of a lease that has not ended.
+    fn holder(&self, lease: u64, now: Millis) -> Option<NodeId> {
+        self.leases.get(&lease).filter(|(_, end)| now < *end).map(|(node, _)| *node)
+    }
+}
+
+/// One node's connection to the broker.
+pub(super) struct BrokerClient {
+    pub(super) node: NodeId,
+    pub(super) duration: Millis,
+}
+
+impl BrokerClient {
+    fn request<T: Debug + Send + 'static>(
+        &self,
+        name: &'static str,
+        apply: impl FnOnce(&mut World) -> T + 'static,
+    ) -> BoxFuture<'static, Result<T, AdapterError>> {
+        let node = self.node;
+        let answer = world(|world| {
+            let fate = if world.now < world.links[node].no_broker_until {
+                Fate::Failed { effect: None, answer: world.random.within(1..4_000) }
+            } else {
+                let is_hit = world.is_hit(Outage::Broker);
+                world.fate(is_hit, 6_000)
+            };
+            world.request(node, fate, move |world| {
+                let answer = apply(world);
+                tracing::debug!(now = world.now, node, ?fate, ?answer, "broker: {name}");
+                answer
+            })
+        });
+        Box::pin(async { answer.await.map_err(|error| AdapterError::Engine(error.into())) })
+    }
+}
+
+impl Leases for BrokerClient {
+    fn begin(&self, lease: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
+        let Self { node, duration } = *self;
+        let begun = self.request("begin", move |World { broker, now, .. }| {
+            broker.leases.insert(lease, (node, *now + duration));
+            (broker.epoch, broker.forgot_at.is_some_and(|at| *now < at + duration))
+        });
+        Box::pin(async move {
+            let (epoch, is_young) = begun.await?;
+            world(|world| match world.links[node].epoch.replace(epoch) {
+                // The documented limit: a node cannot know that its first epoch is new.
+                None => world.truth.allows_two_owners |= is_young,
+                Some(known) => world.truth.reach_if(known != epoch, "a node sees a new epoch"),
+            });
+            Ok(epoch)
+        })
+    }
+
+    fn renew(&self, lease: u64) -> BoxFuture<'_, Result<bool, AdapterError>> {
+        let duration = self.duration;
+        self.request("renew", move |World { broker, now, .. }| {
+            broker.holder(lease, *now).map(|node| broker.leases.insert(lease, (node, *now + duration))).is_some()
+        })
+    }
+
+    fn end(&self, lease: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
+        self.request("end", move |world| {
+            world.broker.leases.remove(&lease);
+        })
+    }
+
+    fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
+        let topic = topic.to_owned();
+        self.request("claim", move |World { broker, now, links, truth, .. }| {
+            if broker.holder(lease, *now).is_none() {
+                return Claim::NoLease;
+            }
+            if let Some((owner, _)) = broker.owners.get(&topic).filter(|(owner, _)| *owner != lease) {
+                match broker.holder(*owner, *now) {
+                    Some(node) => return Claim::Held { node: links[node].name.clone() },
+                    None => truth.reach_if(broker.leases.contains_key(owner), "a lease expires"),
+                }
+            }
+            broker.generation += 1;
+            broker.owners.insert(topic, (lease, broker.generation));
+            Claim::Granted { generation: broker.generation }
+        })
+    }
+
+    fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>> {
+        let topic = topic.to_owned();
+        self.request("release", move |world| {
+            world.broker.owners.retain(|owned, (_, granted)| (owned, *granted) != (&topic, generation));
+        })
+    }
+}

@@ -1,0 +1,201 @@
+//! A client of one topic that speaks the Phoenix protocol. It compares each message with what its room has really sent.
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use wingbeat_channels::testing::TestSocket;
+use wingbeat_transport::{Message, OwnedMessage};
+
+use super::application::{Body, Snapshot};
+use super::truth::{CallId, Recipients, RoomId, Rule, TOPICS, Truth};
+use super::world::{Millis, NodeId, World, world};
+
+/// After this time without a reply, the client leaves and joins again, as npm `phoenix` does.
+const JOIN_TIMEOUT: Millis = 10_000;
+
+#[derive(Default)]
+pub(super) struct Client {
+    pub(super) topic: usize,
+    pub(super) connection: Option<(NodeId, TestSocket)>,
+    pub(super) view: Option<View>,
+    /// When it joins, unless it is a member.
+    pub(super) join_at: Option<Millis>,
+    /// The last call that was confirmed.
+    pub(super) confirmed: Option<CallId>,
+    /// The number of its joins, which is the ref of the last one.
+    joins: u64,
+    awaits_join: bool,
+}
+
+/// What a member knows of its room.
+#[derive(Debug)]
+pub(super) struct View {
+    pub(super) room: RoomId,
+    pub(super) member: u64,
+    join_ref: u64,
+    /// The index of the first broadcast or push of the room that is neither in the snapshot nor received.
+    next: usize,
+    changes: Vec<CallId>,
+}
+
+#[derive(Deserialize)]
+struct Reply<'a> {
+    status: &'a str,
+    response: Body,
+}
+
+impl View {
+    /// The index of the next message that the room has sent to this member.
+    fn expected(&self, truth: &Truth) -> Option<usize> {
+        let sent = &truth.rooms[self.room].sent;
+        (self.next..sent.len()).find(|index| sent[*index].0.include(self.member))
+    }
+
+    /// Whether the member has the state of the room's owner.
+    pub(super) fn is_current(&self, truth: &Truth) -> bool {
+        let room = &truth.rooms[self.room];
+        !room.has_ended
+            && !truth.is_outdated(self.room)
+            && self.expected(truth).is_none()
+            && self.changes == room.changes
+    }
+}
+
+/// Sending.
+impl Client {
+    pub(super) fn new(topic: usize, join_at: Millis) -> Self {
+        Self { topic, join_at: Some(join_at), ..Self::default() }
+    }
+
+    pub(super) fn node(&self) -> Option<NodeId> {
+        self.connection.as_ref().map(|(node, _)| *node)
+    }
+
+    /// If the client is a member, the server replaces its channel.
+    pub(super) fn join(&mut self, now: Millis) {
+        if self.awaits_join {
+            self.leave();
+        }
+        self.joins += 1;
+        (self.awaits_join, self.join_at) = (true, Some(now + JOIN_TIMEOUT));
+        self.send("join", "phx_join", "{}");
+    }
+
+    /// The client joins again some time after its channel has ended.
+    pub(super) fn leave(&mut self) {
+        self.send("leave", "phx_leave", "{}");
+    }
+
+    /// Does nothing unless the client is a member. `event` names an [`Edit`](super::application::Edit).
+    pub(super) fn call(&mut self, event: &str) {
+        if self.view.is_some() {
+            let (call, body) = world(|world| {
+                let call = world.truth.new_call();
+                (call, Body::new(Some(call), world))
+            });
+            self.send(&call.to_string(), event, &serde_json::to_string(&body).expect("a body is JSON"));
+        }
+    }
+
+    pub(super) fn disconnect(&mut self) {
+        (self.connection, self.view, self.awaits_join) = (None, None, false);
+        world(|world| self.plan_join(world, 500));
+    }
+
+    fn plan_join(&mut self, world: &mut World, longest: Millis) {
+        self.join_at = Some(world.now + world.random.within(longest / 4..longest));
+    }
+
+    fn send(&self, message_ref: &str, event: &str, payload: &str) {
+        let Some((node, socket)) = &self.connection else { return };
+        let text = format!(r#"["{}","{message_ref}","{}","{event}",{payload}]"#, self.joins, TOPICS[self.topic]);
+        tracing::debug!(node, "a client sends {text:.100}");
+        // If the connection is closed, `receive` notices it.
+        let _ = socket.__memory_client().send(Message::Text(&text));
+    }
+}
+
+/// Receiving.
+impl Client {
+    /// Handles all messages that have arrived.
+    pub(super) fn receive(&mut self) {
+        let Some((node, socket)) = self.connection.clone() else { return };
+        while let Some(message) = socket.__memory_client().try_recv() {
+            let OwnedMessage::Text(text) = message else { panic!("expected text, got {message:?}") };
+            tracing::debug!(node, connection = ?socket.connection(), "a client gets {:.200}", &*text);
+            self.handle_message(node, &text);
+        }
+        if socket.__memory_client().is_over() {
+            self.disconnect();
+        }
+    }
+
+    fn handle_message(&mut self, node: NodeId, text: &str) {
+        let (join_ref, message_ref, _, event, payload): (Option<&str>, Option<&str>, &str, &str, &RawValue) =
+            serde_json::from_str(text).expect("a Phoenix message");
+        let join_ref = join_ref.and_then(|join_ref| join_ref.parse().ok());
+        match event {
+            "phx_reply" => {
+                let Reply { status, response } = serde_json::from_str(payload.get()).expect("a reply");
+                assert!(response.is_whole(), "the body of a reply is damaged");
+                world(|world| match (message_ref, join_ref, message_ref.and_then(|call| call.parse().ok())) {
+                    (Some("join"), Some(join_ref), _) => self.handle_join_reply(join_ref, response, world),
+                    (_, _, Some(call)) if status != "ok" => world.truth.check_refused(call, &response.reason),
+                    (_, _, Some(call)) if response.call == Some(call) => {
+                        self.confirmed = Some(call);
+                        world.truth.check_confirmed(call);
+                    }
+                    (_, _, Some(call)) => world.truth.fail(Rule::AtMostOnce, format!("call {call} gets {response:?}")),
+                    _ => {}
+                });
+            }
+            "phx_error" | "phx_close" => world(|world| {
+                world.truth.reach_if(event == "phx_error", "a channel ends with phx_error");
+                self.view.take_if(|view| Some(view.join_ref) == join_ref);
+                if join_ref == Some(self.joins) {
+                    self.awaits_join = false;
+                    self.plan_join(world, 1_000);
+                }
+            }),
+            _ => {
+                let body = serde_json::from_str(payload.get()).expect("a body");
+                world(|world| self.handle_change(node, &body, &mut world.truth));
+            }
+        }
+    }
+
+    fn handle_join_reply(&mut self, join_ref: u64, reply: Body, world: &mut World) {
+        if let (Some((room, next)), Some(Snapshot { member, changes, is_outdated })) = (reply.place, reply.snapshot) {
+            let truth = &mut world.truth;
+            truth.check_owner(is_outdated, room, "a snapshot");
+            let is_behind = truth.rooms[room].sent.len() > next && truth.rooms[room].node == self.node().unwrap_or(0);
+            truth.reach_if(is_behind, "a broadcast waits for the reply to a join");
+            self.view = Some(View { room, member, join_ref, next, changes });
+        }
+        if join_ref == self.joins {
+            (self.awaits_join, self.join_at) = (false, None);
+            if self.view.take_if(|view| view.join_ref != join_ref).is_some() || self.view.is_none() {
+                self.plan_join(world, 2_000);
+            }
+        }
+    }
+
+    fn handle_change(&mut self, node: NodeId, body: &Body, truth: &mut Truth) {
+        let (room, index) = body.place.expect("a broadcast has a place");
+        let (recipients, was_outdated) = truth.rooms[room].sent[index];
+        truth.check_owner(was_outdated, room, "a broadcast");
+        let is_next = |view: &&mut View| view.room == room && view.expected(truth) == Some(index) && body.is_whole();
+        let Some(view) = self.view.as_mut().filter(is_next) else {
+            return truth
+                .fail(Rule::View, format!("a client gets message {index} of room {room} with {:?}", self.view));
+        };
+        let is_left_out =
+            truth.rooms[room].sent[view.next..index].iter().any(|(to, _)| matches!(to, Recipients::Except(_)));
+        truth.reach_if(is_left_out, "a member is left out of a broadcast");
+        match recipients {
+            Recipients::Only(_) => truth.reach("a member gets a push"),
+            _ => truth.reach_if(truth.rooms[room].node != node, "a member gets a broadcast from another node"),
+        }
+        view.next = index + 1;
+        view.changes.extend(body.call);
+    }
+}

@@ -1,0 +1,184 @@
+//! Runs whole endpoints with rooms in one thread, each with its own runtime and clock. Only their surroundings are
+//! simulated: the network, the broker, the store and the clients. All of these fail, and nodes are paused, killed, drained
+//! and started. No [`Rule`] may be broken. Each [`Fault`] breaks one on purpose, and the simulation must notice it.
+//!
+//! `ROOMS_SCHEDULES=n` runs n schedules. `ROOMS_SEED=n` runs only the schedule with this seed, and prints its log. The
+//! seed determines all but the order of the server's hash maps, so a few schedules fail only in some runs.
+
+mod application;
+mod broker;
+mod client;
+mod network;
+mod node;
+#[allow(dead_code)]
+#[path = "../../../channels/src/random.rs"]
+mod random;
+mod script;
+mod store;
+mod truth;
+mod world;
+
+use std::cell::Cell;
+use std::ops::Range;
+
+use truth::{Broken, Reach, Rule};
+pub(crate) use world::seeded_id;
+
+const SCHEDULES: u64 = 10_000;
+
+/// The schedules are divided among this many tests.
+const PARTS: u64 = 4;
+
+/// What the schedules must reach: a case that never happens is not tested.
+const CASES: &[&str] = &[
+    "a member gets a broadcast from another node",
+    "a member gets a push",
+    "a member is left out of a broadcast",
+    "a broadcast waits for the reply to a join",
+    "a body is split",
+    "a channel ends with phx_error",
+    "a route gets an answer from another node",
+    "a room moves to another node",
+    "a room is loaded while an older generation is in memory",
+    "a room panics",
+    "a drain saves a room",
+    "a reply waits for a save",
+    "a save of an older generation is refused",
+    "a save is overtaken by a later one",
+    "a lease expires",
+    "a node sees a new epoch",
+    "a node starts under an old name",
+    "a request takes effect after its failure",
+    "an envelope is lost",
+    "an envelope is overtaken",
+    "an envelope is refused",
+    "a member is behind after the last fault",
+    "a room has a ghost after the last fault",
+    "room unavailable",
+    "room busy",
+    "too many rooms",
+    "no answer",
+    "room crashed",
+    "not saved",
+];
+
+/// A mistake that `planted!` switches on in the server's code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// A node takes its lease for valid until the broker says otherwise.
+    ServesPastLease,
+    /// A node claims rooms right after the broker has lost its data.
+    IgnoresEpoch,
+    /// A session goes on after a lost message.
+    IgnoresHole,
+    /// A session goes on although a heartbeat shows that its last message was lost.
+    IgnoresHeartbeatNumber,
+    /// A reply does not wait for the save, although the options say so.
+    RepliesBeforeSave,
+    /// A drain ends rooms without a save.
+    NoSaveInDrain,
+    /// The call of a route is sent again when its session has ended.
+    RepeatsCall,
+    /// A call without an answer is refused as if it had not run.
+    DeniesUnansweredCall,
+    /// The members of a session stay in their rooms when it ends.
+    KeepsGhosts,
+}
+
+thread_local! {
+    static PLANTED: Cell<Option<Fault>> = const { Cell::new(None) };
+}
+
+impl Fault {
+    pub(crate) fn is_planted(self) -> bool {
+        PLANTED.get() == Some(self)
+    }
+}
+
+fn env(name: &str) -> Option<u64> {
+    let text = std::env::var(name).ok()?;
+    Some(text.parse().unwrap_or_else(|_| panic!("expected a number in {name}, got {text:?}")))
+}
+
+fn run_part(part: u64) {
+    if let Some(seed) = env("ROOMS_SEED") {
+        if part == 0 {
+            let log = tracing_subscriber::fmt().with_max_level(tracing::Level::DEBUG).without_time().with_target(false);
+            let _log = tracing::subscriber::set_default(log.with_ansi(false).with_test_writer().finish());
+            println!("{:#?}", script::run(seed).unwrap_or_else(|broken| panic!("{broken:?}")));
+        }
+        return;
+    }
+    let schedules = env("ROOMS_SCHEDULES").unwrap_or(SCHEDULES);
+    let (mut reach, mut failures) = (Reach::new(), Vec::new());
+    for seed in (part..schedules).step_by(PARTS as usize) {
+        match script::run(seed) {
+            Ok(cases) => cases.into_iter().for_each(|(case, count)| *reach.entry(case).or_default() += count),
+            Err(Broken(rule, how)) => failures.push(format!("ROOMS_SEED={seed}: {rule:?}: {how}")),
+        }
+    }
+    println!("{reach:#?}");
+    assert!(failures.is_empty(), "{} schedules fail:\n{}", failures.len(), failures.join("\n"));
+    let missed: Vec<_> = CASES.iter().filter(|case| !reach.contains_key(*case)).collect();
+    assert!(missed.is_empty(), "no schedule reaches {missed:?}");
+}
+
+#[test]
+fn no_schedule_breaks_a_rule_1_of_4() {
+    run_part(0);
+}
+
+#[test]
+fn no_schedule_breaks_a_rule_2_of_4() {
+    run_part(1);
+}
+
+#[test]
+fn no_schedule_breaks_a_rule_3_of_4() {
+    run_part(2);
+}
+
+#[test]
+fn no_schedule_breaks_a_rule_4_of_4() {
+    run_part(3);
+}
+
+/// Plants `fault`, and expects a schedule that breaks `rule`.
+fn assert_noticed(fault: Fault, rule: Rule) {
+    const SEEDS: Range<u64> = 0..3_000;
+    PLANTED.set(Some(fault));
+    let found = SEEDS.into_iter().find(|seed| matches!(script::run(*seed), Err(Broken(broken, _)) if broken == rule));
+    PLANTED.set(None);
+    let seed = found.unwrap_or_else(|| panic!("{fault:?} does not break {rule:?} in any schedule"));
+    println!("{fault:?} breaks {rule:?} with the seed {seed}");
+    script::run(seed).expect("the schedule breaks no rule without the fault");
+}
+
+#[test]
+fn a_second_owner_is_noticed() {
+    assert_noticed(Fault::ServesPastLease, Rule::OneOwner);
+    assert_noticed(Fault::IgnoresEpoch, Rule::OneOwner);
+}
+
+#[test]
+fn a_wrong_view_is_noticed() {
+    assert_noticed(Fault::IgnoresHole, Rule::View);
+    assert_noticed(Fault::IgnoresHeartbeatNumber, Rule::View);
+}
+
+#[test]
+fn a_lost_change_is_noticed() {
+    assert_noticed(Fault::RepliesBeforeSave, Rule::Saved);
+    assert_noticed(Fault::NoSaveInDrain, Rule::Saved);
+}
+
+#[test]
+fn a_call_that_runs_too_often_is_noticed() {
+    assert_noticed(Fault::RepeatsCall, Rule::AtMostOnce);
+    assert_noticed(Fault::DeniesUnansweredCall, Rule::AtMostOnce);
+}
+
+#[test]
+fn a_ghost_member_is_noticed() {
+    assert_noticed(Fault::KeepsGhosts, Rule::Recovery);
+}

@@ -1,0 +1,102 @@
+//! The adapter of a node. Its network loses, delays, reorders and refuses envelopes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use wingbeat_channels::Adapter;
+use wingbeat_channels::pubsub::{AdapterError, Inbound, Leases};
+
+use super::broker::BrokerClient;
+use super::world::{Input, NodeId, Outage, World, world};
+
+pub(super) const MAX_ENVELOPE_BYTES: usize = 2400;
+
+pub(super) struct Network {
+    pub(super) node: NodeId,
+    pub(super) name: String,
+}
+
+impl Adapter for Network {
+    fn node_name(&self) -> &str {
+        &self.name
+    }
+
+    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
+        world(|world| world.links[self.node].inbound = Some(inbound));
+        Ok(())
+    }
+
+    fn broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        world(|world| world.send(self.node, None, &envelope))
+    }
+
+    fn direct_broadcast(&self, node: &str, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        world(|world| world.send(self.node, Some(node), &envelope))
+    }
+
+    fn shutdown(&self) {}
+
+    fn max_envelope_bytes(&self) -> usize {
+        MAX_ENVELOPE_BYTES
+    }
+
+    fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
+        Some(Arc::new(BrokerClient { node: self.node, duration: duration.as_millis() as u64 }))
+    }
+}
+
+impl World {
+    fn send(&mut self, from: NodeId, name: Option<&str>, envelope: &Bytes) -> Result<(), AdapterError> {
+        if self.links[from].is_dead {
+            return Err(AdapterError::Closed);
+        }
+        if self.is_hit(Outage::Refusal) {
+            tracing::debug!(head = head(envelope), "refused");
+            self.truth.reach("an envelope is refused");
+            return Err(AdapterError::Full);
+        }
+        self.truth.reach_if(envelope.len() > MAX_ENVELOPE_BYTES / 8 * 7, "a body is split");
+        let latency = self.random.within(1..12);
+        for to in 0..self.links.len() {
+            let link = &self.links[to];
+            if to != from && !link.is_dead && name.is_none_or(|name| name == link.name) {
+                self.carry((from, to), envelope.clone(), self.now + latency);
+            }
+        }
+        Ok(())
+    }
+
+    fn carry(&mut self, (from, to): (NodeId, NodeId), envelope: Bytes, mut at: u64) {
+        let is_cut = [from, to].iter().any(|node| self.now < self.links[*node].no_network_until);
+        if is_cut || self.is_hit(Outage::Loss) {
+            tracing::debug!(to, head = head(&envelope), "lost");
+            return self.truth.reach("an envelope is lost");
+        }
+        let is_late = self.is_hit(Outage::Delay);
+        if is_late {
+            let longest = if self.random.chance(10) { 13_000 } else { 1_500 };
+            at += self.random.within(0..longest);
+            self.note_fault(at, false);
+        }
+        if is_late && self.random.chance(25) {
+            self.truth.reach("an envelope is overtaken");
+        } else {
+            let last = self.links[from].arrivals.entry(to).or_default();
+            at = at.max(*last);
+            *last = at;
+        }
+        tracing::debug!(to, at, head = head(&envelope), "sent");
+        // A node that has started under the same name meanwhile gets it.
+        self.plan(at, move |world| {
+            let to = world.links.iter().rposition(|link| link.name == world.links[to].name).unwrap_or(to);
+            world.links[to].inbox.push(Input::Envelope(envelope));
+        });
+    }
+}
+
+/// The first line of the message in an envelope, for the log.
+fn head(envelope: &[u8]) -> String {
+    let text = String::from_utf8_lossy(envelope);
+    text[text.find("{\"").unwrap_or(0)..].lines().next().unwrap_or_default().replace('"', "")
+}

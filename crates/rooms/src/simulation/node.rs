@@ -1,0 +1,177 @@
+//! One node: a whole endpoint on its own runtime, whose clock is paused.
+//!
+//! A node runs only in its turns: when something has arrived for it, and otherwise at its interval. Tokio does not tell
+//! when its next timer is due, so timers are late by up to that interval, as on a busy machine.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::time::Duration;
+
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::{Instant, advance, sleep};
+use wingbeat_channels::pubsub::Inbound;
+use wingbeat_channels::testing::{TestEndpoint, TestSocket};
+use wingbeat_channels::{Config, Endpoint};
+use wingbeat_transport::Drain;
+
+use super::application::{Board, Body, Edit, Visitor};
+use super::network::Network;
+use super::truth::TOPICS;
+use super::world::{Input, Link, Millis, NodeId, World, world};
+use crate::{RoomOptions, WithRoom};
+
+/// What all nodes of a schedule have in common.
+#[derive(Clone, Debug)]
+pub(super) struct Setup {
+    pub(super) config: Config,
+    pub(super) options: RoomOptions,
+    pub(super) has_adapter: bool,
+    /// The longest time between two turns of a node that is not paused.
+    pub(super) interval: Millis,
+}
+
+/// Dropping a node kills it.
+pub(super) struct Node {
+    pub(super) id: NodeId,
+    pub(super) paused_until: Millis,
+    pub(super) next_turn: Millis,
+    interval: Millis,
+    /// The true time of its start, and the time of its own clock then.
+    started: (Millis, Instant),
+    /// How far its clock goes in a true second.
+    millis_per_second: u64,
+    inbound: Option<Inbound>,
+    drain: Option<Pin<Box<dyn Future<Output = ()>>>>,
+    endpoint: TestEndpoint,
+    runtime: Runtime,
+}
+
+impl Node {
+    pub(super) fn start(name: String, setup: &Setup) -> Self {
+        let (id, now, millis_per_second) = world(|world| {
+            world.links.push(Link { name: name.clone(), ..Link::default() });
+            (world.links.len() - 1, world.now, [980, 1000, 1020, world.random.within(980..1021)][world.random.index(4)])
+        });
+        tracing::debug!(now, id, name, millis_per_second, "a node starts");
+        let runtime = Builder::new_current_thread().enable_all().start_paused(true).build().expect("a runtime");
+        let entered = runtime.enter();
+        let mut endpoint = Endpoint::new(setup.config.clone()).with_state(id).socket::<Visitor>("/socket");
+        if setup.has_adapter {
+            endpoint = endpoint.with_adapter(Network { node: id, name });
+        }
+        let endpoint = TestEndpoint::start(endpoint.with_room::<Board>("board:*", setup.options.clone()));
+        let (started, inbound) = ((now, Instant::now()), world(|world| world.links[id].inbound.take()));
+        drop(entered);
+        let (paused_until, next_turn, interval) = (0, now, setup.interval);
+        Self {
+            id,
+            paused_until,
+            next_turn,
+            interval,
+            started,
+            millis_per_second,
+            inbound,
+            drain: None,
+            endpoint,
+            runtime,
+        }
+    }
+
+    pub(super) fn is_draining(&self) -> bool {
+        self.drain.is_some()
+    }
+
+    /// Whether the node must have a turn now.
+    pub(super) fn is_due(&self, world: &World) -> bool {
+        self.paused_until <= world.now && (self.next_turn <= world.now || !world.links[self.id].inbox.is_empty())
+    }
+
+    /// Sets the clock, hands over what has arrived, and runs until no task has work. Returns whether a drain is over.
+    pub(super) fn take_turn(&mut self) -> bool {
+        let (now, inputs, timers_are_first) = world(|world| {
+            self.next_turn = world.now + self.interval;
+            (world.now, std::mem::take(&mut world.links[self.id].inbox), world.random.chance(50))
+        });
+        let _span = tracing::debug_span!("", now, node = self.id).entered();
+        let (lag, mut inputs, mut is_drained) = (self.lag(now), inputs.into_iter(), false);
+        let mut hand_over = || {
+            inputs.by_ref().for_each(|input| match (input, &self.inbound) {
+                (Input::Envelope(envelope), Some(inbound)) => inbound.deliver(&envelope).expect("a valid envelope"),
+                (Input::Envelope(_), None) => unreachable!("only a node with an adapter gets envelopes"),
+                (Input::Answer(answer), _) => answer(),
+            });
+        };
+        if !timers_are_first {
+            hand_over();
+        }
+        self.runtime.block_on(async {
+            advance(lag).await;
+            hand_over();
+            // A paused clock goes on by itself only when no task has work.
+            let mut idle = std::pin::pin!(sleep(Duration::from_millis(1)));
+            let until_idle = poll_fn(|cx| {
+                is_drained = is_drained || self.drain.as_mut().is_some_and(|drain| drain.as_mut().poll(cx).is_ready());
+                idle.as_mut().poll(cx)
+            });
+            self.endpoint.run(until_idle).await;
+        });
+        is_drained
+    }
+
+    /// How far the node's clock is behind the time that it should have.
+    fn lag(&self, now: Millis) -> Duration {
+        let _entered = self.runtime.enter();
+        let elapsed = Duration::from_millis((now - self.started.0) * self.millis_per_second / 1000);
+        (self.started.1 + elapsed).saturating_duration_since(Instant::now())
+    }
+
+    /// The node must be neither paused nor draining.
+    pub(super) fn connect(&mut self, now: Millis) -> TestSocket {
+        let _span = tracing::debug_span!("", now, node = self.id).entered();
+        let lag = self.lag(now);
+        self.runtime.block_on(async {
+            advance(lag).await;
+            self.endpoint.connecting::<Visitor>().heartbeats().await.expect("the node admits all")
+        })
+    }
+
+    /// Calls a room as an HTTP route does.
+    pub(super) fn call(&mut self, topic: usize) {
+        let (node, endpoint) = (self.id, self.endpoint.handle().clone());
+        let (call, body) = world(|world| {
+            let call = world.truth.new_call();
+            (call, Body::new(Some(call), world))
+        });
+        self.next_turn = 0;
+        self.runtime.spawn(async move {
+            let answer = crate::call::<Board>(&endpoint, TOPICS[topic], Edit::Add(body)).await;
+            tracing::debug!(call, refusal = ?answer.as_ref().err(), "a route has its answer");
+            match answer {
+                Ok(reply) => {
+                    assert!(reply.parse().is_ok_and(|body: Body| body.call == Some(call) && body.is_whole()));
+                    world(|World { truth, .. }| {
+                        truth.check_confirmed(call);
+                        let is_remote = truth.calls[call].ran_in.is_some_and(|room| truth.rooms[room].node != node);
+                        truth.reach_if(is_remote, "a route gets an answer from another node");
+                    });
+                }
+                Err(refusal) => {
+                    world(|world| world.truth.check_refused(call, &refusal.as_reason().unwrap_or_default()))
+                }
+            }
+        });
+    }
+
+    pub(super) fn begin_drain(&mut self) {
+        world(|world| world.links[self.id].is_draining = true);
+        let endpoint = self.endpoint.clone();
+        self.drain.get_or_insert_with(|| Box::pin(async move { endpoint.drain(Drain::default()).await }));
+        self.next_turn = 0;
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        world(|world| world.links[self.id].is_dead = true);
+    }
+}

@@ -1,0 +1,363 @@
+//! One schedule: clients and routes call rooms while faults happen. Then the faults end, and all must recover.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use wingbeat_channels::Config;
+
+use super::client::Client;
+use super::node::{Node, Setup};
+use super::random::Random;
+use super::truth::{Broken, Reach, Rule, TOPICS, Truth};
+use super::world::{Millis, Outage, World, world};
+use crate::RoomOptions;
+
+/// The time from the end of the last fault until all has recovered: a lease ends, rooms pause after a new epoch, a join
+/// times out, and its client waits before the next.
+const RECOVERY: Millis = 30_000;
+
+const MAX_NODES: usize = 3;
+
+#[derive(Clone, Copy, Debug)]
+enum Mishap {
+    Outage(Outage),
+    Cut { network: bool, broker: bool },
+    Forget,
+    Pause,
+    Kill,
+    Drain,
+    Start,
+}
+
+const MISHAPS: [Mishap; 14] = [
+    Mishap::Outage(Outage::Loss),
+    Mishap::Outage(Outage::Delay),
+    Mishap::Outage(Outage::Refusal),
+    Mishap::Outage(Outage::Broker),
+    Mishap::Outage(Outage::Store),
+    Mishap::Outage(Outage::Callbacks),
+    Mishap::Cut { network: true, broker: false },
+    Mishap::Cut { network: false, broker: true },
+    Mishap::Cut { network: true, broker: true },
+    Mishap::Forget,
+    Mishap::Pause,
+    Mishap::Kill,
+    Mishap::Drain,
+    Mishap::Start,
+];
+
+struct Script {
+    /// Not that of the world, so that the script stays the same if the server draws other numbers.
+    random: Random,
+    setup: Setup,
+    /// The number of topics that clients join.
+    topics: usize,
+    clients: Vec<Client>,
+    nodes: Vec<Node>,
+}
+
+/// Runs the schedule of `seed`.
+pub(super) fn run(seed: u64) -> Result<Reach, Broken> {
+    let mut script = Script::new(Random(seed));
+    script.play();
+    script.recover();
+    drop(script);
+    let truth = World::end();
+    truth.broken.map_or(Ok(truth.reach), Err)
+}
+
+fn now() -> Millis {
+    world(|world| world.now)
+}
+
+/// The time of the faults.
+impl Script {
+    fn new(mut random: Random) -> Self {
+        // The default asks the system for the number of cores, which is slow.
+        static CONFIG: LazyLock<Config> = LazyLock::new(|| {
+            let mut config = Config::new();
+            config.transport.read_buffer_bytes = 0;
+            config
+        });
+        let (topics, saves_before_reply) = (1 + usize::from(random.chance(30)), random.chance(40));
+        let mut options = RoomOptions::new()
+            .with_save_before_reply(saves_before_reply)
+            .with_save_after(Duration::from_millis([0, 200, 1_000, 5_000][random.index(4)]))
+            .with_unload_after(Duration::from_millis([0, 0, 300, 2_000][random.index(4)]))
+            .with_max_rooms(if random.chance(20) { topics } else { TOPICS.len() })
+            .with_max_waiting_calls(if random.chance(20) { 2 } else { 100 });
+        if random.chance(10) {
+            options = options.with_tick(Duration::from_millis(700));
+        }
+        let interval = if random.chance(10) { 50 } else { 500 };
+        let setup = Setup { config: CONFIG.clone(), options, has_adapter: random.chance(93), interval };
+        tracing::debug!(?setup.options, setup.has_adapter, interval);
+        let mut truth = Truth::default();
+        truth.saves_before_reply = saves_before_reply;
+        World::begin(Random(random.next()), truth);
+        let clients =
+            (0..random.within(2..5)).map(|_| Client::new(random.index(topics), random.within(0..300))).collect();
+        let mut script = Self { random, setup, topics, clients, nodes: Vec::new() };
+        (0..if script.random.chance(30) { 3 } else { 2 }).for_each(|_| script.start_node());
+        script
+    }
+
+    /// Each schedule has only a few kinds of faults, so that these meet often, and no other hides their effect.
+    fn play(&mut self) {
+        let kinds: Vec<_> = (0..self.random.within(1..5)).map(|_| MISHAPS[self.random.index(MISHAPS.len())]).collect();
+        self.pass(200);
+        for _ in 0..self.random.within(8..28) {
+            if self.random.chance(20) {
+                let mishap = kinds[self.random.index(kinds.len())];
+                self.cause(mishap);
+            } else {
+                self.act();
+            }
+            let longest = match self.random.within(0..1000) {
+                0..400 => 1,
+                400..700 => 30,
+                700..950 => 400,
+                950..998 => 3_000,
+                _ => 70_000,
+            };
+            let time = self.random.within(0..longest);
+            self.pass(time);
+        }
+        // Without further calls, a lost message is the last one. With them, an owner that is cut off has work.
+        if self.random.chance(60) {
+            let end = world(|world| world.faults_until);
+            while now() < end && world(|world| world.truth.broken.is_none()) {
+                let time = self.random.within(0..1_500);
+                self.pass(time);
+                self.act();
+            }
+        }
+    }
+
+    /// A client or a route does something.
+    fn act(&mut self) {
+        let (index, choice) = (self.random.index(self.clients.len()), self.random.within(0..100));
+        let (client, node) = (&mut self.clients[index], self.random.index(self.nodes.len()));
+        let connected = client.node();
+        match choice {
+            0..42 => client.call("add"),
+            42..51 => client.call("point"),
+            51..60 => client.call("whisper"),
+            60..65 => client.leave(),
+            65..70 => client.disconnect(),
+            70..74 if connected.is_some() => client.join(now()),
+            70..92 => return self.nodes[node].call(self.random.index(self.topics)),
+            92..97 => return self.nodes[node].call(TOPICS.len() - 1),
+            _ => return (0..4).for_each(|_| self.nodes[node].call(0)),
+        }
+        self.wake(connected);
+    }
+
+    fn cause(&mut self, mishap: Mishap) {
+        let (now, index) = (now(), self.random.index(self.nodes.len()));
+        let time =
+            if self.random.chance(35) { self.random.within(7_000..14_000) } else { self.random.within(20..3_000) };
+        let (node, until) = (self.nodes[index].id, now + time);
+        tracing::debug!(now, node, until, ?mishap, "FAULT");
+        match mishap {
+            Mishap::Outage(outage) => {
+                let percent = [15, 40, 100][self.random.index(3)];
+                world(|world| world.begin_outage(outage, until, percent));
+            }
+            Mishap::Cut { network, broker } => world(|world| {
+                let link = &mut world.links[node];
+                link.no_network_until = if network { until } else { link.no_network_until };
+                link.no_broker_until = if broker { until } else { link.no_broker_until };
+                world.note_fault(until, broker);
+            }),
+            Mishap::Forget => world(|world| {
+                world.broker.forget(now);
+                world.note_fault(now + 1_000, true);
+            }),
+            Mishap::Pause => {
+                self.nodes[index].paused_until = until;
+                world(|world| world.note_fault(until, true));
+            }
+            Mishap::Kill => self.remove_node(index),
+            Mishap::Drain => self.nodes[index].begin_drain(),
+            Mishap::Start => self.start_node(),
+        }
+    }
+
+    fn start_node(&mut self) {
+        if self.nodes.len() >= if self.setup.has_adapter { MAX_NODES } else { 1 } {
+            return;
+        }
+        let takes_old_name = self.random.chance(50);
+        let name = world(|World { links, truth, .. }| {
+            let is_free = |name: &&String| links.iter().all(|link| link.is_dead || link.name != **name);
+            let old = links.iter().map(|link| &link.name).rfind(is_free).filter(|_| takes_old_name);
+            truth.reach_if(old.is_some(), "a node starts under an old name");
+            old.cloned().unwrap_or_else(|| format!("node{}", links.len()))
+        });
+        self.nodes.push(Node::start(name, &self.setup));
+    }
+
+    /// Kills a node, and often starts another.
+    fn remove_node(&mut self, index: usize) {
+        let node = self.nodes.remove(index);
+        tracing::debug!(now = now(), node = node.id, "a node ends");
+        self.clients.iter_mut().filter(|client| client.node() == Some(node.id)).for_each(Client::disconnect);
+        drop(node);
+        world(|world| world.note_fault(world.now, false));
+        if self.nodes.is_empty() || self.random.chance(70) {
+            self.start_node();
+        }
+    }
+}
+
+/// The time after the faults.
+impl Script {
+    fn recover(&mut self) {
+        // A fault can cause a later one, such as a slow save.
+        while world(|world| world.now < world.faults_until && world.truth.broken.is_none())
+            || self.nodes.iter().any(Node::is_draining)
+        {
+            self.step(Millis::MAX);
+        }
+        self.pass(50);
+        world(|World { truth, .. }| {
+            truth.reach_if(self.has_member_behind(truth), "a member is behind after the last fault");
+            truth.reach_if(self.has_ghost(truth), "a room has a ghost after the last fault");
+        });
+        let has_recovered = self.pass_until(|script, truth| {
+            let are_members = script.clients.iter().all(|client| client.view.is_some() && client.join_at.is_none());
+            are_members && !script.has_member_behind(truth) && !script.has_ghost(truth)
+        });
+        if !has_recovered {
+            let views: Vec<_> = self.clients.iter().map(|client| &client.view).collect();
+            return world(|World { truth, .. }| {
+                let rooms: Vec<_> =
+                    truth.rooms.iter().filter(|room| !room.has_ended).map(|room| &room.members).collect();
+                let how = format!("after the last fault, clients have {views:?} and rooms have {rooms:?}");
+                truth.fail(if self.has_member_behind(truth) { Rule::View } else { Rule::Recovery }, how);
+            });
+        }
+        self.check_answers();
+        for client in std::mem::take(&mut self.clients) {
+            self.wake(client.node());
+        }
+        let are_unloaded = self.pass_until(|_, truth| truth.rooms.iter().all(|room| room.has_ended));
+        world(|World { truth, store, .. }| {
+            if !are_unloaded {
+                truth.fail(Rule::Recovery, "a room without members stays in memory".to_owned());
+            }
+            (0..TOPICS.len()).for_each(|topic| truth.check_has_saved_changes(topic, store.changes(topic)));
+        });
+    }
+
+    /// Each client calls until it has an answer. The first calls may still meet the end of a lease or a session.
+    fn check_answers(&mut self) {
+        let (first, deadline) = world(|world| (Some(world.truth.calls.len()), world.now + RECOVERY));
+        while self.clients.iter().any(|client| client.confirmed < first) {
+            if now() > deadline {
+                return world(|world| world.truth.fail(Rule::Recovery, "a client gets no answer".to_owned()));
+            }
+            for index in 0..self.clients.len() {
+                if self.clients[index].confirmed < first {
+                    self.clients[index].call("add");
+                    self.wake(self.clients[index].node());
+                }
+            }
+            let end = now() + 1_000;
+            while now() < end && self.clients.iter().any(|client| client.confirmed < first) {
+                self.step(end);
+            }
+        }
+    }
+
+    fn has_member_behind(&self, truth: &Truth) -> bool {
+        self.clients.iter().filter_map(|client| client.view.as_ref()).any(|view| !view.is_current(truth))
+    }
+
+    fn has_ghost(&self, truth: &Truth) -> bool {
+        let views = || self.clients.iter().filter_map(|client| client.view.as_ref());
+        let mut members = truth.rooms.iter().filter(|room| !room.has_ended).flat_map(|room| &room.members);
+        members.any(|member| views().all(|view| view.member != *member))
+    }
+}
+
+/// The passing of time.
+impl Script {
+    fn pass(&mut self, time: Millis) {
+        let end = now() + time;
+        while now() < end {
+            self.step(end);
+        }
+    }
+
+    /// Returns `false` if `is_done` is not true within [`RECOVERY`].
+    fn pass_until(&mut self, is_done: impl Fn(&Self, &Truth) -> bool) -> bool {
+        let end = now() + RECOVERY;
+        while !world(|world| world.truth.broken.is_some() || is_done(self, &world.truth)) {
+            if now() >= end {
+                return false;
+            }
+            self.step(end);
+        }
+        true
+    }
+
+    /// Goes to the next moment at which something is due, but not beyond `limit`.
+    fn step(&mut self, limit: Millis) {
+        let turns = self.nodes.iter().map(|node| node.next_turn.max(node.paused_until));
+        let next = turns.chain(self.clients.iter().filter_map(|client| client.join_at)).fold(limit, Millis::min);
+        world(|world| world.step(next));
+        let now = now();
+        for index in 0..self.clients.len() {
+            if self.clients[index].join_at.is_some_and(|at| at <= now) {
+                self.join(index, now);
+            }
+        }
+        for index in (0..self.nodes.len()).rev() {
+            if world(|world| self.nodes[index].is_due(world)) {
+                self.give_turn(index);
+            }
+        }
+    }
+
+    fn give_turn(&mut self, index: usize) {
+        let node = &mut self.nodes[index];
+        let (id, is_drained) = (node.id, node.take_turn());
+        for client in self.clients.iter_mut().filter(|client| client.node() == Some(id)) {
+            client.receive();
+            if client.node().is_none() {
+                node.next_turn = 0;
+            }
+        }
+        if is_drained {
+            world(|world| {
+                for room in 0..world.truth.rooms.len() {
+                    if world.truth.rooms[room].node == id && !world.truth.rooms[room].has_ended {
+                        world.note_end(room);
+                    }
+                }
+            });
+            self.remove_node(index);
+        }
+    }
+
+    fn join(&mut self, index: usize, now: Millis) {
+        let client = &mut self.clients[index];
+        if client.connection.is_none() {
+            let node = world(|world| world.random.index(self.nodes.len()));
+            let node = &mut self.nodes[node];
+            if node.is_draining() || now < node.paused_until {
+                return client.disconnect();
+            }
+            client.connection = Some((node.id, node.connect(now)));
+        }
+        client.join(now);
+        self.wake(self.clients[index].node());
+    }
+
+    /// Gives a node a turn at the next step, because a client has sent it something.
+    fn wake(&mut self, id: Option<usize>) {
+        self.nodes.iter_mut().filter(|node| Some(node.id) == id).for_each(|node| node.next_turn = 0);
+    }
+}

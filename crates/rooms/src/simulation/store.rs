@@ -1,0 +1,68 @@
+//! The application's database, fenced by the generation. Loads and saves are slow, fail, or land late.
+
+use super::truth::{CallId, TOPICS};
+use super::world::{NodeId, Outage, World, world};
+use crate::RoomError;
+
+/// One row for each topic.
+#[derive(Default)]
+pub(super) struct Store([Row; TOPICS.len()]);
+
+#[derive(Default)]
+struct Row {
+    generation: u64,
+    changes: Vec<CallId>,
+}
+
+impl Store {
+    pub(super) fn changes(&self, topic: usize) -> &[CallId] {
+        &self.0[topic].changes
+    }
+}
+
+/// Stores the generation, and returns the changes.
+pub(super) async fn load(node: NodeId, topic: usize, generation: u64) -> Result<Vec<CallId>, RoomError> {
+    request(node, move |world| {
+        tracing::debug!(now = world.now, topic, generation, "store: load");
+        let row = Some(&mut world.store.0[topic]).filter(|row| row.generation <= generation)?;
+        row.generation = generation;
+        Some(row.changes.clone())
+    })
+    .await
+}
+
+pub(super) async fn save(node: NodeId, topic: usize, generation: u64, changes: Vec<CallId>) -> Result<(), RoomError> {
+    request(node, move |World { store, truth, now, links, .. }| {
+        tracing::debug!(now, topic, generation, ?changes, "store: save");
+        let row = &mut store.0[topic];
+        if generation < row.generation {
+            truth.reach("a save of an older generation is refused");
+            return None;
+        }
+        // The generation does not stop a save that has failed and lands after its retry. A version does.
+        if changes.len() < row.changes.len() && generation == row.generation {
+            truth.reach("a save is overtaken by a later one");
+            return None;
+        }
+        truth.reach_if(links[node].is_draining, "a drain saves a room");
+        truth.note_saved(topic, &changes);
+        *row = Row { generation, changes };
+        Some(())
+    })
+    .await
+}
+
+/// `apply` returns `None` if the row is newer.
+async fn request<T: 'static>(
+    node: NodeId,
+    apply: impl FnOnce(&mut World) -> Option<T> + 'static,
+) -> Result<T, RoomError> {
+    let answer = world(|world| {
+        // Some requests outlast a lease, and a few the server's timeout.
+        let longest = [1_000, 1_000, 3_000, 3_000, 3_000, 15_000, 15_000, 40_000][world.random.index(8)];
+        let is_hit = world.is_hit(Outage::Store);
+        let fate = world.fate(is_hit, longest);
+        world.request(node, fate, apply)
+    });
+    answer.await?.ok_or_else(|| "the store has a newer row".into())
+}

@@ -1,0 +1,202 @@
+//! What the rooms have really done, and the rules that it must keep.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::world::{Millis, NodeId, World};
+
+/// Clients join the first one or two. Only routes call the last one.
+pub(super) const TOPICS: [&str; 3] = ["board:0", "board:1", "board:2"];
+
+/// For this long after a fault of the broker or the store, or a pause, a room may still end without a save.
+const AFTERMATH: Millis = 12_000;
+
+/// An index of [`Truth::calls`]. A change is named after the call that has made it.
+pub(super) type CallId = usize;
+
+/// An index of [`Truth::rooms`].
+pub(super) type RoomId = usize;
+
+/// How often each of the [`CASES`](super::CASES) has happened.
+pub(super) type Reach = BTreeMap<&'static str, u64>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rule {
+    /// No answer, snapshot or broadcast leaves a room once a newer generation has begun to load.
+    OneOwner,
+    /// A member gets its snapshot, and then all that the room sends to it, once and in order, up to the last message.
+    View,
+    /// A saved change is in every later snapshot. A reply that waits for a save confirms only a saved change. A room
+    /// that ends while the broker and the store work, as in a drain, has saved all its changes.
+    Saved,
+    /// A call runs at most once, and not at all if its refusal says so.
+    AtMostOnce,
+    /// Soon after the last fault all clients are members and get answers, and nobody else is a member. Rooms without
+    /// members are unloaded.
+    Recovery,
+    /// The server's own code does not panic.
+    NoPanic,
+}
+
+/// The first rule that a schedule has broken, and how.
+#[derive(Debug)]
+pub(super) struct Broken(pub(super) Rule, pub(super) String);
+
+#[derive(Default)]
+pub(super) struct Truth {
+    pub(super) saves_before_reply: bool,
+    /// A node has got its first lease right after the broker has lost its data.
+    pub(super) allows_two_owners: bool,
+    pub(super) rooms: Vec<Loaded>,
+    pub(super) calls: Vec<Call>,
+    pub(super) reach: Reach,
+    pub(super) broken: Option<Broken>,
+    /// For each topic: the greatest generation that has begun to load, and all changes that were ever stored.
+    topics: [(u64, BTreeSet<CallId>); TOPICS.len()],
+}
+
+/// One generation of a room.
+#[derive(Debug, Default)]
+pub(super) struct Loaded {
+    pub(super) node: NodeId,
+    pub(super) topic: usize,
+    pub(super) generation: u64,
+    pub(super) changes: Vec<CallId>,
+    /// Its broadcasts and pushes, each with whether a newer generation had begun to load.
+    pub(super) sent: Vec<(Recipients, bool)>,
+    /// Those that `handle_join` has admitted, and `handle_leave` has not seen.
+    pub(super) members: BTreeSet<u64>,
+    pub(super) has_panicked: bool,
+    pub(super) has_ended: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Recipients {
+    All,
+    Except(u64),
+    Only(u64),
+}
+
+impl Recipients {
+    pub(super) fn include(self, member: u64) -> bool {
+        match self {
+            Self::All => true,
+            Self::Except(other) => other != member,
+            Self::Only(one) => one == member,
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Call {
+    pub(super) ran_in: Option<RoomId>,
+    /// When its answer was due, a newer generation had begun to load.
+    pub(super) is_outdated: bool,
+    /// The caller was told that it has not run.
+    is_denied: bool,
+}
+
+impl Truth {
+    pub(super) fn fail(&mut self, rule: Rule, how: String) {
+        tracing::error!(?rule, how, "BROKEN");
+        self.broken.get_or_insert(Broken(rule, how));
+    }
+
+    pub(super) fn reach(&mut self, case: &'static str) {
+        *self.reach.entry(case).or_default() += 1;
+    }
+
+    pub(super) fn reach_if(&mut self, is_reached: bool, case: &'static str) {
+        if is_reached {
+            self.reach(case);
+        }
+    }
+
+    pub(super) fn note_load(&mut self, node: NodeId, topic: usize, generation: u64) {
+        let newest = &mut self.topics[topic].0;
+        *newest = generation.max(*newest);
+        if let Some(&Loaded { node: last, has_ended, .. }) = self.rooms.iter().rfind(|room| room.topic == topic) {
+            self.reach_if(last != node, "a room moves to another node");
+            self.reach_if(!has_ended, "a room is loaded while an older generation is in memory");
+        }
+    }
+
+    /// Whether a newer generation has begun to load.
+    pub(super) fn is_outdated(&self, room: RoomId) -> bool {
+        self.rooms[room].generation < self.topics[self.rooms[room].topic].0
+    }
+
+    /// Call this for all that a client or a route gets from a room.
+    pub(super) fn check_owner(&mut self, was_outdated: bool, room: RoomId, what: &str) {
+        if was_outdated && !self.allows_two_owners {
+            let generation = self.rooms[room].generation;
+            self.fail(
+                Rule::OneOwner,
+                format!("{what} has left generation {generation} after a newer one began to load"),
+            );
+        }
+    }
+
+    pub(super) fn note_saved(&mut self, topic: usize, changes: &[CallId]) {
+        self.topics[topic].1.extend(changes);
+    }
+
+    pub(super) fn check_has_saved_changes(&mut self, topic: usize, changes: &[CallId]) {
+        if let Some(lost) = self.topics[topic].1.iter().find(|saved| !changes.contains(saved)) {
+            self.fail(Rule::Saved, format!("the saved change {lost} is not in {changes:?}"));
+        }
+    }
+
+    pub(super) fn new_call(&mut self) -> CallId {
+        self.calls.push(Call::default());
+        self.calls.len() - 1
+    }
+
+    pub(super) fn note_run(&mut self, call: CallId, room: RoomId) {
+        if self.calls[call].ran_in.replace(room).is_some() || self.calls[call].is_denied {
+            self.fail(Rule::AtMostOnce, format!("call {call} runs again, or after its refusal"));
+        }
+    }
+
+    /// Checks the `ok` reply to `call`.
+    pub(super) fn check_confirmed(&mut self, call: CallId) {
+        let Call { ran_in: Some(room), is_outdated, .. } = self.calls[call] else {
+            return self.fail(Rule::AtMostOnce, format!("call {call} is confirmed, but has not run"));
+        };
+        self.check_owner(is_outdated, room, "an answer");
+        if self.saves_before_reply && self.rooms[room].changes.contains(&call) {
+            self.reach("a reply waits for a save");
+            if !self.topics[self.rooms[room].topic].1.contains(&call) {
+                self.fail(Rule::Saved, format!("the change {call} is confirmed, but not saved"));
+            }
+        }
+    }
+
+    /// Checks the `error` reply to `call`.
+    pub(super) fn check_refused(&mut self, call: CallId, reason: &str) {
+        const NOT_RUN: [&str; 3] = ["room unavailable", "room busy", "too many rooms"];
+        if let Some(case) = super::CASES.iter().find(|case| **case == reason) {
+            self.reach(case);
+        }
+        self.calls[call].is_denied = NOT_RUN.contains(&reason);
+        if self.calls[call].is_denied && self.calls[call].ran_in.is_some() {
+            self.fail(Rule::AtMostOnce, format!("call {call} has run, but is refused with {reason:?}"));
+        }
+    }
+}
+
+impl World {
+    /// Notes that a room is dropped. It must be saved, unless a fault explains why not.
+    pub(super) fn note_end(&mut self, id: RoomId) {
+        let room = &mut self.truth.rooms[id];
+        room.has_ended = true;
+        let is_troubled = self.troubled_until > 0 && self.now < self.troubled_until + AFTERMATH;
+        if is_troubled || room.has_panicked || self.links[room.node].is_dead || self.truth.allows_two_owners {
+            return;
+        }
+        let stored = self.store.changes(room.topic);
+        if let Some(lost) = room.changes.iter().find(|change| !stored.contains(change)) {
+            let how = format!("generation {} ends without a fault, but has not saved {lost}", room.generation);
+            self.truth.fail(Rule::Saved, how);
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! All that is outside of the nodes: the true time, the events to come, and the services that the nodes share.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::Once;
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+use wingbeat_channels::pubsub::Inbound;
+
+use super::broker::Broker;
+use super::random::Random;
+use super::store::Store;
+use super::truth::{Rule, Truth};
+
+/// A true time since the beginning of the schedule, or a duration.
+pub(super) type Millis = u64;
+
+/// The index of a node in [`World::links`]. A node that starts under an old name has a new one.
+pub(super) type NodeId = usize;
+
+thread_local! {
+    static WORLD: RefCell<Option<World>> = const { RefCell::new(None) };
+}
+
+/// The surroundings of the nodes in one schedule.
+pub(super) struct World {
+    pub(super) random: Random,
+    pub(super) now: Millis,
+    pub(super) links: Vec<Link>,
+    pub(super) broker: Broker,
+    pub(super) store: Store,
+    pub(super) truth: Truth,
+    /// The end of the last fault that may keep a room from being saved.
+    pub(super) troubled_until: Millis,
+    /// The end of the last fault of any kind.
+    pub(super) faults_until: Millis,
+    /// For each [`Outage`]: its end, and how many percent of the operations it hits.
+    outages: [(Millis, u64); 6],
+    /// By time and by the order in which they were planned.
+    events: BTreeMap<(Millis, u64), Event>,
+    planned: u64,
+}
+
+type Event = Box<dyn FnOnce(&mut World)>;
+
+/// A time in which one kind of operation often fails, on all nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outage {
+    Loss,
+    Delay,
+    Refusal,
+    Broker,
+    Store,
+    Callbacks,
+}
+
+/// A node as the world sees it.
+#[derive(Default)]
+pub(super) struct Link {
+    pub(super) name: String,
+    /// Nothing that the node does has an effect, such as the `Drop` of its tasks.
+    pub(super) is_dead: bool,
+    pub(super) is_draining: bool,
+    pub(super) inbound: Option<Inbound>,
+    pub(super) inbox: Vec<Input>,
+    pub(super) no_network_until: Millis,
+    pub(super) no_broker_until: Millis,
+    /// For each other node: when the last envelope for it arrives.
+    pub(super) arrivals: BTreeMap<NodeId, Millis>,
+    /// The last epoch that the node has got.
+    pub(super) epoch: Option<u64>,
+}
+
+/// Something that has arrived at a node.
+pub(super) enum Input {
+    Envelope(Bytes),
+    Answer(Box<dyn FnOnce()>),
+}
+
+/// What happens to a request for the broker or the store. The times count from the request.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Fate {
+    Instant,
+    Answered { effect: Millis, answer: Millis },
+    Failed { effect: Option<Millis>, answer: Millis },
+}
+
+/// Calls `use_world` with the world of this thread. It must not run code of the server.
+pub(super) fn world<T>(use_world: impl FnOnce(&mut World) -> T) -> T {
+    WORLD.with_borrow_mut(|world| use_world(world.as_mut().expect("a schedule runs")))
+}
+
+/// Replaces the server's random numbers while a schedule runs.
+pub(crate) fn seeded_id() -> Option<u64> {
+    WORLD.with_borrow_mut(|world| Some(world.as_mut()?.random.next() >> 12))
+}
+
+impl World {
+    /// Gives this thread a new world.
+    pub(super) fn begin(random: Random, truth: Truth) {
+        static HOOK: Once = Once::new();
+        HOOK.call_once(report_panics);
+        let (links, broker, store, outages, events) = Default::default();
+        let (now, troubled_until, faults_until, planned) = (0, 0, 0, 0);
+        let world =
+            Self { random, now, links, broker, store, truth, troubled_until, faults_until, outages, events, planned };
+        WORLD.set(Some(world));
+    }
+
+    pub(super) fn end() -> Truth {
+        WORLD.take().expect("a schedule runs").truth
+    }
+
+    pub(super) fn plan(&mut self, at: Millis, event: impl FnOnce(&mut Self) + 'static) {
+        self.planned += 1;
+        self.events.insert((at, self.planned), Box::new(event));
+    }
+
+    /// Goes to the next event, but not beyond `limit`. A step takes at least 2 ms, because a node's turn takes one.
+    pub(super) fn step(&mut self, limit: Millis) {
+        let next = self.events.first_key_value().map_or(limit, |((at, _), _)| limit.min(*at));
+        self.now = next.max(self.now + 2);
+        while let Some(event) = self.events.first_entry().filter(|event| event.key().0 <= self.now) {
+            event.remove()(self);
+        }
+    }
+
+    pub(super) fn begin_outage(&mut self, outage: Outage, until: Millis, percent: u64) {
+        self.outages[outage as usize] = (until, percent);
+        self.note_fault(until, matches!(outage, Outage::Broker | Outage::Store));
+    }
+
+    /// Whether `outage` hits the current operation.
+    pub(super) fn is_hit(&mut self, outage: Outage) -> bool {
+        let (until, percent) = self.outages[outage as usize];
+        self.now < until && self.random.chance(percent)
+    }
+
+    /// Notes a fault that lasts until then. `is_trouble` if it may keep a room from being saved.
+    pub(super) fn note_fault(&mut self, until: Millis, is_trouble: bool) {
+        self.faults_until = self.faults_until.max(until);
+        if is_trouble {
+            self.troubled_until = self.troubled_until.max(until);
+        }
+    }
+
+    /// The fate of a request. One that `is_hit` fails, or takes up to `longest`.
+    pub(super) fn fate(&mut self, is_hit: bool, longest: Millis) -> Fate {
+        let (short, long) = (self.random.within(1..20), self.random.within(20..longest));
+        if !is_hit {
+            return if self.random.chance(60) {
+                Fate::Instant
+            } else {
+                Fate::Answered { effect: short / 2, answer: short }
+            };
+        }
+        self.note_fault(self.now + long, true);
+        match self.random.within(0..7) {
+            0 | 1 => Fate::Failed { effect: None, answer: short },
+            2 => Fate::Failed { effect: None, answer: long },
+            3 => Fate::Failed { effect: Some(0), answer: short },
+            4 => Fate::Failed { effect: Some(long), answer: short },
+            5 => Fate::Answered { effect: 0, answer: long },
+            _ => Fate::Answered { effect: long, answer: long },
+        }
+    }
+
+    /// Makes a request of `node`. It takes effect even if the node no longer waits. The receiver fails if the request does.
+    pub(super) fn request<T: 'static>(
+        &mut self,
+        node: NodeId,
+        fate: Fate,
+        apply: impl FnOnce(&mut Self) -> T + 'static,
+    ) -> oneshot::Receiver<T> {
+        let ((sender, receiver), now) = (oneshot::channel(), self.now);
+        match fate {
+            _ if self.links[node].is_dead => {}
+            Fate::Instant => drop(sender.send(apply(self))),
+            Fate::Answered { effect, answer } => self.plan(now + effect, move |world| {
+                let value = apply(world);
+                world.answer(node, now + answer, move || drop(sender.send(value)));
+            }),
+            Fate::Failed { effect, answer } => {
+                self.answer(node, now + answer, move || drop(sender));
+                if let Some(effect) = effect {
+                    self.truth.reach_if(effect > answer, "a request takes effect after its failure");
+                    self.plan(now + effect, move |world| drop(apply(world)));
+                }
+            }
+        }
+        receiver
+    }
+
+    fn answer(&mut self, node: NodeId, at: Millis, answer: impl FnOnce() + 'static) {
+        self.plan(at, move |world| world.links[node].inbox.push(Input::Answer(Box::new(answer))));
+    }
+}
+
+/// Waits for a true time, which is more exact than a timer of the node.
+pub(super) async fn wait(node: NodeId, time: Millis) {
+    let _ = world(|world| world.request(node, Fate::Answered { effect: time, answer: time }, |_| ())).await;
+}
+
+/// Makes a panic fail its schedule: tokio and the server would catch it. The application's own panics skip the hook.
+fn report_panics() {
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let _ = WORLD.try_with(|world| {
+            if let Ok(Some(world)) = world.try_borrow_mut().as_deref_mut() {
+                world.truth.fail(Rule::NoPanic, panic.to_string());
+            }
+        });
+        print(panic);
+    }));
+}
