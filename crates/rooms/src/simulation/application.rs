@@ -247,6 +247,11 @@ impl Channel for BoardChannel {
         let (membership, snapshot) = enter(cx, Payload::empty()).await?;
         if let Some(time) = world(|world| world.random.chance(25).then(|| world.random.within(1..600))) {
             wait(*cx.state(), time).await;
+            let (room, next) = snapshot.parse().ok().and_then(|body: Body| body.place).expect("a snapshot has a place");
+            world(|World { truth, .. }| {
+                let has_backlog = truth.rooms[room].node == *cx.state() && truth.rooms[room].sent.len() > next;
+                truth.reach_if(has_backlog, "a broadcast waits for the reply to a join");
+            });
             if world(|world| world.is_hit(Outage::Callbacks)) {
                 return Err(Refusal::reason("not now"));
             }

@@ -71,7 +71,11 @@ impl Leases for BrokerClient {
             let (epoch, is_young) = begun.await?;
             world(|world| match world.links[node].epoch.replace(epoch) {
                 // The documented limit: a node cannot know that its first epoch is new.
-                None => world.truth.allows_two_owners |= is_young,
+                None if is_young => {
+                    world.truth.allows_two_owners = true;
+                    world.truth.reach("a node's first epoch is new");
+                }
+                None => {}
                 Some(known) => world.truth.reach_if(known != epoch, "a node sees a new epoch"),
             });
             Ok(epoch)

@@ -165,10 +165,7 @@ impl Client {
 
     fn handle_join_reply(&mut self, join_ref: u64, reply: Body, world: &mut World) {
         if let (Some((room, next)), Some(Snapshot { member, changes, is_outdated })) = (reply.place, reply.snapshot) {
-            let truth = &mut world.truth;
-            truth.check_owner(is_outdated, room, "a snapshot");
-            let is_behind = truth.rooms[room].sent.len() > next && truth.rooms[room].node == self.node().unwrap_or(0);
-            truth.reach_if(is_behind, "a broadcast waits for the reply to a join");
+            world.truth.check_owner(is_outdated, room, "a snapshot");
             self.view = Some(View { room, member, join_ref, next, changes });
         }
         if join_ref == self.joins {

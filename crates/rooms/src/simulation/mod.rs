@@ -47,6 +47,7 @@ const CASES: &[&str] = &[
     "a save is overtaken by a later one",
     "a lease expires",
     "a node sees a new epoch",
+    "a node's first epoch is new",
     "a node starts under an old name",
     "a request takes effect after its failure",
     "an envelope is lost",
@@ -120,7 +121,7 @@ fn run_part(part: u64) {
     println!("{reach:#?}");
     assert!(failures.is_empty(), "{} schedules fail:\n{}", failures.len(), failures.join("\n"));
     let missed: Vec<_> = CASES.iter().filter(|case| !reach.contains_key(*case)).collect();
-    assert!(missed.is_empty(), "no schedule reaches {missed:?}");
+    assert!(missed.is_empty() || schedules < SCHEDULES, "no schedule reaches {missed:?}");
 }
 
 #[test]

@@ -27,7 +27,11 @@ impl Adapter for Network {
         Ok(())
     }
 
-    fn broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
+    fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        // Presence sends at times that no seed determines. Without these broadcasts it knows no other node.
+        if topic.starts_with("phx_presence") {
+            return Ok(());
+        }
         world(|world| world.send(self.node, None, &envelope))
     }
 
@@ -90,6 +94,7 @@ impl World {
         // A node that has started under the same name meanwhile gets it.
         self.plan(at, move |world| {
             let to = world.links.iter().rposition(|link| link.name == world.links[to].name).unwrap_or(to);
+            world.links[to].is_woken |= !envelope.ends_with(b"\"heartbeat\"}\n");
             world.links[to].inbox.push(Input::Envelope(envelope));
         });
     }

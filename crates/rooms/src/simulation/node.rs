@@ -55,7 +55,8 @@ impl Node {
         tracing::debug!(now, id, name, millis_per_second, "a node starts");
         let runtime = Builder::new_current_thread().enable_all().start_paused(true).build().expect("a runtime");
         let entered = runtime.enter();
-        let mut endpoint = Endpoint::new(setup.config.clone()).with_state(id).socket::<Visitor>("/socket");
+        let mut endpoint =
+            Endpoint::new(setup.config.clone()).presence_shards(1).with_state(id).socket::<Visitor>("/socket");
         if setup.has_adapter {
             endpoint = endpoint.with_adapter(Network { node: id, name });
         }
@@ -83,13 +84,13 @@ impl Node {
 
     /// Whether the node must have a turn now.
     pub(super) fn is_due(&self, world: &World) -> bool {
-        self.paused_until <= world.now && (self.next_turn <= world.now || !world.links[self.id].inbox.is_empty())
+        self.paused_until <= world.now && (self.next_turn <= world.now || world.links[self.id].is_woken)
     }
 
     /// Sets the clock, hands over what has arrived, and runs until no task has work. Returns whether a drain is over.
     pub(super) fn take_turn(&mut self) -> bool {
         let (now, inputs, timers_are_first) = world(|world| {
-            self.next_turn = world.now + self.interval;
+            (self.next_turn, world.links[self.id].is_woken) = (world.now + self.interval, false);
             (world.now, std::mem::take(&mut world.links[self.id].inbox), world.random.chance(50))
         });
         let _span = tracing::debug_span!("", now, node = self.id).entered();

@@ -75,7 +75,7 @@ impl Script {
     fn new(mut random: Random) -> Self {
         // The default asks the system for the number of cores, which is slow.
         static CONFIG: LazyLock<Config> = LazyLock::new(|| {
-            let mut config = Config::new();
+            let mut config = Config::new().with_secret_key_base("0".repeat(64));
             config.transport.read_buffer_bytes = 0;
             config
         });
@@ -89,7 +89,7 @@ impl Script {
         if random.chance(10) {
             options = options.with_tick(Duration::from_millis(700));
         }
-        let interval = if random.chance(10) { 50 } else { 500 };
+        let interval = if random.chance(4) { 50 } else { 500 };
         let setup = Setup { config: CONFIG.clone(), options, has_adapter: random.chance(93), interval };
         tracing::debug!(?setup.options, setup.has_adapter, interval);
         let mut truth = Truth::default();
@@ -154,9 +154,9 @@ impl Script {
     }
 
     fn cause(&mut self, mishap: Mishap) {
-        let (now, index) = (now(), self.random.index(self.nodes.len()));
+        let (now, index) = (now(), self.choose_victim());
         let time =
-            if self.random.chance(35) { self.random.within(7_000..14_000) } else { self.random.within(20..3_000) };
+            if self.random.chance(35) { self.random.within(7_000..15_000) } else { self.random.within(20..3_000) };
         let (node, until) = (self.nodes[index].id, now + time);
         tracing::debug!(now, node, until, ?mishap, "FAULT");
         match mishap {
@@ -182,6 +182,13 @@ impl Script {
             Mishap::Drain => self.nodes[index].begin_drain(),
             Mishap::Start => self.start_node(),
         }
+    }
+
+    /// The index of a node. More often than not, it owns a room.
+    fn choose_victim(&mut self) -> usize {
+        let (any, prefers_owner) = (self.random.index(self.nodes.len()), self.random.chance(50));
+        let owner = world(|world| world.truth.rooms.iter().rfind(|room| !room.has_ended).map(|room| room.node));
+        self.nodes.iter().position(|node| prefers_owner && Some(node.id) == owner).unwrap_or(any)
     }
 
     fn start_node(&mut self) {

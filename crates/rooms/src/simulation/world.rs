@@ -64,6 +64,8 @@ pub(super) struct Link {
     pub(super) is_draining: bool,
     pub(super) inbound: Option<Inbound>,
     pub(super) inbox: Vec<Input>,
+    /// The node gets a turn for its inbox. Heartbeats can wait for its next one, which saves much time.
+    pub(super) is_woken: bool,
     pub(super) no_network_until: Millis,
     pub(super) no_broker_until: Millis,
     /// For each other node: when the last envelope for it arrives.
@@ -149,7 +151,7 @@ impl World {
     pub(super) fn fate(&mut self, is_hit: bool, longest: Millis) -> Fate {
         let (short, long) = (self.random.within(1..20), self.random.within(20..longest));
         if !is_hit {
-            return if self.random.chance(60) {
+            return if self.random.chance(75) {
                 Fate::Instant
             } else {
                 Fate::Answered { effect: short / 2, answer: short }
@@ -193,7 +195,10 @@ impl World {
     }
 
     fn answer(&mut self, node: NodeId, at: Millis, answer: impl FnOnce() + 'static) {
-        self.plan(at, move |world| world.links[node].inbox.push(Input::Answer(Box::new(answer))));
+        self.plan(at, move |world| {
+            world.links[node].inbox.push(Input::Answer(Box::new(answer)));
+            world.links[node].is_woken = true;
+        });
     }
 }
 
