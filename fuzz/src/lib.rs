@@ -14,6 +14,7 @@ mod negotiation;
 mod packet;
 mod pem;
 mod proxies;
+mod rooms;
 mod roundtrip;
 mod serializer;
 mod stream;
@@ -60,6 +61,7 @@ pub use negotiation::negotiation;
 pub use packet::packet;
 pub use pem::pem;
 pub use proxies::proxies;
+pub use rooms::rooms;
 pub use roundtrip::roundtrip;
 pub use serializer::serializer;
 pub use terms::terms;
@@ -79,6 +81,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("packet", packet),
     ("pem", pem),
     ("proxies", proxies),
+    ("rooms", rooms),
     ("roundtrip", roundtrip),
     ("serializer", serializer),
     ("terms", terms),
