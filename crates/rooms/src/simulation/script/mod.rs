@@ -1,5 +1,8 @@
 //! One schedule: clients and routes call rooms while faults happen. Then the faults end, and all must recover.
 
+mod recovery;
+mod time;
+
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -8,13 +11,9 @@ use wingbeat_channels::Config;
 use super::client::Client;
 use super::node::{Node, Setup};
 use super::random::Random;
-use super::truth::{Broken, Reach, Rule, TOPICS, Truth};
+use super::truth::{Broken, Reach, TOPICS, Truth};
 use super::world::{Millis, Outage, World, world};
 use crate::RoomOptions;
-
-/// The time from the end of the last fault until all has recovered: a lease ends, rooms pause after a new epoch, a join
-/// times out, and its client waits before the next.
-const RECOVERY: Millis = 30_000;
 
 const MAX_NODES: usize = 3;
 
@@ -70,7 +69,6 @@ fn now() -> Millis {
     world(|world| world.now)
 }
 
-/// The time of the faults.
 impl Script {
     fn new(mut random: Random) -> Self {
         // The default asks the system for the number of cores, which is slow.
@@ -215,156 +213,5 @@ impl Script {
         if self.nodes.is_empty() || self.random.chance(70) {
             self.start_node();
         }
-    }
-}
-
-/// The time after the faults.
-impl Script {
-    fn recover(&mut self) {
-        // A fault can cause a later one, such as a slow save.
-        while world(|world| world.now < world.faults_until && world.truth.broken.is_none())
-            || self.nodes.iter().any(Node::is_draining)
-        {
-            self.step(Millis::MAX);
-        }
-        self.pass(50);
-        world(|World { truth, .. }| {
-            truth.reach_if(self.has_member_behind(truth), "a member is behind after the last fault");
-            truth.reach_if(self.has_ghost(truth), "a room has a ghost after the last fault");
-        });
-        let has_recovered = self.pass_until(|script, truth| {
-            let are_members = script.clients.iter().all(|client| client.view.is_some() && client.join_at.is_none());
-            are_members && !script.has_member_behind(truth) && !script.has_ghost(truth)
-        });
-        if !has_recovered {
-            let views: Vec<_> = self.clients.iter().map(|client| &client.view).collect();
-            return world(|World { truth, .. }| {
-                let rooms: Vec<_> =
-                    truth.rooms.iter().filter(|room| !room.has_ended).map(|room| &room.members).collect();
-                let how = format!("after the last fault, clients have {views:?} and rooms have {rooms:?}");
-                truth.fail(if self.has_member_behind(truth) { Rule::View } else { Rule::Recovery }, how);
-            });
-        }
-        self.check_answers();
-        for client in std::mem::take(&mut self.clients) {
-            self.wake(client.node());
-        }
-        let are_unloaded = self.pass_until(|_, truth| truth.rooms.iter().all(|room| room.has_ended));
-        world(|World { truth, store, .. }| {
-            if !are_unloaded {
-                truth.fail(Rule::Recovery, "a room without members stays in memory".to_owned());
-            }
-            (0..TOPICS.len()).for_each(|topic| truth.check_has_saved_changes(topic, store.changes(topic)));
-        });
-    }
-
-    /// Each client calls until it has an answer. The first calls may still meet the end of a lease or a session.
-    fn check_answers(&mut self) {
-        let (first, deadline) = world(|world| (Some(world.truth.calls.len()), world.now + RECOVERY));
-        while self.clients.iter().any(|client| client.confirmed < first) {
-            if now() > deadline {
-                return world(|world| world.truth.fail(Rule::Recovery, "a client gets no answer".to_owned()));
-            }
-            for index in 0..self.clients.len() {
-                if self.clients[index].confirmed < first {
-                    self.clients[index].call("add");
-                    self.wake(self.clients[index].node());
-                }
-            }
-            let end = now() + 1_000;
-            while now() < end && self.clients.iter().any(|client| client.confirmed < first) {
-                self.step(end);
-            }
-        }
-    }
-
-    fn has_member_behind(&self, truth: &Truth) -> bool {
-        self.clients.iter().filter_map(|client| client.view.as_ref()).any(|view| !view.is_current(truth))
-    }
-
-    fn has_ghost(&self, truth: &Truth) -> bool {
-        let views = || self.clients.iter().filter_map(|client| client.view.as_ref());
-        let mut members = truth.rooms.iter().filter(|room| !room.has_ended).flat_map(|room| &room.members);
-        members.any(|member| views().all(|view| view.member != *member))
-    }
-}
-
-/// The passing of time.
-impl Script {
-    fn pass(&mut self, time: Millis) {
-        let end = now() + time;
-        while now() < end {
-            self.step(end);
-        }
-    }
-
-    /// Returns `false` if `is_done` is not true within [`RECOVERY`].
-    fn pass_until(&mut self, is_done: impl Fn(&Self, &Truth) -> bool) -> bool {
-        let end = now() + RECOVERY;
-        while !world(|world| world.truth.broken.is_some() || is_done(self, &world.truth)) {
-            if now() >= end {
-                return false;
-            }
-            self.step(end);
-        }
-        true
-    }
-
-    /// Goes to the next moment at which something is due, but not beyond `limit`.
-    fn step(&mut self, limit: Millis) {
-        let turns = self.nodes.iter().map(|node| node.next_turn.max(node.paused_until));
-        let next = turns.chain(self.clients.iter().filter_map(|client| client.join_at)).fold(limit, Millis::min);
-        world(|world| world.step(next));
-        let now = now();
-        for index in 0..self.clients.len() {
-            if self.clients[index].join_at.is_some_and(|at| at <= now) {
-                self.join(index, now);
-            }
-        }
-        for index in (0..self.nodes.len()).rev() {
-            if world(|world| self.nodes[index].is_due(world)) {
-                self.give_turn(index);
-            }
-        }
-    }
-
-    fn give_turn(&mut self, index: usize) {
-        let node = &mut self.nodes[index];
-        let (id, is_drained) = (node.id, node.take_turn());
-        for client in self.clients.iter_mut().filter(|client| client.node() == Some(id)) {
-            client.receive();
-            if client.node().is_none() {
-                node.next_turn = 0;
-            }
-        }
-        if is_drained {
-            world(|world| {
-                for room in 0..world.truth.rooms.len() {
-                    if world.truth.rooms[room].node == id && !world.truth.rooms[room].has_ended {
-                        world.note_end(room);
-                    }
-                }
-            });
-            self.remove_node(index);
-        }
-    }
-
-    fn join(&mut self, index: usize, now: Millis) {
-        let client = &mut self.clients[index];
-        if client.connection.is_none() {
-            let node = world(|world| world.random.index(self.nodes.len()));
-            let node = &mut self.nodes[node];
-            if node.is_draining() || now < node.paused_until {
-                return client.disconnect();
-            }
-            client.connection = Some((node.id, node.connect(now)));
-        }
-        client.join(now);
-        self.wake(self.clients[index].node());
-    }
-
-    /// Gives a node a turn at the next step, because a client has sent it something.
-    fn wake(&mut self, id: Option<usize>) {
-        self.nodes.iter_mut().filter(|node| Some(node.id) == id).for_each(|node| node.next_turn = 0);
     }
 }

@@ -1,0 +1,71 @@
+//! Lets time pass from one event to the next, and gives nodes and clients their turns.
+
+use super::{Script, now};
+use crate::simulation::world::{Millis, NodeId, world};
+
+impl Script {
+    pub(super) fn pass(&mut self, time: Millis) {
+        let end = now() + time;
+        while now() < end {
+            self.step(end);
+        }
+    }
+
+    /// Goes to the next moment at which something is due, but not beyond `limit`.
+    pub(super) fn step(&mut self, limit: Millis) {
+        let turns = self.nodes.iter().map(|node| node.next_turn.max(node.paused_until));
+        let next = turns.chain(self.clients.iter().filter_map(|client| client.join_at)).fold(limit, Millis::min);
+        world(|world| world.step(next));
+        let now = now();
+        for index in 0..self.clients.len() {
+            if self.clients[index].join_at.is_some_and(|at| at <= now) {
+                self.join(index, now);
+            }
+        }
+        for index in (0..self.nodes.len()).rev() {
+            if world(|world| self.nodes[index].is_due(world)) {
+                self.give_turn(index);
+            }
+        }
+    }
+
+    fn give_turn(&mut self, index: usize) {
+        let node = &mut self.nodes[index];
+        let (id, is_drained) = (node.id, node.take_turn());
+        for client in self.clients.iter_mut().filter(|client| client.node() == Some(id)) {
+            client.receive();
+            if client.node().is_none() {
+                node.next_turn = 0;
+            }
+        }
+        if is_drained {
+            world(|world| {
+                for room in 0..world.truth.rooms.len() {
+                    if world.truth.rooms[room].node == id && !world.truth.rooms[room].has_ended {
+                        world.note_end(room);
+                    }
+                }
+            });
+            self.remove_node(index);
+        }
+    }
+
+    fn join(&mut self, index: usize, now: Millis) {
+        let client = &mut self.clients[index];
+        if client.connection.is_none() {
+            let node = world(|world| world.random.index(self.nodes.len()));
+            let node = &mut self.nodes[node];
+            if node.is_draining() || now < node.paused_until {
+                return client.disconnect();
+            }
+            client.connection = Some((node.id, node.connect(now)));
+        }
+        client.join(now);
+        self.wake(self.clients[index].node());
+    }
+
+    /// Gives a node a turn at the next step, because a client has sent it something.
+    pub(super) fn wake(&mut self, id: Option<NodeId>) {
+        self.nodes.iter_mut().filter(|node| Some(node.id) == id).for_each(|node| node.next_turn = 0);
+    }
+}
