@@ -87,7 +87,7 @@ impl Board {
             }
             let longest = if world.random.chance(25) { 12_000 } else { 800 };
             let time = world.random.within(1..longest);
-            world.note_fault(world.now + time, time > 800);
+            world.note_fault(world.now + time, true);
             Some(time)
         });
         match time {

@@ -47,8 +47,7 @@ impl BrokerClient {
             let fate = if world.now < world.links[node].no_broker_until {
                 Fate::Failed { effect: None, answer: world.random.within(1..4_000) }
             } else {
-                let is_hit = world.is_hit(Outage::Broker);
-                world.fate(is_hit, 6_000)
+                world.fate(Outage::Broker, 6_000)
             };
             world.request(node, fate, move |world| {
                 let answer = apply(world);

@@ -72,7 +72,10 @@ impl World {
     }
 
     fn carry(&mut self, (from, to): (NodeId, NodeId), envelope: Bytes, mut at: u64) {
-        let is_cut = [from, to].iter().any(|node| self.now < self.links[*node].no_network_until);
+        if self.links[from].has_queue {
+            at = at.max(self.links[from].no_network_until);
+        }
+        let is_cut = [from, to].iter().any(|node| at < self.links[*node].no_network_until);
         if is_cut || self.is_hit(Outage::Loss) {
             tracing::debug!(to, head = head(&envelope), "lost");
             return self.truth.reach("an envelope is lost");

@@ -60,8 +60,7 @@ async fn request<T: 'static>(
     let answer = world(|world| {
         // Some requests outlast a lease, and a few the server's timeout.
         let longest = [1_000, 1_000, 3_000, 3_000, 3_000, 15_000, 15_000, 40_000][world.random.index(8)];
-        let is_hit = world.is_hit(Outage::Store);
-        let fate = world.fate(is_hit, longest);
+        let fate = world.fate(Outage::Store, longest);
         world.request(node, fate, apply)
     });
     answer.await?.ok_or_else(|| "the store has a newer row".into())

@@ -7,8 +7,8 @@ use super::world::{Millis, NodeId, World};
 /// Clients join the first one or two. Only routes call the last one.
 pub(super) const TOPICS: [&str; 3] = ["board:0", "board:1", "board:2"];
 
-/// For this long after a fault of the broker or the store, or a pause, a room may still end without a save.
-const AFTERMATH: Millis = 12_000;
+/// For this long after a fault of the store, a slow callback or a pause, a room may still end without a save.
+const AFTERMATH: Millis = 2_000;
 
 /// An index of [`Truth::calls`]. A change is named after the call that has made it.
 pub(super) type CallId = usize;
@@ -26,7 +26,7 @@ pub(super) enum Rule {
     /// A member gets its snapshot, and then all that the room sends to it, once and in order, up to the last message.
     View,
     /// A saved change is in every later snapshot. A reply that waits for a save confirms only a saved change. A room
-    /// that ends while the broker and the store work, as in a drain, has saved all its changes.
+    /// that ends while the store works, as in a drain or without a broker, has saved all its changes.
     Saved,
     /// A call runs at most once, and not at all if its refusal says so.
     AtMostOnce,

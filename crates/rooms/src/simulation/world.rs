@@ -67,6 +67,8 @@ pub(super) struct Link {
     /// The node gets a turn for its inbox. Heartbeats can wait for its next one, which saves much time.
     pub(super) is_woken: bool,
     pub(super) no_network_until: Millis,
+    /// Without a network, its adapter keeps envelopes until the network is back.
+    pub(super) has_queue: bool,
     pub(super) no_broker_until: Millis,
     /// For each other node: when the last envelope for it arrives.
     pub(super) arrivals: BTreeMap<NodeId, Millis>,
@@ -130,7 +132,7 @@ impl World {
 
     pub(super) fn begin_outage(&mut self, outage: Outage, until: Millis, percent: u64) {
         self.outages[outage as usize] = (until, percent);
-        self.note_fault(until, matches!(outage, Outage::Broker | Outage::Store));
+        self.note_fault(until, outage == Outage::Store);
     }
 
     /// Whether `outage` hits the current operation.
@@ -147,17 +149,17 @@ impl World {
         }
     }
 
-    /// The fate of a request. One that `is_hit` fails, or takes up to `longest`.
-    pub(super) fn fate(&mut self, is_hit: bool, longest: Millis) -> Fate {
+    /// The fate of a request. One that `outage` hits fails, or takes up to `longest`.
+    pub(super) fn fate(&mut self, outage: Outage, longest: Millis) -> Fate {
         let (short, long) = (self.random.within(1..20), self.random.within(20..longest));
-        if !is_hit {
+        if !self.is_hit(outage) {
             return if self.random.chance(75) {
                 Fate::Instant
             } else {
                 Fate::Answered { effect: short / 2, answer: short }
             };
         }
-        self.note_fault(self.now + long, true);
+        self.note_fault(self.now + long, outage == Outage::Store);
         match self.random.within(0..7) {
             0 | 1 => Fate::Failed { effect: None, answer: short },
             2 => Fate::Failed { effect: None, answer: long },

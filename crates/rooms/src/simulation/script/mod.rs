@@ -165,12 +165,13 @@ impl Script {
             Mishap::Cut { network, broker } => world(|world| {
                 let link = &mut world.links[node];
                 link.no_network_until = if network { until } else { link.no_network_until };
+                link.has_queue = self.random.chance(50);
                 link.no_broker_until = if broker { until } else { link.no_broker_until };
-                world.note_fault(until, broker);
+                world.note_fault(until, false);
             }),
             Mishap::Forget => world(|world| {
                 world.broker.forget(now);
-                world.note_fault(now + 1_000, true);
+                world.note_fault(now + 1_000, false);
             }),
             Mishap::Pause => {
                 self.nodes[index].paused_until = until;
