@@ -77,6 +77,7 @@ macro_rules! planted {
     }};
 }
 
+mod alarms;
 mod audience;
 mod channel;
 mod cluster;
