@@ -106,7 +106,7 @@ impl Leases for BrokerClient {
                     None => truth.reach_if(broker.leases.contains_key(owner), "a lease expires"),
                 }
             }
-            broker.generation += 1;
+            broker.generation = (broker.generation + 1).max(*now * 1_000);
             broker.owners.insert(topic, (lease, broker.generation));
             Claim::Granted { generation: broker.generation }
         })

@@ -43,7 +43,7 @@ const CASES: &[&str] = &[
     "a room panics",
     "a drain saves a room",
     "a reply waits for a save",
-    "a save of an older generation is refused",
+    "a save of an earlier owner is refused",
     "a save is overtaken by a later one",
     "a lease expires",
     "a node sees a new epoch",

@@ -157,7 +157,7 @@ impl Node {
                     });
                 }
                 Err(refusal) => {
-                    world(|world| world.truth.check_refused(call, &refusal.as_reason().unwrap_or_default()))
+                    world(|world| world.truth.check_refused(call, &refusal.as_reason().unwrap_or_default()));
                 }
             }
         });

@@ -12,6 +12,8 @@ pub(super) struct Store([Row; TOPICS.len()]);
 struct Row {
     generation: u64,
     changes: Vec<CallId>,
+    /// The generation of the last load. It is only for the counts.
+    loaded: u64,
 }
 
 impl Store {
@@ -25,7 +27,7 @@ pub(super) async fn load(node: NodeId, topic: usize, generation: u64) -> Result<
     request(node, move |world| {
         tracing::debug!(now = world.now, topic, generation, "store: load");
         let row = Some(&mut world.store.0[topic]).filter(|row| row.generation <= generation)?;
-        row.generation = generation;
+        (row.generation, row.loaded) = (generation, generation);
         Some(row.changes.clone())
     })
     .await
@@ -36,17 +38,17 @@ pub(super) async fn save(node: NodeId, topic: usize, generation: u64, changes: V
         tracing::debug!(now, topic, generation, ?changes, "store: save");
         let row = &mut store.0[topic];
         if generation < row.generation {
-            truth.reach("a save of an older generation is refused");
-            return None;
-        }
-        // The generation does not stop a save that has failed and lands after its retry. A version does.
-        if changes.len() < row.changes.len() && generation == row.generation {
-            truth.reach("a save is overtaken by a later one");
+            let is_owner = row.loaded <= generation;
+            truth.reach(if is_owner {
+                "a save is overtaken by a later one"
+            } else {
+                "a save of an earlier owner is refused"
+            });
             return None;
         }
         truth.reach_if(links[node].is_draining, "a drain saves a room");
         truth.note_saved(topic, &changes);
-        *row = Row { generation, changes };
+        (row.generation, row.changes) = (generation, changes);
         Some(())
     })
     .await
