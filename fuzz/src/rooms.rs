@@ -2,7 +2,7 @@
 //! that other node. Whatever comes, its client gets only valid messages, and it goes on to serve other nodes.
 
 use std::future::ready;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,6 +18,13 @@ use wingbeat_rooms::{Member, Room, RoomChannel, RoomContext, RoomError, RoomOpti
 /// Longer inputs would outlast the client's idle timeout.
 const MAX_STEPS: usize = 16;
 
+/// Each input starts an endpoint, so this must be fast.
+static CONFIG: LazyLock<Config> = LazyLock::new(|| {
+    let mut config = Config::new();
+    config.transport.read_buffer_bytes = 0;
+    config
+});
+
 /// The input: steps with an empty line between them. `wait` lets 3 s pass. With `call` the client calls the room of the
 /// other node. Anything else is a message of that node, in which `$S` stands for the session that the endpoint has
 /// opened, `$M` for its member, and `$C` for its last call: these numbers are random.
@@ -25,7 +32,8 @@ pub fn rooms(data: &[u8]) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
     runtime.expect("a runtime").block_on(async {
         let others = Arc::new(Others::default());
-        let endpoint = Endpoint::new(Config::new()).with_adapter(others.clone()).socket::<Anyone>("/socket");
+        let endpoint = Endpoint::new(CONFIG.clone()).presence_shards(1).with_adapter(others.clone());
+        let endpoint = endpoint.socket::<Anyone>("/socket");
         let endpoint = TestEndpoint::start(endpoint.with_room::<Echo>("room:*", RoomOptions::new()));
         let pass = |millis| endpoint.run(sleep(Duration::from_millis(millis)));
         let socket = endpoint.connect::<Anyone>(json!({})).await.expect("all may connect");
