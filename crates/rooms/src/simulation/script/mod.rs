@@ -152,6 +152,12 @@ impl Script {
     }
 
     fn cause(&mut self, mishap: Mishap) {
+        // By chance alone, hardly any node is killed while its save is on the way.
+        if matches!(mishap, Mishap::Kill) && self.random.chance(25) {
+            world(|world| world.begin_outage(Outage::Store, world.now + 1_200, 100));
+            self.nodes[0].call(0);
+            self.pass(1_200);
+        }
         let (now, index) = (now(), self.choose_victim());
         let time =
             if self.random.chance(35) { self.random.within(7_000..15_000) } else { self.random.within(20..3_000) };
