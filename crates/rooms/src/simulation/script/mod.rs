@@ -1,0 +1,224 @@
+//! One schedule: clients and routes call rooms while faults happen. Then the faults end, and all must recover.
+
+mod recovery;
+mod time;
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use wingbeat_channels::Config;
+
+use super::client::Client;
+use super::node::{Node, Setup};
+use super::random::Random;
+use super::truth::{Broken, Reach, TOPICS, Truth};
+use super::world::{Millis, Outage, World, world};
+use crate::RoomOptions;
+
+const MAX_NODES: usize = 3;
+
+#[derive(Clone, Copy, Debug)]
+enum Mishap {
+    Outage(Outage),
+    Cut { network: bool, broker: bool },
+    Forget,
+    Pause,
+    Kill,
+    Drain,
+    Start,
+}
+
+const MISHAPS: [Mishap; 14] = [
+    Mishap::Outage(Outage::Loss),
+    Mishap::Outage(Outage::Delay),
+    Mishap::Outage(Outage::Refusal),
+    Mishap::Outage(Outage::Broker),
+    Mishap::Outage(Outage::Store),
+    Mishap::Outage(Outage::Callbacks),
+    Mishap::Cut { network: true, broker: false },
+    Mishap::Cut { network: false, broker: true },
+    Mishap::Cut { network: true, broker: true },
+    Mishap::Forget,
+    Mishap::Pause,
+    Mishap::Kill,
+    Mishap::Drain,
+    Mishap::Start,
+];
+
+struct Script {
+    /// Not that of the world, so that the script stays the same if the server draws other numbers.
+    random: Random,
+    setup: Setup,
+    /// The number of topics that clients join.
+    topics: usize,
+    clients: Vec<Client>,
+    nodes: Vec<Node>,
+}
+
+/// Runs the schedule of `seed`.
+pub(super) fn run(seed: u64) -> Result<Reach, Broken> {
+    let mut script = Script::new(Random(seed));
+    script.play();
+    script.recover();
+    drop(script);
+    let truth = World::end();
+    truth.broken.map_or(Ok(truth.reach), Err)
+}
+
+fn now() -> Millis {
+    world(|world| world.now)
+}
+
+impl Script {
+    fn new(mut random: Random) -> Self {
+        // The default asks the system for the number of cores, which is slow.
+        static CONFIG: LazyLock<Config> = LazyLock::new(|| {
+            let mut config = Config::new().with_secret_key_base("0".repeat(64));
+            config.transport.read_buffer_bytes = 0;
+            config
+        });
+        let (topics, saves_before_reply) = (1 + usize::from(random.chance(30)), random.chance(40));
+        let mut options = RoomOptions::new()
+            .with_save_before_reply(saves_before_reply)
+            .with_save_after(Duration::from_millis([0, 200, 1_000, 5_000][random.index(4)]))
+            .with_unload_after(Duration::from_millis([0, 0, 300, 2_000][random.index(4)]))
+            .with_max_rooms(if random.chance(20) { topics } else { TOPICS.len() })
+            .with_max_waiting_calls(if random.chance(20) { 2 } else { 100 });
+        if random.chance(10) {
+            options = options.with_tick(Duration::from_millis(700));
+        }
+        let interval = if random.chance(4) { 50 } else { 500 };
+        let setup = Setup { config: CONFIG.clone(), options, has_adapter: random.chance(93), interval };
+        tracing::debug!(?setup.options, setup.has_adapter, interval);
+        let mut truth = Truth::default();
+        truth.saves_before_reply = saves_before_reply;
+        World::begin(Random(random.next()), truth);
+        let clients =
+            (0..random.within(2..5)).map(|_| Client::new(random.index(topics), random.within(0..300))).collect();
+        let mut script = Self { random, setup, topics, clients, nodes: Vec::new() };
+        (0..if script.random.chance(30) { 3 } else { 2 }).for_each(|_| script.start_node());
+        script
+    }
+
+    /// Each schedule has only a few kinds of faults, so that these meet often, and no other hides their effect.
+    fn play(&mut self) {
+        let kinds: Vec<_> = (0..self.random.within(1..5)).map(|_| MISHAPS[self.random.index(MISHAPS.len())]).collect();
+        self.pass(200);
+        for _ in 0..self.random.within(8..28) {
+            if self.random.chance(20) {
+                let mishap = kinds[self.random.index(kinds.len())];
+                self.cause(mishap);
+            } else {
+                self.act();
+            }
+            let longest = match self.random.within(0..1000) {
+                0..400 => 1,
+                400..700 => 30,
+                700..950 => 400,
+                950..998 => 3_000,
+                _ => 70_000,
+            };
+            let time = self.random.within(0..longest);
+            self.pass(time);
+        }
+        // Without further calls, a lost message is the last one. With them, an owner that is cut off has work.
+        if self.random.chance(60) {
+            let end = world(|world| world.faults_until);
+            while now() < end && world(|world| world.truth.broken.is_none()) {
+                let time = self.random.within(0..1_500);
+                self.pass(time);
+                self.act();
+            }
+        }
+    }
+
+    /// A client or a route does something.
+    fn act(&mut self) {
+        let (index, choice) = (self.random.index(self.clients.len()), self.random.within(0..100));
+        let (client, node) = (&mut self.clients[index], self.random.index(self.nodes.len()));
+        let connected = client.node();
+        match choice {
+            0..42 => client.call("add"),
+            42..51 => client.call("point"),
+            51..60 => client.call("whisper"),
+            60..65 => client.leave(),
+            65..70 => client.disconnect(),
+            70..74 if connected.is_some() => client.join(now()),
+            70..92 => return self.nodes[node].call(self.random.index(self.topics)),
+            92..97 => return self.nodes[node].call(TOPICS.len() - 1),
+            _ => return (0..4).for_each(|_| self.nodes[node].call(0)),
+        }
+        self.wake(connected);
+    }
+
+    fn cause(&mut self, mishap: Mishap) {
+        // By chance alone, hardly any node is killed while its save is on the way.
+        if matches!(mishap, Mishap::Kill) && self.random.chance(25) {
+            world(|world| world.begin_outage(Outage::Store, world.now + 1_200, 100));
+            self.nodes[0].call(0);
+            self.pass(1_200);
+        }
+        let (now, index) = (now(), self.choose_victim());
+        let time =
+            if self.random.chance(35) { self.random.within(7_000..15_000) } else { self.random.within(20..3_000) };
+        let (node, until) = (self.nodes[index].id, now + time);
+        tracing::debug!(now, node, until, ?mishap, "FAULT");
+        match mishap {
+            Mishap::Outage(outage) => {
+                let percent = [15, 40, 100][self.random.index(3)];
+                world(|world| world.begin_outage(outage, until, percent));
+            }
+            Mishap::Cut { network, broker } => world(|world| {
+                let link = &mut world.links[node];
+                link.no_network_until = if network { until } else { link.no_network_until };
+                link.has_queue = self.random.chance(50);
+                link.no_broker_until = if broker { until } else { link.no_broker_until };
+                world.note_fault(until, false);
+            }),
+            Mishap::Forget => world(|world| {
+                world.broker.forget(now);
+                world.note_fault(now + 1_000, false);
+            }),
+            Mishap::Pause => {
+                self.nodes[index].paused_until = until;
+                world(|world| world.note_fault(until, true));
+            }
+            Mishap::Kill => self.remove_node(index),
+            Mishap::Drain => self.nodes[index].begin_drain(),
+            Mishap::Start => self.start_node(),
+        }
+    }
+
+    /// The index of a node. More often than not, it owns a room.
+    fn choose_victim(&mut self) -> usize {
+        let (any, prefers_owner) = (self.random.index(self.nodes.len()), self.random.chance(50));
+        let owner = world(|world| world.truth.rooms.iter().rfind(|room| !room.has_ended).map(|room| room.node));
+        self.nodes.iter().position(|node| prefers_owner && Some(node.id) == owner).unwrap_or(any)
+    }
+
+    fn start_node(&mut self) {
+        if self.nodes.len() >= if self.setup.has_adapter { MAX_NODES } else { 1 } {
+            return;
+        }
+        let takes_old_name = self.random.chance(50);
+        let name = world(|World { links, truth, .. }| {
+            let is_free = |name: &&String| links.iter().all(|link| link.is_dead || link.name != **name);
+            let old = links.iter().map(|link| &link.name).rfind(is_free).filter(|_| takes_old_name);
+            truth.reach_if(old.is_some(), "a node starts under an old name");
+            old.cloned().unwrap_or_else(|| format!("node{}", links.len()))
+        });
+        self.nodes.push(Node::start(name, &self.setup));
+    }
+
+    /// Kills a node, and often starts another.
+    fn remove_node(&mut self, index: usize) {
+        let node = self.nodes.remove(index);
+        tracing::debug!(now = now(), node = node.id, "a node ends");
+        self.clients.iter_mut().filter(|client| client.node() == Some(node.id)).for_each(Client::disconnect);
+        drop(node);
+        world(|world| world.note_fault(world.now, false));
+        if self.nodes.is_empty() || self.random.chance(70) {
+            self.start_node();
+        }
+    }
+}

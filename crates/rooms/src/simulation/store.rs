@@ -1,0 +1,69 @@
+//! The application's database, fenced by the generation. Loads and saves are slow, fail, or land late.
+
+use super::truth::{CallId, TOPICS};
+use super::world::{NodeId, Outage, World, world};
+use crate::RoomError;
+
+/// One row for each topic.
+#[derive(Default)]
+pub(super) struct Store([Row; TOPICS.len()]);
+
+#[derive(Default)]
+struct Row {
+    generation: u64,
+    changes: Vec<CallId>,
+    /// The generation of the last load. It is only for the counts.
+    loaded: u64,
+}
+
+impl Store {
+    pub(super) fn changes(&self, topic: usize) -> &[CallId] {
+        &self.0[topic].changes
+    }
+}
+
+/// Stores the generation, and returns the changes.
+pub(super) async fn load(node: NodeId, topic: usize, generation: u64) -> Result<Vec<CallId>, RoomError> {
+    request(node, move |world| {
+        tracing::debug!(now = world.now, topic, generation, "store: load");
+        let row = Some(&mut world.store.0[topic]).filter(|row| row.generation <= generation)?;
+        (row.generation, row.loaded) = (generation, generation);
+        Some(row.changes.clone())
+    })
+    .await
+}
+
+pub(super) async fn save(node: NodeId, topic: usize, generation: u64, changes: Vec<CallId>) -> Result<(), RoomError> {
+    request(node, move |World { store, truth, now, links, .. }| {
+        tracing::debug!(now, topic, generation, ?changes, "store: save");
+        let row = &mut store.0[topic];
+        if generation < row.generation {
+            let is_owner = row.loaded <= generation;
+            truth.reach(if is_owner {
+                "a save is overtaken by a later one"
+            } else {
+                "a save of an earlier owner is refused"
+            });
+            return None;
+        }
+        truth.reach_if(links[node].is_draining, "a drain saves a room");
+        truth.note_saved(topic, &changes);
+        (row.generation, row.changes) = (generation, changes);
+        Some(())
+    })
+    .await
+}
+
+/// `apply` returns `None` if the row is newer.
+async fn request<T: 'static>(
+    node: NodeId,
+    apply: impl FnOnce(&mut World) -> Option<T> + 'static,
+) -> Result<T, RoomError> {
+    let answer = world(|world| {
+        // Some requests outlast a lease, and a few the server's timeout.
+        let longest = [1_000, 1_000, 3_000, 3_000, 3_000, 15_000, 15_000, 40_000][world.random.index(8)];
+        let fate = world.fate(Outage::Store, longest);
+        world.request(node, fate, apply)
+    });
+    answer.await?.ok_or_else(|| "the store has a newer row".into())
+}
