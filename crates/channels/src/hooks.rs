@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::SendError;
@@ -11,6 +12,7 @@ use crate::channel::{Channel, Context, Reply};
 use crate::endpoint::Endpoint;
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
+use crate::limits::{LogThrottle, rate};
 use crate::pubsub::{BroadcastError, sendable};
 pub use crate::pubsub::{EXTENSION_EVENT, Extension, Follower};
 use crate::refusal::Refusal;
@@ -21,6 +23,23 @@ pub type State<A> = Arc<dyn AsRef<A> + Send + Sync>;
 impl<A> AsRef<A> for EndpointState<A> {
     fn as_ref(&self) -> &A {
         &self.state
+    }
+}
+
+/// Lets one line a second into the log.
+#[derive(Debug)]
+pub struct Throttle(LogThrottle);
+
+impl Default for Throttle {
+    fn default() -> Self {
+        Self(LogThrottle::new(Duration::from_secs(1)))
+    }
+}
+
+impl Throttle {
+    /// Returns the number of lines that were left out since the last one, or `None` if this one must be left out, too.
+    pub fn admit(&self) -> Option<u64> {
+        self.0.admit(rate::now())
     }
 }
 

@@ -8,6 +8,7 @@ use wingbeat_channels::{EndpointHandle, Outcome, Payload, Topic};
 
 use crate::cluster::lease::Lease;
 use crate::cluster::message::Message;
+use crate::cluster::snapshots::Snapshots;
 use crate::cluster::wire::{SessionId, Wire};
 use crate::member::Member;
 use crate::refused::Refused;
@@ -67,18 +68,22 @@ impl Audience {
         self.attendees.len() > self.guests.values().sum()
     }
 
-    /// Adds a member. Its snapshot goes the same way as broadcasts, so it is between the earlier and the later ones.
+    /// Adds a member. The place of its snapshot goes the same way as broadcasts, between the earlier and the later ones.
+    /// A member that is refused here leaves as any other.
     pub(crate) fn add(&mut self, attendee: Arc<Attendee>, snapshot: Payload, caller: Caller) {
         match (&attendee.place, caller) {
             (Place::Here(follower), caller) if follower.begin() => caller.answer(Outcome::ok(snapshot)),
             (Place::Here(_), caller) => caller.answer(Refused::Busy),
-            (Place::Guest(session), _) => {
+            (Place::Guest(session), caller) => {
                 *self.guests.entry(*session).or_default() += 1;
-                self.send(
-                    *session,
-                    &Message::Entered { id: attendee.member.id, generation: self.generation },
-                    Some(&snapshot),
-                );
+                let (id, generation) = (attendee.member.id, self.generation);
+                if Snapshots::is_small(&snapshot) {
+                    self.send(*session, &Message::Entered { id, generation, bytes: None }, Some(&snapshot));
+                } else if let bytes @ Some(_) = self.snapshots().and_then(|snapshots| snapshots.keep(id, &snapshot)) {
+                    self.send(*session, &Message::Entered { id, generation, bytes }, None);
+                } else {
+                    caller.answer(Refused::Busy);
+                }
             }
         }
         self.attendees.insert(attendee.member.id, attendee);
@@ -87,6 +92,7 @@ impl Audience {
     pub(crate) fn remove(&mut self, id: u64) -> Option<Arc<Attendee>> {
         let attendee = self.attendees.remove(&id)?;
         if let Place::Guest(session) = attendee.place {
+            self.snapshots().inspect(|snapshots| snapshots.forget(id));
             self.guests.entry(session).and_modify(|members| *members -= 1);
             self.guests.retain(|_, members| *members > 0);
         }
@@ -136,7 +142,9 @@ impl Audience {
     pub(crate) fn dismiss(&mut self) {
         self.is_silent = true;
         self.fail_members_here();
-        self.attendees.clear();
+        for id in std::mem::take(&mut self.attendees).into_keys() {
+            self.snapshots().inspect(|snapshots| snapshots.forget(id));
+        }
         for session in std::mem::take(&mut self.guests).into_keys() {
             self.send(
                 session,
@@ -144,6 +152,10 @@ impl Audience {
                 None,
             );
         }
+    }
+
+    fn snapshots(&self) -> Option<&Snapshots> {
+        self.cluster.as_ref().map(|(_, wire)| &wire.snapshots)
     }
 
     fn fail_members_here(&self) {

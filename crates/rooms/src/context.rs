@@ -60,7 +60,8 @@ impl<R: Room> RoomContext<R> {
         self.audience.broadcast(event, check(event, payload), Some(member.id));
     }
 
-    /// As [`broadcast`](Self::broadcast), but only to the member with this [id](Member::id), if it is still there.
+    /// As [`broadcast`](Self::broadcast), but only to the member with this [id](Member::id), if it is still there. To
+    /// push to several, collect their ids first: `let ids: Vec<_> = cx.members().map(Member::id).collect();`.
     #[track_caller]
     pub fn push(&mut self, member: u64, event: &str, payload: impl IntoPayload) {
         self.audience.push(member, event, check(event, payload));

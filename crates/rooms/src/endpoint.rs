@@ -63,6 +63,14 @@ impl Extension for Node {
         }
     }
 
+    fn has_been_live(&self) -> bool {
+        self.cluster.get().is_none_or(|cluster| cluster.keeper.has_had_lease())
+    }
+
+    fn is_refused(&self) -> bool {
+        self.cluster.get().is_some_and(|cluster| cluster.keeper.is_broker_away())
+    }
+
     fn receive(&self, envelope: Envelope) {
         if let Some(cluster) = self.cluster.get() {
             cluster.receive(envelope);

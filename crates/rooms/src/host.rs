@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tokio::time::{MissedTickBehavior, interval};
 use wingbeat_channels::pubsub::Envelope;
-use wingbeat_channels::{Payload, Topic};
+use wingbeat_channels::{Outcome, Payload, Topic};
 
 use crate::cluster::Cluster;
 use crate::cluster::message::Message;
@@ -59,6 +59,10 @@ impl Host<'_> {
             (Message::Call { id, topic, member }, Some(session), Some(call)) => {
                 self.handle_call((session, id), &topic, member, call);
             }
+            (Message::Fetch { member }, Some(session), _) => match self.cluster.wire.snapshots.take_part(member) {
+                Some(part) => self.caller(session, member).answer(Outcome::ok(Payload::Binary(part))),
+                None => drop(self.cluster.wire.send(session, &Message::Miss { id: member }, None)),
+            },
             (Message::Leave { member }, Some(session), _) => {
                 if let Some(topic) = self.members.get_mut(&session).and_then(|members| members.remove(&member)) {
                     self.leave(&topic, member);

@@ -4,7 +4,7 @@ use std::any::{TypeId, type_name};
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
-use wingbeat_channels::hooks::State;
+use wingbeat_channels::hooks::{State, Throttle};
 use wingbeat_channels::pubsub::BoxFuture;
 use wingbeat_channels::{Outcome, Payload, PayloadError, Refusal};
 use wingbeat_phoenix::TopicPattern;
@@ -24,6 +24,9 @@ pub(crate) struct Kind {
     pub(crate) type_name: &'static str,
     /// The number of rooms that are loading or loaded.
     pub(crate) rooms: AtomicUsize,
+    /// Clients retry, and a store fails for all rooms at once, so these lines have a limit.
+    pub(crate) limit_log: Throttle,
+    pub(crate) save_log: Throttle,
     pub(crate) new: Box<dyn Fn(Audience) -> Box<dyn Instance> + Send + Sync>,
 }
 
@@ -33,7 +36,8 @@ impl Kind {
             Box::new(Typed::<R> { room: None, cx: RoomContext { audience, state: state.clone() } })
         };
         let (type_id, type_name) = (TypeId::of::<R>(), type_name::<R>());
-        Self { pattern, options, type_id, type_name, rooms: AtomicUsize::new(0), new: Box::new(new) }
+        let (rooms, limit_log, save_log) = Default::default();
+        Self { pattern, options, type_id, type_name, rooms, limit_log, save_log, new: Box::new(new) }
     }
 }
 

@@ -78,6 +78,7 @@ async fn join(mut search: Search, mut member: Member, follower: &Follower) -> Re
         };
         match answer {
             Answer::Outcome(outcome) => return Ok((into_result(outcome)?, stay.ok_or(Refused::Unavailable)?)),
+            Answer::Entered(_) => unreachable!("the guest fetches the snapshot"),
             Answer::Miss { owner, .. } => {
                 drop(stay);
                 search.note_miss(owner).await;
@@ -158,7 +159,7 @@ fn outcome(answer: Option<Answer>) -> Outcome {
         Some(Answer::Outcome(outcome)) => outcome,
         Some(Answer::Miss { .. }) => Refused::Unavailable.into(),
         None if planted!(DeniesUnansweredCall) => Refused::Unavailable.into(),
-        None => Refused::NoAnswer.into(),
+        None | Some(Answer::Entered(_)) => Refused::NoAnswer.into(),
     }
 }
 

@@ -64,8 +64,8 @@ impl RoomOptions {
         Self { unload_after: delay.min(FOREVER), ..self }
     }
 
-    /// Sets how long a join or a call waits for the room. Default: 5 s, so that the refusal reaches Phoenix clients
-    /// before their own timeout of 10 s.
+    /// Sets how long a join or a call waits for the room. Default: 5 s, half the timeout of Phoenix clients. A channel
+    /// makes one call at a time, so the time of a client's further pushes begins later.
     pub fn with_timeout(self, timeout: Duration) -> Self {
         Self { timeout: timeout.min(FOREVER), ..self }
     }

@@ -42,6 +42,11 @@ impl Schedule {
         self.save_at.is_some()
     }
 
+    /// Whether the last save has failed.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.failed_saves > 0
+    }
+
     /// The room must be saved at `at`, or earlier.
     pub(crate) fn save_by(&mut self, at: Instant) {
         self.save_at = Some(self.save_at.map_or(at, |earlier| earlier.min(at)));

@@ -30,7 +30,8 @@ const MAX_DELAY: Duration = Duration::from_millis(500);
 ///
 /// # Errors
 /// The payload of any other reply, or one of the server's reasons in `docs/guide/rooms.md`, which also says whether the
-/// call has run. If `topic` has no room of the type `R`, the refusal's source says so.
+/// call has run. Choose the status of an HTTP response by [`Refusal::as_reason`]: [`Refusal::status`] does not tell
+/// the reasons apart. If `topic` has no room of the type `R`, the refusal's source says so.
 pub async fn call<R: Room>(
     endpoint: &EndpointHandle,
     topic: impl Into<Topic>,

@@ -1,11 +1,12 @@
 //! Several nodes on a hub: one owner, hand-overs, and a node that is cut off. The simulation has all other faults.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::json;
+use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 use wingbeat_channels::Adapter;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Hub, HubNode, Inbound, Leases};
@@ -22,12 +23,20 @@ struct Link {
     leases: Option<Arc<dyn Leases>>,
     is_cut: Arc<AtomicBool>,
     requests: Arc<AtomicUsize>,
+    /// If this is set, large envelopes for one node are lost, and it counts their bytes.
+    lost_bytes: Arc<Mutex<Option<usize>>>,
 }
 
 impl Link {
     fn new(hub: &Hub, name: &str) -> Self {
         let node = hub.node(name);
-        Self { leases: node.leases(10 * SECOND), node, is_cut: Arc::default(), requests: Arc::default() }
+        Self {
+            leases: node.leases(10 * SECOND),
+            node,
+            is_cut: Arc::default(),
+            requests: Arc::default(),
+            lost_bytes: Arc::default(),
+        }
     }
 
     fn cut(&self, is_cut: bool) {
@@ -61,6 +70,10 @@ impl Adapter for Link {
     }
 
     fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        if let Some(lost) = self.lost_bytes.lock().unwrap().as_mut().filter(|_| envelope.len() > 10_000) {
+            *lost += envelope.len();
+            return Ok(());
+        }
         let passes = !topic.starts_with("phx_presence") && self.passes();
         if passes { self.node.direct_broadcast(node, topic, envelope) } else { Ok(()) }
     }
@@ -163,6 +176,53 @@ fn a_node_that_comes_back_under_its_name_is_asked_at_once() {
         new.call(Edit::Members).await.unwrap();
         assert_eq!(guest.join().await.0["items"], json!([1]));
         assert!(begun.elapsed() <= 1500 * MS, "{:?}", begun.elapsed());
+    });
+}
+
+#[test]
+fn a_drain_that_cannot_save_ends_the_members_on_other_nodes_at_once() {
+    two_nodes(RoomOptions::new(), async |(owner, _), guest, store| {
+        let (_, channel) = guest.join().await;
+        guest.call(Edit::Add { n: 1 }).await.unwrap();
+        store.get().is_broken = true;
+        let rejoin = async {
+            assert_push!(channel, "phx_error");
+            assert_eq!(guest.try_join("list:1", json!({})).await.unwrap_err(), "room unavailable");
+            store.get().is_broken = false;
+            guest.join().await.0
+        };
+        let ((), snapshot) = tokio::join!(owner.0.drain(Drain::default()), rejoin);
+        assert_eq!(snapshot["items"], json!([1]));
+    });
+}
+
+#[test]
+fn a_crowd_has_only_a_few_parts_of_its_snapshots_on_the_way() {
+    two_nodes(RoomOptions::new(), async |(owner, link), guest, _| {
+        owner.call(Edit::Fill { count: 50_000 }).await.unwrap();
+        *link.lost_bytes.lock().unwrap() = Some(0);
+        let join = |guest: Node| spawn_local(async move { guest.join().await.0["items"][49_999].clone() });
+        let joins: Vec<_> = (0..10).map(|_| join(guest.clone())).collect();
+        sleep(100 * MS).await;
+        let on_the_way = link.lost_bytes.lock().unwrap().take().unwrap();
+        assert!((200_000..300_000).contains(&on_the_way), "{on_the_way}");
+        for join in joins {
+            assert_eq!(join.await.unwrap(), 49_999);
+        }
+    });
+}
+
+#[test]
+fn a_node_is_ready_after_its_first_lease_and_reports_when_it_has_none() {
+    run(async {
+        let link = Link::new(&Hub::new(), "one");
+        link.cut(true);
+        let node = Node::on(link.clone(), &Store::default(), &RoomOptions::new());
+        for (is_cut, is_ready) in [(true, false), (false, true), (true, true)] {
+            link.cut(is_cut);
+            sleep(20 * SECOND).await;
+            assert_eq!((node.0.handle().is_ready(), node.0.handle().is_broker_available()), (is_ready, !is_cut));
+        }
     });
 }
 

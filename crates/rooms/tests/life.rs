@@ -1,5 +1,7 @@
 //! Ticks, saves, panics, unloading, and the drain of one node.
 
+use std::time::Duration;
+
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 use wingbeat_channels::testing::{assert_push, assert_reply, refute_push, refute_reply};
@@ -55,6 +57,13 @@ fn replies_can_wait_for_a_save_which_they_share() {
 
         store.get().is_broken = true;
         assert_eq!(node.call(Edit::Add { n: 4 }).await, Err("not saved".into()));
+        store.get().delay = Duration::ZERO;
+        let saves = store.get().saves.len();
+        for _ in 0..100 {
+            channel.push("fill", json!({ "count": 0 }));
+            sleep(100 * MS).await;
+        }
+        assert!((9..=12).contains(&(store.get().saves.len() - saves)), "{saves} and {:?}", store.get().saves);
         store.get().is_broken = false;
         sleep(2 * SECOND).await;
         assert_eq!(store.list(), Some(vec![1, 2, 3, 4]));

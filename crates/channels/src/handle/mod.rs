@@ -161,8 +161,8 @@ impl EndpointHandle {
 
     /// Whether a load balancer may send clients to this node. With an adapter, that is once the node has connected, and
     /// knows the presences of other nodes and the recent messages of topics with
-    /// [history](crate::Endpoint::with_history). It stays ready until it [drains](crate::Running::drain), also while its
-    /// [broker is away](Self::is_broker_available).
+    /// [history](crate::Endpoint::with_history). With rooms, it also needs its first lease. It stays ready until it
+    /// [drains](crate::Running::drain), also while its [broker is away](Self::is_broker_available).
     pub fn is_ready(&self) -> bool {
         self.pubsub().is_ready() && self.0.presence.has_greeted()
     }
@@ -175,9 +175,9 @@ impl EndpointHandle {
         }
     }
 
-    /// Whether broadcasts reach other nodes now: the adapter is connected, and the broker does not refuse the log of
-    /// topics with [history](crate::Endpoint::with_history). `true` without an adapter. Use it for alerts, not for a load
-    /// balancer: all nodes lose their broker at the same time.
+    /// Whether broadcasts reach other nodes now: the adapter is connected, and the broker refuses neither the log of
+    /// topics with [history](crate::Endpoint::with_history) nor the lease for rooms. `true` without an adapter. Use it for
+    /// alerts, not for a load balancer: all nodes lose their broker at the same time.
     pub fn is_broker_available(&self) -> bool {
         self.pubsub().is_broker_available()
     }

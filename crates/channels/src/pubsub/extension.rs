@@ -22,6 +22,12 @@ pub trait Extension: Any + Send + Sync {
     /// Called when the workers run. The extension must keep itself alive from then on.
     fn start(self: Arc<Self>, workers: &Workers);
 
+    /// Whether the extension has reached the broker since the start.
+    fn has_been_live(&self) -> bool;
+
+    /// Whether the broker refuses the extension, or does not answer it.
+    fn is_refused(&self) -> bool;
+
     /// Takes an envelope of another node with the event [`EXTENSION_EVENT`]. Must not block.
     fn receive(&self, envelope: Envelope);
 }

@@ -4,9 +4,11 @@
 use super::{LogFollower, PubSub};
 
 impl PubSub {
-    /// Whether the node has read the log of its cluster once, and is not draining.
+    /// Whether the node has read the log of its cluster once, has had a lease for its rooms, and is not draining.
     pub(crate) fn is_ready(&self) -> bool {
-        !self.telemetry().is_draining() && self.follower().is_none_or(LogFollower::has_been_live)
+        !self.telemetry().is_draining()
+            && self.follower().is_none_or(LogFollower::has_been_live)
+            && self.extension().is_none_or(|rooms| rooms.has_been_live())
     }
 
     /// Waits until the node has read the old entries in the log of its cluster. Returns whether there is such a log.
@@ -25,9 +27,11 @@ impl PubSub {
         self.adapter.get().is_none_or(|adapter| adapter.is_connected())
     }
 
-    /// Whether the adapter is connected, and the engine does not refuse the log.
+    /// Whether the adapter is connected, and the engine refuses neither the log nor a lease.
     pub(crate) fn is_broker_available(&self) -> bool {
-        self.is_connected() && !self.follower().is_some_and(LogFollower::is_refused)
+        self.is_connected()
+            && !self.follower().is_some_and(LogFollower::is_refused)
+            && !self.extension().is_some_and(|rooms| rooms.is_refused())
     }
 
     /// Waits until the engine has all broadcasts of this node, or does not answer.

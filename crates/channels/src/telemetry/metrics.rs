@@ -62,7 +62,7 @@ pub(super) fn publish(telemetry: &Arc<Telemetry>, workers: &Workers) {
 /// Makes the first worker publish whether the broker is unavailable. The endpoints of a process add up.
 pub(crate) fn publish_broker(workers: &Workers, is_unavailable: impl Fn() -> bool + Send + 'static) {
     const NAME: &str = "wingbeat_channels_broker_unavailable";
-    describe_gauge!(NAME, Unit::Count, "1 while the broker is away or refuses the log of histories");
+    describe_gauge!(NAME, Unit::Count, "1 while the broker is away or refuses histories or rooms");
     let Some(worker) = workers.ids().next() else { return };
     let inbox = workers.clone();
     let watch = async move {

@@ -7,12 +7,13 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use wingbeat_channels::hooks::{self, Follower};
 use wingbeat_channels::{EndpointHandle, Outcome, Payload, Topic};
 
-use super::message::{self, Message};
+use super::message::{self, BodyKind, Message};
+use super::snapshots::{PART_BYTES, WINDOW_BYTES};
 use super::wire::{SessionId, Wire};
 use crate::lock;
 use crate::member::Member;
@@ -27,6 +28,8 @@ pub(crate) struct Guest {
     endpoint: EndpointHandle,
     /// Locked before the wire and the directory of rooms, never after them.
     state: Mutex<State>,
+    /// The bytes of snapshots that may still be asked for.
+    window: Semaphore,
 }
 
 #[derive(Default)]
@@ -62,7 +65,7 @@ impl Drop for Asked<'_> {
 /// Requests of this node.
 impl Guest {
     pub(super) fn new(wire: Arc<Wire>, endpoint: EndpointHandle) -> Self {
-        Self { wire, endpoint, state: Mutex::default() }
+        Self { wire, endpoint, state: Mutex::default(), window: Semaphore::new(WINDOW_BYTES) }
     }
 
     /// The node that has the room of `topic`, if it has members here.
@@ -73,18 +76,43 @@ impl Guest {
     /// A join may be repeated, so it misses whenever the owner does not answer. Call [`leave`](Self::leave) in any case.
     pub(crate) async fn join(&self, session: SessionId, topic: &Topic, member: &Member, follower: Follower) -> Answer {
         let (id, socket_id) = (member.id, member.socket_id().map(Into::into));
-        let (_asked, mut answer) = self.ask((session, id), Some((topic.clone(), follower)));
-        if !self.wire.send(session, &Message::Join { id, topic: topic.as_str().into(), socket_id }, Some(&member.meta))
-        {
+        let join = Message::Join { id, topic: topic.as_str().into(), socket_id };
+        match self.request((session, id), (&join, Some(&member.meta)), Some((topic.clone(), follower))).await {
+            Answer::Entered(bytes) => self.fetch(session, id, bytes).await.map_or(Answer::MISS, Answer::Outcome),
+            answer => answer,
+        }
+    }
+
+    /// Fetches a snapshot. Meanwhile the member's follower keeps the broadcasts that come after it.
+    async fn fetch(&self, session: SessionId, member: u64, bytes: usize) -> Option<Outcome> {
+        // For the whole snapshot: if all joins of a crowd took turns, none would end in time.
+        let _window = self.window.acquire_many(bytes.min(PART_BYTES) as u32).await.ok()?;
+        let mut snapshot = Vec::new();
+        while snapshot.len() < bytes {
+            let answer = self.request((session, member), (&Message::Fetch { member }, None), None).await;
+            let Answer::Outcome(Outcome::Reply(part)) = answer else { return None };
+            snapshot.extend_from_slice(hooks::into_parts(part).1?.as_binary()?);
+        }
+        message::payload(BodyKind::Json, &snapshot).ok().map(Outcome::ok)
+    }
+
+    /// Sends a request of a join, and waits for its answer until the owner is silent.
+    async fn request(
+        &self,
+        (session, id): (SessionId, u64),
+        (message, body): (&Message<'_>, Option<&Payload>),
+        joiner: Option<(Topic, Follower)>,
+    ) -> Answer {
+        let (_asked, mut answer) = self.ask((session, id), joiner);
+        if !self.wire.send(session, message, body) {
             return Answer::MISS;
         }
-        loop {
-            match timeout(CHECK_INTERVAL, &mut answer).await {
-                Ok(answer) => return answer.unwrap_or(Answer::MISS),
-                Err(_) if self.wire.is_silent(session) => return Answer::MISS,
-                Err(_) => {}
+        while !self.wire.is_silent(session) {
+            if let Ok(answer) = timeout(CHECK_INTERVAL, &mut answer).await {
+                return answer.unwrap_or(Answer::MISS);
             }
         }
+        Answer::MISS
     }
 
     /// `None` if the session has ended, so that the call may have run.
@@ -155,14 +183,17 @@ impl Guest {
                     self.deliver(&mut state, &Topic::from(&*topic), (&event, payload), except);
                 }
             }
-            (Message::Entered { id, generation }, Some(session), Some(snapshot)) => {
+            (Message::Entered { id, generation, bytes }, Some(session), snapshot) => {
+                let answer =
+                    snapshot.map(|snapshot| Answer::Outcome(Outcome::ok(snapshot))).or(bytes.map(Answer::Entered));
                 // If the sender is dropped, the join misses.
                 if let Some(Waiting { sender, joiner: Some((topic, follower)), .. }) = state.requests.remove(&id)
+                    && let Some(answer) = answer
                     && !is_owned(&topic, generation)
                     && state.admit(&topic, Some(session), generation)
                     && follower.begin()
                 {
-                    let _ = sender.send(Answer::Outcome(Outcome::ok(snapshot)));
+                    let _ = sender.send(answer);
                     let mirror =
                         state.mirrors.entry(topic).or_insert(Mirror { session, generation, members: HashMap::new() });
                     mirror.members.insert(id, follower);

@@ -1,5 +1,6 @@
 //! Keeps one lease for this node, and claims and releases rooms under it. An idle room costs the broker no request.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -29,6 +30,7 @@ const LINGER: Duration = Duration::from_millis(250);
 pub(crate) struct Keeper {
     leases: Arc<dyn Leases>,
     state: Mutex<State>,
+    has_had_lease: AtomicBool,
     releases: Semaphore,
 }
 
@@ -50,7 +52,16 @@ pub(crate) enum NotGranted {
 
 impl Keeper {
     pub(super) fn new(leases: Arc<dyn Leases>) -> Self {
-        Self { leases, state: Mutex::new(State::Starting), releases: Semaphore::new(MAX_RELEASES) }
+        let (state, has_had_lease) = (Mutex::new(State::Starting), AtomicBool::new(false));
+        Self { leases, state, has_had_lease, releases: Semaphore::new(MAX_RELEASES) }
+    }
+
+    pub(crate) fn has_had_lease(&self) -> bool {
+        self.has_had_lease.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn is_broker_away(&self) -> bool {
+        matches!(*lock(&self.state), State::BrokerAway)
     }
 
     /// Holds one lease after the other, for ever. `wake_rooms` must make all rooms look at their lease.
@@ -83,6 +94,7 @@ impl Keeper {
             if matches!(self.set(State::Holding(lease.clone())), State::BrokerAway) {
                 tracing::warn!("this node has a lease for rooms again");
             }
+            self.has_had_lease.store(true, Ordering::Relaxed);
             self.renew(&lease).await;
             lease.give_up();
             wake_rooms();

@@ -61,11 +61,16 @@ pub(crate) enum Message<'a> {
     Leave {
         member: u64,
     },
+    /// Asks for the next part of a snapshot, which comes as the binary body of an answer.
+    Fetch {
+        member: u64,
+    },
 
-    /// The body is the snapshot.
+    /// The body is the snapshot. Without a body, the guest must fetch a snapshot of so many `bytes`.
     Entered {
         id: u64,
         generation: u64,
+        bytes: Option<usize>,
     },
     /// The body is the payload of the reply, if that has one.
     Answer {
@@ -197,7 +202,11 @@ mod tests {
             ),
             (Message::Call { id: 1, topic: topic(), member: Some(2) }, r#"{"call":{"id":1,"topic":"t","member":2}}"#),
             (Message::Leave { member: 2 }, r#"{"leave":{"member":2}}"#),
-            (Message::Entered { id: 1, generation: 9 }, r#"{"entered":{"id":1,"generation":9}}"#),
+            (Message::Fetch { member: 2 }, r#"{"fetch":{"member":2}}"#),
+            (
+                Message::Entered { id: 1, generation: 9, bytes: Some(5) },
+                r#"{"entered":{"id":1,"generation":9,"bytes":5}}"#,
+            ),
             (
                 Message::answer(1, Outcome::stop_with(Reason::Normal, Reply::status("ok"))).0,
                 r#"{"answer":{"id":1,"status":"ok","stop":{"named":"normal"}}}"#,

@@ -5,6 +5,7 @@ pub(crate) mod guest;
 pub(crate) mod keeper;
 pub(crate) mod lease;
 pub(crate) mod message;
+pub(crate) mod snapshots;
 pub(crate) mod wire;
 
 use std::sync::{Arc, Mutex};

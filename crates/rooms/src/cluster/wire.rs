@@ -15,6 +15,7 @@ use wingbeat_channels::{Adapter, Payload};
 use wingbeat_phoenix::PayloadRef;
 
 use super::message::{self, Head, Message};
+use super::snapshots::Snapshots;
 use crate::{lock, random_id};
 
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,6 +39,7 @@ pub(crate) struct Wire {
     topic: String,
     /// Locked while a message is numbered and passed to the adapter, so that both have the same order.
     sessions: Mutex<Sessions>,
+    pub(crate) snapshots: Snapshots,
 }
 
 type Sessions = BTreeMap<SessionId, Session>;
@@ -76,7 +78,12 @@ impl Session {
 /// Sending.
 impl Wire {
     pub(super) fn new(adapter: Arc<dyn Adapter>) -> Self {
-        Self { adapter, topic: format!("{:x}", random_id()), sessions: Mutex::default() }
+        Self {
+            adapter,
+            topic: format!("{:x}", random_id()),
+            sessions: Mutex::default(),
+            snapshots: Snapshots::default(),
+        }
     }
 
     /// The session in which this node is a guest of `node`. Opens one if needed. `None` if `node` cannot be asked now.

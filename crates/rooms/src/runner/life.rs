@@ -55,7 +55,10 @@ impl Runner {
         let (room, max_rooms) = (kind.type_name, kind.options.max_rooms);
         self.phase = Phase::Loading;
         if kind.rooms.fetch_add(1, Ordering::Relaxed) >= max_rooms {
-            tracing::warn!(room, %topic, max_rooms, "this node has too many rooms; see RoomOptions::with_max_rooms");
+            if let Some(suppressed) = kind.limit_log.admit() {
+                let text = "this node has too many rooms; see RoomOptions::with_max_rooms";
+                tracing::warn!(room, %topic, max_rooms, suppressed, "{text}");
+            }
             return Err(Refused::TooManyRooms.into());
         }
         let loaded = callback::run_store(self.tenure.as_ref(), self.instance.load()).await;
@@ -123,19 +126,28 @@ impl Runner {
             return Ok(None);
         };
         let delay = self.schedule.note_failed_save(now());
-        tracing::error!(room, %topic, error = &*error as &dyn Error, "a room cannot be saved; it stays in memory, trying again");
+        let (error, text) = (&*error as &dyn Error, "a room cannot be saved; it stays in memory, trying again");
+        match self.slot.kind.save_log.admit() {
+            Some(suppressed) => tracing::error!(room, %topic, error, suppressed, "{text}"),
+            None => tracing::debug!(room, %topic, error, "{text}"),
+        }
         Ok(Some(delay))
     }
 
     /// Saves what can still be saved, and ends the room. Only the end of the lease or of the drain stops the attempts.
     pub(super) async fn finish(mut self: Box<Self>, mut end: End) {
+        self.slot.end().into_iter().for_each(|request| request.miss(None));
         if end == End::Lost {
             self.instance.audience().dismiss();
         }
         while self.schedule.is_changed() && end != End::Panic {
             match self.save().await {
                 Ok(None) => {}
-                Ok(Some(delay)) => tokio::time::sleep(delay.min(MAX_LAST_RETRY)).await,
+                Ok(Some(delay)) => {
+                    // The attempts may take long, and the members must not believe that the room is live.
+                    self.instance.audience().dismiss();
+                    tokio::time::sleep(delay.min(MAX_LAST_RETRY)).await;
+                }
                 Err(lost) => {
                     end = lost;
                     break;
@@ -163,7 +175,9 @@ impl Runner {
             _ if self.schedule.is_changed() => {
                 tracing::error!(room, %topic, cause, "a room ends without a save; its last changes are lost");
             }
-            End::Lost => tracing::warn!(room, %topic, "this node has lost a room; its members join again"),
+            End::Lost => {
+                tracing::warn!(room, %topic, "this node has lost the lease for a room; its members join again")
+            }
             _ => tracing::info!(room, %topic, cause, "a room is saved and unloaded"),
         }
     }

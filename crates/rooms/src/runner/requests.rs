@@ -14,6 +14,9 @@ use crate::request::{Attendee, Call, Caller, Request};
 /// How long a reply that waits for a save also waits for further calls, if the room has no pause.
 const MAX_BATCH_TIME: Duration = Duration::from_millis(10);
 
+/// How long such a reply waits for the next attempt, after a save has failed.
+const MAX_RETRY_WAIT: Duration = Duration::from_secs(1);
+
 impl Runner {
     pub(super) async fn handle(&mut self, request: Request) -> Result<(), End> {
         match request {
@@ -44,7 +47,7 @@ impl Runner {
             Err(interruption) => return Err(refuse(caller, interruption)),
         };
         if self.note_change() && self.slot.kind.options.saves_before_reply && !planted!(RepliesBeforeSave) {
-            self.save_within(MAX_BATCH_TIME);
+            self.save_within(if self.schedule.is_failing() { MAX_RETRY_WAIT } else { MAX_BATCH_TIME });
             self.unsaved.push((caller, outcome));
         } else if self.serves() {
             caller.answer(outcome);
@@ -85,7 +88,10 @@ impl Runner {
             Ok(Ok(snapshot)) if snapshot.borrow().len() <= max_bytes => return Ok(snapshot),
             Ok(Ok(snapshot)) => {
                 let bytes = snapshot.borrow().len();
-                tracing::error!(room, %topic, bytes, max_bytes, "a snapshot is too large; see RoomOptions::with_max_snapshot_bytes");
+                if let Some(suppressed) = self.slot.kind.limit_log.admit() {
+                    let text = "a snapshot is too large; see RoomOptions::with_max_snapshot_bytes";
+                    tracing::error!(room, %topic, bytes, max_bytes, suppressed, "{text}");
+                }
                 return Err(Refused::SnapshotTooLarge.into());
             }
             Ok(Err(error)) => error.outline(),
