@@ -54,7 +54,8 @@ impl RoomOptions {
     }
 
     /// Sets whether the reply to a call waits until the room is saved. Calls that wait share one save. If it fails, they
-    /// get the error `not saved`, and the room keeps their changes. Broadcasts do not wait. Default: no.
+    /// get the error `not saved`, as do later calls until a save succeeds; the room keeps all their changes. Broadcasts do
+    /// not wait. Default: no.
     pub fn with_save_before_reply(self, saves_before_reply: bool) -> Self {
         Self { saves_before_reply, ..self }
     }

@@ -15,7 +15,7 @@ pub(crate) enum Refused {
     /// The call may have run.
     NoAnswer,
     Crashed,
-    /// The call has run, but the save after it has failed.
+    /// The call has run, but saves fail.
     NotSaved,
 }
 

@@ -60,7 +60,7 @@ fn replies_can_wait_for_a_save_which_they_share() {
         store.get().delay = Duration::ZERO;
         let saves = store.get().saves.len();
         for _ in 0..100 {
-            channel.push("fill", json!({ "count": 0 }));
+            assert_eq!(node.call(Edit::Fill { count: 0 }).await, Err("not saved".into()));
             sleep(100 * MS).await;
         }
         assert!((9..=12).contains(&(store.get().saves.len() - saves)), "{saves} and {:?}", store.get().saves);

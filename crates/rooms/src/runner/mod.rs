@@ -125,7 +125,7 @@ impl Runner {
             Work::Request(request) => self.handle(request).await?,
             Work::Wake => Box::pin(self.handle_wake()).await?,
         }
-        if !self.unsaved.is_empty() && !self.schedule.is_failing() && !self.slot.has_requests() {
+        if !self.unsaved.is_empty() && !self.slot.has_requests() {
             Box::pin(self.save()).await?;
         }
         if !self.serves() {

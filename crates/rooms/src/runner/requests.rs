@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use wingbeat_channels::{Payload, Refusal, hooks};
+use wingbeat_channels::{Outcome, Payload, Refusal, hooks};
 
 use super::callback::{self, Interruption};
 use super::{End, Runner, now};
@@ -14,8 +14,8 @@ use crate::request::{Attendee, Call, Caller, Request};
 /// How long a reply that waits for a save also waits for further calls, if the room has no pause.
 const MAX_BATCH_TIME: Duration = Duration::from_millis(10);
 
-/// How long such a reply waits for the next attempt, after a save has failed.
-const MAX_RETRY_WAIT: Duration = Duration::from_secs(1);
+/// The longest delay of the next attempt to save, while calls are refused because the last one has failed.
+const MAX_RETRY_WHILE_CALLED: Duration = Duration::from_secs(1);
 
 impl Runner {
     pub(super) async fn handle(&mut self, request: Request) -> Result<(), End> {
@@ -47,14 +47,24 @@ impl Runner {
             Err(interruption) => return Err(refuse(caller, interruption)),
         };
         if self.note_change() && self.slot.kind.options.saves_before_reply && !planted!(RepliesBeforeSave) {
-            self.save_within(if self.schedule.is_failing() { MAX_RETRY_WAIT } else { MAX_BATCH_TIME });
-            self.unsaved.push((caller, outcome));
+            self.reply_after_save(caller, outcome);
         } else if self.serves() {
             caller.answer(outcome);
         } else {
             caller.answer(Refused::NoAnswer);
         }
         Ok(())
+    }
+
+    /// While saves fail, an attempt for each call would flood the store, and a wait would pile up the client's pushes.
+    fn reply_after_save(&mut self, caller: Caller, outcome: Outcome) {
+        if self.schedule.is_failing() {
+            self.save_within(MAX_RETRY_WHILE_CALLED);
+            caller.answer(Refused::NotSaved);
+        } else {
+            self.save_within(MAX_BATCH_TIME);
+            self.unsaved.push((caller, outcome));
+        }
     }
 
     async fn handle_join(&mut self, attendee: Arc<Attendee>, caller: Caller) -> Result<(), End> {

@@ -36,6 +36,7 @@ const CASES: &[&str] = &[
     "a member is left out of a broadcast",
     "a broadcast waits for the reply to a join",
     "a body is split",
+    "a snapshot is fetched",
     "a channel ends with phx_error",
     "a route gets an answer from another node",
     "a room moves to another node",

@@ -60,6 +60,10 @@ impl World {
             self.truth.reach("an envelope is refused");
             return Err(AdapterError::Full);
         }
+        self.truth.reach_if(
+            name.is_some() && envelope.ends_with(b"}}}\n") && head(envelope).contains("fetch"),
+            "a snapshot is fetched",
+        );
         self.truth.reach_if(envelope.len() > MAX_ENVELOPE_BYTES / 8 * 7, "a body is split");
         let latency = self.random.within(1..12);
         for to in 0..self.links.len() {
