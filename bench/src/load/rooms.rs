@@ -23,7 +23,7 @@ const ROOMS_PER_ORDER: usize = 1000;
 const WARM_UP: Duration = Duration::from_secs(1);
 const MAX_EVENTS: usize = 1024;
 
-/// What the server must do. It replies with its [`Counts`].
+/// An order for the server. It replies with its [`Counts`].
 #[derive(Debug, Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 pub enum Order {
@@ -40,7 +40,7 @@ pub enum Order {
     Count {},
 }
 
-/// What the server has counted.
+/// The counts of the server.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Counts {
     /// Rooms in memory.

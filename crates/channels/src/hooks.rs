@@ -1,4 +1,4 @@
-//! What the crate `wingbeat-rooms` needs of this one. Applications must not use it: it may change in any release.
+//! The hooks for the crate `wingbeat-rooms`. Applications must not use them: they may change in any release.
 
 use std::any::Any;
 use std::borrow::Cow;

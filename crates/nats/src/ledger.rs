@@ -45,7 +45,7 @@ struct Owner {
     lease: u64,
 }
 
-/// What a node keeps from one connection to the next.
+/// The state that a node keeps from one connection to the next.
 pub(crate) struct Local {
     subjects: Subjects,
     duration: Duration,

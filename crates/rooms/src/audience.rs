@@ -1,4 +1,4 @@
-//! The members of a room that this node owns, and what is sent to them.
+//! The members of a room that this node owns, and the messages to them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

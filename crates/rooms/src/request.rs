@@ -1,4 +1,4 @@
-//! What waits in the queue of a room, and how its answer gets back to a caller on this node or another.
+//! The requests in the queue of a room, and the way of their answers back to a caller on this node or another.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub(crate) enum Call {
     Json(Payload),
 }
 
-/// Who waits for the answer.
+/// The caller that waits for the answer.
 pub(crate) enum Caller {
     Here(oneshot::Sender<Answer>),
     Guest { wire: Arc<Wire>, session: SessionId, id: u64 },

@@ -1,4 +1,4 @@
-//! What an application implements: the state of a topic, and its callbacks.
+//! The trait that an application implements: the state of a topic, and its callbacks.
 
 use std::time::Duration;
 

@@ -41,7 +41,7 @@ struct State {
 /// [`Runner::start_here`] for channels, which are on a worker already, or [`Runner::start_on_worker`].
 pub(crate) type Start = fn(Box<Runner>, Work);
 
-/// What has become of a request.
+/// The result of offering a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Offered {
     Started,

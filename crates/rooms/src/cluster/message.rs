@@ -32,7 +32,7 @@ pub(super) enum BodyKind {
     Binary,
 }
 
-/// What a node tells another. An `id` connects a request with its answer; that of a join is the member's.
+/// A message between nodes. An `id` connects a request with its answer; that of a join is the member's.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Message<'a> {

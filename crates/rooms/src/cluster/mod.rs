@@ -28,7 +28,7 @@ const ENVELOPE_BYTES: usize = 256;
 /// An envelope, and its share of [`MAX_INBOX_BYTES`].
 type Received = (Envelope, OwnedSemaphorePermit);
 
-/// What a node needs to share rooms with others.
+/// The parts with which a node shares rooms with others.
 pub(crate) struct Cluster {
     pub(crate) keeper: Arc<Keeper>,
     pub(crate) wire: Arc<Wire>,

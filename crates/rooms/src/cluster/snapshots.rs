@@ -29,7 +29,7 @@ pub(crate) struct Snapshots(Mutex<Waiting>);
 
 #[derive(Default)]
 struct Waiting {
-    /// What is left of each snapshot, by member.
+    /// The rest of each snapshot, by member.
     rests: HashMap<u64, Bytes>,
     bytes: usize,
 }

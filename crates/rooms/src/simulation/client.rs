@@ -26,7 +26,7 @@ pub(super) struct Client {
     awaits_join: bool,
 }
 
-/// What a member knows of its room.
+/// A member's view of its room.
 #[derive(Debug)]
 pub(super) struct View {
     pub(super) room: RoomId,

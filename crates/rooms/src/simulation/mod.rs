@@ -29,7 +29,7 @@ const SCHEDULES: u64 = 10_000;
 /// The schedules are divided among this many tests.
 const PARTS: u64 = 4;
 
-/// What the schedules must reach: a case that never happens is not tested.
+/// The cases that the schedules must reach: one that never happens is not tested.
 const CASES: &[&str] = &[
     "a member gets a broadcast from another node",
     "a member gets a push",

@@ -20,7 +20,7 @@ use super::truth::TOPICS;
 use super::world::{Input, Link, Millis, NodeId, World, world};
 use crate::{RoomOptions, WithRoom};
 
-/// What all nodes of a schedule have in common.
+/// The settings of all nodes of a schedule.
 #[derive(Clone, Debug)]
 pub(super) struct Setup {
     pub(super) config: Config,

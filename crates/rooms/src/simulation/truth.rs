@@ -1,4 +1,4 @@
-//! What the rooms have really done, and the rules that it must keep.
+//! The record of all that the rooms have done, and the rules that it must keep.
 
 use std::collections::{BTreeMap, BTreeSet};
 

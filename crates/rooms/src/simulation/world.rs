@@ -82,7 +82,7 @@ pub(super) enum Input {
     Answer(Box<dyn FnOnce()>),
 }
 
-/// What happens to a request for the broker or the store. The times count from the request.
+/// The fate of a request for the broker or the store. The times count from the request.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fate {
     Instant,

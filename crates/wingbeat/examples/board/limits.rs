@@ -1,4 +1,4 @@
-//! What clients may send. Each type checks its limit when it is parsed, so the room only sees valid values.
+//! The limits of the values that clients send. Each type checks its limit when it is parsed, so the room only sees valid values.
 //! Any other value ends the channel of its sender.
 
 use serde::{Deserialize, Serialize};
