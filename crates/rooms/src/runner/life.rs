@@ -176,7 +176,7 @@ impl Runner {
                 tracing::error!(room, %topic, cause, "a room ends without a save; its last changes are lost");
             }
             End::Lost => {
-                tracing::warn!(room, %topic, "this node has lost the lease for a room; its members join again")
+                tracing::warn!(room, %topic, "this node has lost the lease for a room; its members join again");
             }
             _ => tracing::info!(room, %topic, cause, "a room is saved and unloaded"),
         }
