@@ -2,13 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::world::{Millis, NodeId, World};
-
 /// Clients join the first one or two. Only routes call the last one.
 pub(super) const TOPICS: [&str; 3] = ["board:0", "board:1", "board:2"];
 
-/// For this long after a fault of the store, a slow callback or a pause, a room may still end without a save.
-const AFTERMATH: Millis = 2_000;
+/// The index of a node in the world's links. A node that starts under an old name has a new one.
+pub(super) type NodeId = usize;
 
 /// An index of [`Truth::calls`]. A change is named after the call that has made it.
 pub(super) type CallId = usize;
@@ -180,23 +178,6 @@ impl Truth {
         self.calls[call].is_denied = NOT_RUN.contains(&reason);
         if self.calls[call].is_denied && self.calls[call].ran_in.is_some() {
             self.fail(Rule::AtMostOnce, format!("call {call} has run, but is refused with {reason:?}"));
-        }
-    }
-}
-
-impl World {
-    /// Notes that a room is dropped. It must be saved, unless a fault explains why not.
-    pub(super) fn note_end(&mut self, id: RoomId) {
-        let room = &mut self.truth.rooms[id];
-        room.has_ended = true;
-        let is_troubled = self.troubled_until > 0 && self.now < self.troubled_until + AFTERMATH;
-        if is_troubled || room.has_panicked || self.links[room.node].is_dead || self.truth.allows_two_owners {
-            return;
-        }
-        let stored = self.store.changes(room.topic);
-        if let Some(lost) = room.changes.iter().find(|change| !stored.contains(change)) {
-            let how = format!("generation {} ends without a fault, but has not saved {lost}", room.generation);
-            self.truth.fail(Rule::Saved, how);
         }
     }
 }

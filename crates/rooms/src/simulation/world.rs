@@ -11,13 +11,14 @@ use wingbeat_channels::pubsub::Inbound;
 use super::broker::Broker;
 use super::random::Random;
 use super::store::Store;
-use super::truth::{Rule, Truth};
+pub(super) use super::truth::NodeId;
+use super::truth::{RoomId, Rule, Truth};
 
 /// A true time since the beginning of the schedule, or a duration.
 pub(super) type Millis = u64;
 
-/// The index of a node in [`World::links`]. A node that starts under an old name has a new one.
-pub(super) type NodeId = usize;
+/// For this long after a fault of the store, a slow callback or a pause, a room may still end without a save.
+const AFTERMATH: Millis = 2_000;
 
 thread_local! {
     static WORLD: RefCell<Option<World>> = const { RefCell::new(None) };
@@ -146,6 +147,21 @@ impl World {
         self.faults_until = self.faults_until.max(until);
         if is_trouble {
             self.troubled_until = self.troubled_until.max(until);
+        }
+    }
+
+    /// Notes that a room is dropped. It must be saved, unless a fault explains why not.
+    pub(super) fn note_end(&mut self, id: RoomId) {
+        let room = &mut self.truth.rooms[id];
+        room.has_ended = true;
+        let is_troubled = self.troubled_until > 0 && self.now < self.troubled_until + AFTERMATH;
+        if is_troubled || room.has_panicked || self.links[room.node].is_dead || self.truth.allows_two_owners {
+            return;
+        }
+        let stored = self.store.changes(room.topic);
+        if let Some(lost) = room.changes.iter().find(|change| !stored.contains(change)) {
+            let how = format!("generation {} ends without a fault, but has not saved {lost}", room.generation);
+            self.truth.fail(Rule::Saved, how);
         }
     }
 
