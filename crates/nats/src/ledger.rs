@@ -181,7 +181,7 @@ impl Ledger {
         if sweep.as_ref().is_none_or(JoinHandle::is_finished) {
             *sweep = Some(tokio::spawn(async move {
                 if let Err(error) = self.sweep(end).await {
-                    tracing::debug!(%error, "the records of ended leases stay until the next sweep");
+                    tracing::warn!(%error, "cannot remove the records of ended leases; the next sweep tries again");
                 }
                 sleep(self.local.duration.saturating_mul(SWEEP_PAUSE)).await;
             }));

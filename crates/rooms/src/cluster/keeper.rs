@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use wingbeat_channels::Topic;
+use wingbeat_channels::hooks::Throttle;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 
 use super::lease::{self, Lease, Tenure};
@@ -32,6 +33,7 @@ pub(crate) struct Keeper {
     state: Mutex<State>,
     has_had_lease: AtomicBool,
     releases: Semaphore,
+    log: Throttle,
 }
 
 #[derive(Clone)]
@@ -53,7 +55,7 @@ pub(crate) enum NotGranted {
 impl Keeper {
     pub(super) fn new(leases: Arc<dyn Leases>) -> Self {
         let (state, has_had_lease) = (Mutex::new(State::Starting), AtomicBool::new(false));
-        Self { leases, state, has_had_lease, releases: Semaphore::new(MAX_RELEASES) }
+        Self { leases, state, has_had_lease, releases: Semaphore::new(MAX_RELEASES), log: Throttle::default() }
     }
 
     pub(crate) fn has_had_lease(&self) -> bool {
@@ -166,7 +168,7 @@ impl Keeper {
             // The next renewal gets the same answer.
             Ok(Claim::NoLease) => ("failed", Err(NotGranted::NotYet)),
             Err(error) => {
-                tracing::debug!(topic, error, "the broker has not answered the claim of a room");
+                self.log_failure("claim", topic, &error);
                 ("failed", Err(NotGranted::NotYet))
             }
         };
@@ -181,7 +183,14 @@ impl Keeper {
             self.leases.release(&topic, generation).await
         };
         if let Err(error) = request(Box::pin(release)).await {
-            tracing::debug!(%topic, error, "the broker has not answered the release of a room");
+            self.log_failure("release", &topic, &error);
+        }
+    }
+
+    /// Claims can fail while renewals succeed, for example if the broker is full. Only this line then names the cause.
+    fn log_failure(&self, request: &str, topic: &str, error: &str) {
+        if let Some(suppressed) = self.log.admit() {
+            tracing::warn!(topic, error, suppressed, "the {request} of a room has failed at the broker");
         }
     }
 
