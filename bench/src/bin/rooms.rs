@@ -12,7 +12,7 @@ use wingbeat_bench::suite::rooms::{Part, RoomsBench, serve};
 #[derive(Parser)]
 #[command(args_conflicts_with_subcommands = true)]
 struct Arguments {
-    /// What to measure. Default: all.
+    /// The parts to measure. Default: all.
     parts: Vec<Part>,
     /// Print one JSON object per line instead of a table.
     #[arg(long)]

@@ -80,7 +80,7 @@ impl Ledger {
         Ok(epoch)
     }
 
-    /// Returns the epoch, and chooses one if there is none. Writes it again in any case: NATS keeps track of all
+    /// Returns the epoch, or chooses one for a new stream. Writes it again in any case: NATS keeps track of all
     /// sequence numbers since the oldest record.
     async fn epoch(&self, random: u64) -> Result<u64, Fault> {
         let subject = self.local.subjects.leases("epoch");

@@ -19,7 +19,7 @@ use crate::runner::Runner;
 use crate::slot::{Offered, Slot, Start, Work};
 use crate::{lock, random_id};
 
-/// A drain releases only so many rooms one by one, which is early but slow. The end of the lease frees all others at once.
+/// The most rooms that a drain releases, each with its own request. The end of the lease frees all others at once.
 const MAX_DRAIN_RELEASES: u64 = 1000;
 
 /// The rooms of one endpoint.
@@ -91,7 +91,7 @@ impl Node {
         lock(&self.rooms).get(topic).cloned()
     }
 
-    /// [Offers](Slot::offer) a request to the room of `topic`. If there is none here, a new one claims the topic and is
+    /// [Offers](Slot::offer) a request to the room of `topic`. If this node lacks it, a new room claims the topic and is
     /// loaded.
     pub(crate) fn offer(
         self: &Arc<Self>,

@@ -46,7 +46,7 @@ pub(crate) enum Caller {
 /// The answer to a join or a call. A join that was admitted has its snapshot as an `ok` reply.
 pub(crate) enum Answer {
     Outcome(Outcome),
-    /// Another node has admitted the member, whose snapshot has so many bytes and must be fetched.
+    /// Another node has admitted the member. The guest must fetch its snapshot; this is the size in bytes.
     Entered(usize),
     /// The request has not reached the room, so it may be made again: at `owner`, if that is known.
     Miss {

@@ -113,7 +113,7 @@ impl Slot {
         state.idle.take()
     }
 
-    /// Returns the runner with its next work, or keeps it if there is none.
+    /// Returns the runner with its next work. If no work waits, the slot keeps the runner.
     pub(crate) fn next(&self, runner: Box<Runner>) -> Option<(Box<Runner>, Work)> {
         let mut state = lock(&self.state);
         if std::mem::take(&mut state.is_woken) {

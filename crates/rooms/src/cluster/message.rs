@@ -66,7 +66,7 @@ pub(crate) enum Message<'a> {
         member: u64,
     },
 
-    /// The body is the snapshot. Without a body, the guest must fetch a snapshot of so many `bytes`.
+    /// The body is the snapshot. Without a body, the guest must fetch the snapshot, whose size is `bytes`.
     Entered {
         id: u64,
         generation: u64,

@@ -67,7 +67,7 @@ pub(crate) enum Edit {
         n: u64,
         ms: u64,
     },
-    /// Adds so many numbers without a broadcast.
+    /// Adds `count` numbers without a broadcast.
     Fill {
         count: u64,
     },

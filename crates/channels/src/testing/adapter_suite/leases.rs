@@ -50,7 +50,7 @@ impl<A: Adapter> Holder<A> {
         answer(self.leases.renew(self.lease)).await
     }
 
-    /// What other nodes are told about the topics of this one.
+    /// The answer to other nodes that claim a topic of this one.
     fn held(&self) -> Claim {
         Claim::Held { node: self.node.name.clone() }
     }

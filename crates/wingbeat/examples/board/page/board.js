@@ -49,7 +49,7 @@ function draw() {
   find("#cards").ariaBusy = `${replica.hasUnconfirmedEdits}`;
 }
 
-/** Returns a free place in the visible part of the board, or a random one if there is none. */
+/** Returns a free place in the visible part of the board, or a random one if that part is full. */
 function freePlace() {
   const { scrollLeft, scrollTop, clientWidth, clientHeight } = find("main");
   const cards = [...replica.cards.values()];
