@@ -108,6 +108,27 @@ test("types what a topic declares, and nothing else", async () => {
   assert.equal(typeof failed, "object", `${failed}`);
 });
 
+test("knows the generated types, and agrees with the server on which values fit them", async () => {
+  const folder = "../../crates/channels/tests/typescript";
+  await cp(beside(`${folder}/channels.ts`), join(home, "channels.ts"));
+  await cp(beside("routes.ts"), join(home, "routes.ts"));
+  const { pushed, sent, wrong } = JSON.parse(await readFile(beside(`${folder}/values.json`), "utf8"));
+  const call = (name, [event, payload]) => `${name}(${JSON.stringify(event)}, ${JSON.stringify(payload)});`;
+  const lines = [
+    'import type { Channel } from "wingbeat";',
+    'import type { BoardTopic } from "./channels.js";',
+    "declare const board: Channel<BoardTopic>;",
+    'declare function receive<E extends keyof BoardTopic["on"]>(event: E, payload: BoardTopic["on"][E]): void;',
+    ...pushed.map((value) => call("board.push", value)),
+    ...sent.map((value) => call("receive", value)),
+    ...wrong.flatMap((value) => ["// @ts-expect-error", call("receive", value)]),
+  ];
+  await writeFile(join(home, "values.ts"), lines.join("\n"));
+  const options = ["--noEmit", "--strict", "--target", "es2022", "--module", "nodenext", "--types", ""];
+  const tsc = run(beside("../browser/node_modules/.bin/tsc"), [...options, "routes.ts", "values.ts"], { cwd: home });
+  await tsc.catch(({ stdout }) => assert.fail(stdout));
+});
+
 test("is small, and needs nothing", async (t) => {
   const bundle = await readFile(entry);
   const [brotli, gzip] = [brotliCompressSync(bundle).length, gzipSync(bundle).length];

@@ -158,7 +158,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
     &["history", "pubsub"],
     &["presence"],
     &["handle"],
-    &["channel", "socket"],
+    &["channel", "socket", "typescript"],
     &["multiplexer"],
     &["endpoint", "error.rs", "mount"],
     &["hooks.rs", "testing"],

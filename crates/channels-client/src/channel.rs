@@ -5,7 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use wingbeat_phoenix::{IntoPayload, Payload, RawPayload, Topic};
+use serde::Serialize;
+use wingbeat_phoenix::{IntoPayload, Payload, RawEvent, RawPayload, Topic};
 
 use crate::error::{ChannelError, PushError};
 use crate::history::{HistoryOptions, HistoryState};
@@ -134,6 +135,15 @@ impl Channel {
     /// ```
     pub fn push(&self, event: &str, payload: impl IntoPayload) -> Push {
         self.push_within(event, payload, self.0.socket.timeout)
+    }
+
+    /// The same as [`push`](Self::push), for a variant of an enum with `#[serde(tag = "event", content = "payload")]`,
+    /// such as the one that the server's channel reads. [`events`](Self::events) reads the enum that it sends.
+    pub fn push_event(&self, event: impl Serialize) -> Push {
+        match RawEvent::new(event) {
+            Ok(RawEvent { event, payload }) => self.push(&event, payload),
+            Err(error) => Push::refused(PushError::Encode(Arc::new(error.into()))),
+        }
     }
 
     /// The same as [`push`](Self::push), with a timeout for this push. The time starts now, also if the push must wait

@@ -3,9 +3,8 @@
 use std::any::Any;
 use std::borrow::Cow;
 use std::sync::Arc;
-use std::time::Duration;
 
-use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
+use wingbeat_phoenix::{IntoPayload, Payload, RawEvent, Topic, events};
 use wingbeat_transport::SendError;
 
 use crate::channel::{Channel, Context, Reply};
@@ -13,6 +12,7 @@ use crate::endpoint::Endpoint;
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::{LogThrottle, rate};
+use crate::payload::event_or_panic;
 use crate::pubsub::{BroadcastError, sendable};
 pub use crate::pubsub::{EXTENSION_EVENT, Extension, Follower};
 use crate::refusal::Refusal;
@@ -27,14 +27,8 @@ impl<A> AsRef<A> for EndpointState<A> {
 }
 
 /// Lets one line a second into the log.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Throttle(LogThrottle);
-
-impl Default for Throttle {
-    fn default() -> Self {
-        Self(LogThrottle::new(Duration::from_secs(1)))
-    }
-}
 
 impl Throttle {
     /// Returns the number of lines that were left out since the last one, or `None` if this one must be left out, too.
@@ -117,4 +111,10 @@ pub fn into_parts(reply: Reply) -> (Cow<'static, str>, Option<Payload>) {
 /// Logs the error that the client of a refusal does not get, if there is one.
 pub fn log_refusal(refusal: &Refusal, callback: &'static str, of: &'static str, topic: &str) {
     refusal.log(callback, of, Some(topic));
+}
+
+/// Splits an event into its name and its payload, or panics with the reason.
+#[track_caller]
+pub fn split(event: impl serde::Serialize) -> RawEvent {
+    event_or_panic(event)
 }

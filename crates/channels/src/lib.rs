@@ -27,6 +27,7 @@
 //! endpoint, mount       what an application configures; from a request to a socket
 //! multiplexer           one client: its topics, and their queues
 //! socket, channel       what an application implements; the two depend on each other
+//! typescript            the types of their messages
 //! handle                the endpoint, for use in any task
 //! presence              who is in a topic
 //! pubsub, history       who gets a broadcast, and who gets it after a reconnect
@@ -61,6 +62,8 @@ mod telemetry;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod token;
+#[cfg(feature = "typescript")]
+pub mod typescript;
 
 pub use channel::{
     CallError, Caller, Channel, ChannelHandle, Context, Info, Joined, Outcome, PushError, RawChannel, RawContext,

@@ -1,7 +1,8 @@
 //! Converts payloads for callbacks that cannot return an error. An invalid payload is a panic, which ends only the
 //! channel whose callback passed it.
 
-use wingbeat_phoenix::{IntoPayload, Payload};
+use serde::Serialize;
+use wingbeat_phoenix::{IntoPayload, Payload, RawEvent};
 
 /// Converts a payload, or panics with the reason. A payload that cannot be serialized is a bug in the application, and
 /// the panic ends only the channel.
@@ -21,4 +22,13 @@ pub(crate) fn object_or_panic(payload: impl IntoPayload) -> Payload {
         panic!("{error}");
     }
     payload
+}
+
+/// Splits an event into its name and its payload, or panics with the reason.
+#[track_caller]
+pub(crate) fn event_or_panic(event: impl Serialize) -> RawEvent {
+    match RawEvent::new(event) {
+        Ok(event) => event,
+        Err(error) => panic!("the event cannot be serialized: {error}"),
+    }
 }

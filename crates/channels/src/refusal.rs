@@ -136,6 +136,15 @@ impl Refusal {
         self.payload.as_ref()
     }
 
+    /// Adds the field and serde's message for the client, if this refusal was made from a [`PayloadError`].
+    pub(crate) fn explained(self) -> Self {
+        let error = self.source.as_ref().and_then(|Source(source)| source.downcast_ref::<PayloadError>());
+        match error.filter(|_| !matches!(self.kind, Kind::Internal)) {
+            Some(error) => Self { payload: error.explain().into_payload().ok(), ..self },
+            None => self,
+        }
+    }
+
     /// Logs the error that the client does not get, if there is one. `what` is the callback that has failed.
     pub(crate) fn log(&self, what: &'static str, of: &'static str, topic: Option<&str>) {
         let Some(Source(source)) = &self.source else { return };
@@ -185,8 +194,8 @@ impl Error for Refusal {
 }
 
 /// The client has sent an invalid payload. It gets the reason `invalid payload` without details, which may reveal how
-/// the server works. The server logs which field is wrong. To send the details to the client, use
-/// `map_err(Refusal::reason)`.
+/// the server works. The server logs which field is wrong. To send the details to the client, see
+/// [`MountOptions::with_payload_errors`](crate::MountOptions::with_payload_errors).
 impl From<PayloadError> for Refusal {
     fn from(error: PayloadError) -> Self {
         Self { source: Some(Source(Arc::new(error))), ..Self::reason("invalid payload") }

@@ -46,4 +46,8 @@ mod slow_clients;
 #[cfg(feature = "testing")]
 mod state;
 mod subscriptions;
+#[cfg(feature = "testing")]
+mod typed_events;
+#[cfg(all(feature = "testing", feature = "typescript"))]
+mod typescript;
 mod wire;

@@ -1,6 +1,7 @@
 //! `--metrics`: serves metrics for Prometheus at an address of their own, because they are not for the public.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use axum::Router;
 use axum::http::header::CONTENT_TYPE;
@@ -21,9 +22,15 @@ pub(crate) fn parse(text: &str) -> Result<SocketAddr, String> {
     })
 }
 
+/// The upper bounds of the buckets of all histograms, in seconds.
+const BUCKETS: [f64; 12] = [0.000_025, 0.000_1, 0.000_25, 0.001, 0.002_5, 0.01, 0.025, 0.1, 0.25, 1.0, 2.5, 10.0];
+
+/// How often measured values are sorted into the buckets. Until then, or until a scrape, each takes memory.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Starts to record metrics.
 pub(crate) fn record() -> Result<PrometheusHandle, BuildError> {
-    PrometheusBuilder::new().install_recorder()
+    PrometheusBuilder::new().set_buckets(&BUCKETS)?.install_recorder()
 }
 
 /// Serves the metrics at `/metrics` until the process ends.
@@ -31,12 +38,20 @@ pub(crate) async fn serve(address: SocketAddr, metrics: PrometheusHandle) -> Res
     let fail = |error| format!("--metrics: cannot listen on {address}: {error}");
     let listener = TcpListener::bind(address).await.map_err(fail)?;
     output::print(format_args!("metrics at http://{}/metrics", listener.local_addr()?))?;
+    tokio::spawn(keep_up(metrics.clone()));
     tokio::spawn(async {
         if let Err(error) = axum::serve(listener, router(metrics)).await {
             tracing::error!(%error, "the metrics server has stopped");
         }
     });
     Ok(())
+}
+
+async fn keep_up(metrics: PrometheusHandle) {
+    loop {
+        tokio::time::sleep(UPKEEP_INTERVAL).await;
+        metrics.run_upkeep();
+    }
 }
 
 fn router(metrics: PrometheusHandle) -> Router {

@@ -99,6 +99,64 @@ impl PayloadError {
             Self::Binary(_) | Self::Event(_) => self.to_string(),
         }
     }
+
+    /// The error for the client that sent the payload.
+    #[doc(hidden)]
+    pub fn explain(&self) -> Explanation {
+        let Self::Json(error) = self else {
+            return Explanation { reason: INVALID_PAYLOAD, field: None, message: self.to_string() };
+        };
+        let text = error.to_string();
+        // Only the name of the event is read outside of a text, and so has no position.
+        let is_event = error.line() == 0 && text.starts_with("unknown variant `");
+        let text = text.strip_suffix(&format!(" at line {} column {}", error.line(), error.column())).unwrap_or(&text);
+        let (path, fault) = split_path(text);
+        let message = without_values(fault).unwrap_or_else(|| fault.chars().take(MAX_MESSAGE_CHARS).collect());
+        let named = ["missing field `", "unknown field `", "duplicate field `"].iter();
+        let name = named.filter_map(|start| message.strip_prefix(start)?.split('`').next()).next();
+        let field = match (path, name) {
+            (Some(path), Some(name)) => Some(format!("{path}.{name}")),
+            (path, name) => path.or(name).map(String::from),
+        };
+        Explanation { reason: if is_event { "unknown event" } else { INVALID_PAYLOAD }, field, message }
+    }
+}
+
+const INVALID_PAYLOAD: &str = "invalid payload";
+
+/// How much of an error of the application's own `Deserialize` a client gets. It may quote the whole payload.
+const MAX_MESSAGE_CHARS: usize = 200;
+
+/// The beginnings of serde's own errors.
+const FAULTS: [&str; 7] = [
+    "invalid type: ",
+    "invalid value: ",
+    "invalid length ",
+    "unknown variant `",
+    "unknown field `",
+    "missing field `",
+    "duplicate field `",
+];
+
+/// The payload of the reply to a message of the wrong shape.
+#[doc(hidden)]
+#[derive(Debug, serde::Serialize)]
+pub struct Explanation {
+    reason: &'static str,
+    /// Such as `cards[2].text`; `None` if the payload as a whole is wrong.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    field: Option<String>,
+    message: String,
+}
+
+/// Splits `user.age: invalid type ..` into the path that the second reading has put in front, and the rest.
+fn split_path(text: &str) -> (Option<&str>, &str) {
+    let split = match FAULTS.iter().filter_map(|fault| text.find(fault)).min() {
+        Some(at) => text[..at].strip_suffix(": ").map(|path| (path, &text[at..])),
+        // An error of the application may have a colon of its own, but hardly after its first word.
+        None => text.split_once(": ").filter(|(path, _)| !path.contains(' ')),
+    };
+    split.map_or((None, text), |(path, fault)| (Some(path), fault))
 }
 
 fn outline(error: &serde_json::Error) -> String {
@@ -116,15 +174,6 @@ fn outline(error: &serde_json::Error) -> String {
 /// Removes the values from serde's error text, and shortens names. `None` if serde did not write the text: a type of
 /// the application can return any text.
 fn without_values(text: &str) -> Option<String> {
-    const FAULTS: [&str; 7] = [
-        "invalid type: ",
-        "invalid value: ",
-        "invalid length ",
-        "unknown variant `",
-        "unknown field `",
-        "missing field `",
-        "duplicate field `",
-    ];
     let (at, fault) = FAULTS.iter().filter_map(|fault| Some((text.find(fault)?, *fault))).min()?;
     // The name of the field is before the fault.
     let (before, rest) = text.split_at(at + fault.len());

@@ -1,11 +1,13 @@
-//! Converts events into the type that `handle_in` receives. serde gets the event and its payload as one map. If it
-//! fails, the event is read a second time, to accept more or to give a better error.
+//! Converts between events and the application's enums. serde gets the event and its payload as one map. If it fails,
+//! the event is read a second time, to accept more or to give a better error.
 
+use alloc::boxed::Box;
 use alloc::string::{String, ToString};
 use core::fmt;
 use serde::de::value::{BorrowedStrDeserializer, StrDeserializer};
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, MapAccess, Visitor};
-use serde::forward_to_deserialize_any;
+use serde::{Deserialize, Serialize, forward_to_deserialize_any, ser};
+use serde_json::value::RawValue;
 
 use crate::error::PayloadError;
 use crate::message::Name;
@@ -96,6 +98,48 @@ pub struct RawEvent {
     pub payload: Payload,
 }
 
+impl RawEvent {
+    /// Splits a variant of an enum with `#[serde(tag = "event", content = "payload")]` into its name and its payload. A
+    /// variant without fields has the payload `{}`. [`FromEvent`] is the way back.
+    ///
+    /// ```
+    /// #[derive(serde::Serialize)]
+    /// #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
+    /// enum Heard {
+    ///     Message { text: String },
+    /// }
+    ///
+    /// let raw = wingbeat_phoenix::RawEvent::new(Heard::Message { text: "hi".into() })?;
+    /// assert_eq!((raw.event.as_str(), raw.payload.as_json()), ("message", Some(r#"{"text":"hi"}"#)));
+    /// # Ok::<_, wingbeat_phoenix::PayloadError>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// serde cannot serialize `event`, or does not write it as `{"event": .., "payload": ..}`.
+    pub fn new<E: Serialize>(event: E) -> Result<Self, PayloadError> {
+        let json = serde_json::to_string(&event).map_err(PayloadError::Json)?;
+        let Ok(Tagged { event, payload }) = serde_json::from_str(&json) else {
+            let name = core::any::type_name::<E>();
+            return Err(PayloadError::Json(ser::Error::custom(format_args!("{name} is not an event: {UNTAGGED}"))));
+        };
+        Ok(Self { event, payload: payload.map_or_else(Payload::empty, Payload::Json) })
+    }
+}
+
+/// An event as serde writes it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Tagged {
+    event: String,
+    #[serde(default, deserialize_with = "keep_null")]
+    payload: Option<Box<RawValue>>,
+}
+
+fn keep_null<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Box<RawValue>>, D::Error> {
+    Deserialize::deserialize(from).map(Some)
+}
+
 /// `RawEvent` must not implement `Deserialize`: it also accepts bytes, which serde would refuse.
 impl FromEvent for RawEvent {
     fn from_event(event: &Name<'_>, payload: PayloadRef<'_>) -> Result<Self, PayloadError> {
@@ -178,11 +222,9 @@ impl<'de, T: Text<'de>> MapAccess<'de> for Entries<'de, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde::Deserialize;
     use serde_json::Value;
-    use serde_json::value::RawValue;
 
-    #[derive(Debug, PartialEq, Deserialize)]
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
     #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
     enum Said {
         Broadcast {
@@ -212,6 +254,37 @@ mod tests {
             ("options", "{}", Said::Options { loud: false }),
         ] {
             assert_eq!(read::<Said>(event, payload).unwrap(), expected, "{event} {payload}");
+        }
+    }
+
+    #[test]
+    fn an_event_is_read_as_it_was_written() {
+        for (said, event, payload) in [
+            (Said::Broadcast { message: "a\nb".into() }, "broadcast", r#"{"message":"a\nb"}"#),
+            (Said::Typing, "typing", "{}"),
+            (Said::Any(Value::Null), "any", "null"),
+            (Said::Any(u64::MAX.into()), "any", "18446744073709551615"),
+        ] {
+            let raw = RawEvent::new(&said).unwrap();
+            assert_eq!((raw.event.as_str(), raw.payload.as_json()), (event, Some(payload)));
+            assert_eq!(read::<Said>(event, payload).unwrap(), said);
+        }
+    }
+
+    #[test]
+    fn an_enum_with_other_tags_is_not_written() {
+        #[derive(Serialize)]
+        enum External {
+            Say { text: u8 },
+        }
+        #[derive(Serialize)]
+        #[serde(tag = "event")]
+        enum Internal {
+            Say { text: u8 },
+        }
+        for error in [RawEvent::new(External::Say { text: 1 }), RawEvent::new(Internal::Say { text: 1 })] {
+            let error = error.unwrap_err().to_string();
+            assert!(error.ends_with(&alloc::format!("ternal is not an event: {UNTAGGED}")), "{error}");
         }
     }
 
@@ -262,6 +335,50 @@ mod tests {
             let error = read::<Said>(event, payload).unwrap_err().to_string();
             assert!(error.starts_with(expected), "{error}, not {expected}");
         }
+    }
+
+    #[test]
+    fn the_client_is_told_the_field() {
+        #[derive(Debug, Deserialize)]
+        #[serde(tag = "event", content = "payload", rename_all = "snake_case", deny_unknown_fields)]
+        #[allow(dead_code, reason = "it is never read")]
+        enum Edit {
+            Add { cards: alloc::collections::BTreeMap<String, alloc::vec::Vec<Card>> },
+        }
+        #[derive(Debug, Deserialize)]
+        #[allow(dead_code, reason = "it is never read")]
+        struct Card {
+            size: u8,
+            text: Option<Short>,
+        }
+        #[derive(Debug, Deserialize)]
+        #[serde(try_from = "String")]
+        struct Short;
+        impl TryFrom<String> for Short {
+            type Error = String;
+            fn try_from(text: String) -> Result<Self, String> {
+                Err(alloc::format!("too long: {text}"))
+            }
+        }
+        let told =
+            |event, payload: &str| serde_json::to_value(read::<Edit>(event, payload).unwrap_err().explain()).unwrap();
+        let long = alloc::format!(r#"{{"cards":{{"a":[{{"text":"{}"}}]}}}}"#, "é".repeat(1000));
+        for (payload, field, message) in [
+            ("{}", Some("cards"), "missing field `cards`"),
+            ("5", None, "invalid type: integer, expected struct variant Edit::Add"),
+            (r#"{"cards":{},"more":1}"#, Some("more"), "unknown field `more`, expected `cards`"),
+            (r#"{"cards":{"a":[{"size":1},{}]}}"#, Some("cards.a[1].size"), "missing field `size`"),
+            (r#"{"cards":{"a: b":[{"size":300}]}}"#, Some("cards.a: b[0].size"), "invalid value: integer, expected u8"),
+            (r#"{"cards":{"a":[{"size":"x"}]}}"#, Some("cards.a[0].size"), "invalid type: string, expected u8"),
+            (&long, Some("cards.a[0].text"), &alloc::format!("too long: {}", "é".repeat(190))),
+        ] {
+            let told = told("add", payload);
+            assert_eq!((told["field"].as_str(), told["message"].as_str()), (field, Some(message)));
+            assert_eq!(told["reason"], "invalid payload");
+        }
+        let unknown =
+            serde_json::json!({ "reason": "unknown event", "message": "unknown variant `cut`, expected `add`" });
+        assert_eq!(told("cut", "{}"), unknown);
     }
 
     #[test]

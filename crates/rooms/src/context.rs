@@ -1,7 +1,8 @@
 //! The context that a room's callbacks get: it broadcasts and pushes, and knows the members and the generation.
 
+use serde::Serialize;
 use wingbeat_channels::hooks::{self, State};
-use wingbeat_channels::{EndpointHandle, IntoPayload, Payload, Topic};
+use wingbeat_channels::{EndpointHandle, IntoPayload, Payload, RawEvent, Topic};
 
 use crate::audience::Audience;
 use crate::member::Member;
@@ -65,6 +66,30 @@ impl<R: Room> RoomContext<R> {
     #[track_caller]
     pub fn push(&mut self, member: u64, event: &str, payload: impl IntoPayload) {
         self.audience.push(member, event, check(event, payload));
+    }
+
+    /// As [`broadcast`](Self::broadcast), for a variant of an enum with `#[serde(tag = "event", content = "payload")]`.
+    ///
+    /// # Panics
+    /// As [`broadcast`](Self::broadcast), and if `event` is not such a variant.
+    #[track_caller]
+    pub fn broadcast_event(&mut self, event: impl Serialize) {
+        let RawEvent { event, payload } = hooks::split(event);
+        self.broadcast(&event, payload);
+    }
+
+    /// As [`broadcast_from`](Self::broadcast_from), for an enum as in [`broadcast_event`](Self::broadcast_event).
+    #[track_caller]
+    pub fn broadcast_event_from(&mut self, member: &Member, event: impl Serialize) {
+        let RawEvent { event, payload } = hooks::split(event);
+        self.broadcast_from(member, &event, payload);
+    }
+
+    /// As [`push`](Self::push), for an enum as in [`broadcast_event`](Self::broadcast_event).
+    #[track_caller]
+    pub fn push_event(&mut self, member: u64, event: impl Serialize) {
+        let RawEvent { event, payload } = hooks::split(event);
+        self.push(member, &event, payload);
     }
 
     /// Says that the current callback changes nothing that [`save`](Room::save) stores, as when a cursor moves.

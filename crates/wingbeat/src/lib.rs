@@ -82,6 +82,8 @@ struct HandlersGuide;
 pub use wingbeat_channels as channels;
 #[cfg(feature = "testing")]
 pub use wingbeat_channels::testing;
+#[cfg(feature = "typescript")]
+pub use wingbeat_channels::typescript;
 pub use wingbeat_channels::{
     Broadcast, BroadcastError, BroadcastKey, CallError, Caller, Channel, ChannelHandle, Config, ConnectInfo, Context,
     DROPPED, Delivery, Endpoint, EndpointHandle, Error, History, Info, Intercepted, Joined, KeyFn, Lagged, Limit,

@@ -6,6 +6,7 @@ import { callable, whenGiven } from "./params.js";
 import { Push } from "./push.js";
 import { Timer } from "./timer.js";
 
+/** @import { Given } from "./params.js" */
 /** @typedef {"closed" | "joining" | "joined" | "errored" | "leaving"} State */
 /** @typedef {import("./serializer.js").Message} Message */
 /** @typedef {import("./socket.js").Socket} Socket */
@@ -18,6 +19,34 @@ import { Timer } from "./timer.js";
  *   status
  * @property {any} [push] the same for each event of the client: `{say: {payload: {text: string}, ok: {id: number}}}`
  * @property {any} [on] the payload of each event from the server: `{said: {text: string}}`
+ * @property {any} [meta] the metas of its presences
+ */
+
+/** @typedef {[topics: string, messages: Topic]} Route as the server generates it for each of its channels */
+
+/**
+ * The topics that a socket can join. `0 extends 1 & R` is true only for `any`, which is a socket without routes.
+ * @template {Route[]} R
+ * @typedef {0 extends 1 & R ? string : R[number][0]} Topics
+ */
+
+/**
+ * The messages of the topic `N`: those of the first route that matches it, or `T` for a socket without routes.
+ * @template R, N
+ * @template {Topic} T
+ * @typedef {0 extends 1 & R ? T
+ *   : R extends [infer First extends Route, ...infer Others] ? (N extends First[0] ? First[1] : Messages<Others, N, T>)
+ *   : never} Messages
+ */
+
+/** @typedef {{history?: true | History}} ChannelOptions */
+
+/**
+ * The arguments of `socket.channel` after the topic. A route whose payload `P` has required fields needs one.
+ * @template R, P
+ * @typedef {0 extends 1 & R ? [params?: Given<P>, options?: ChannelOptions]
+ *   : {} extends P ? [params?: Given<P>, options?: ChannelOptions]
+ *   : [params: Given<P>, options?: ChannelOptions]} ChannelArguments
  */
 
 /**
@@ -33,6 +62,17 @@ import { Timer } from "./timer.js";
  * The event that a channel with `history` gets after each join, before the messages that it has missed. `gap` means
  * that it has missed more than the server keeps, so the application has to load its data again.
  * @typedef {{phx_history: {state?: "new" | "recovered" | "gap", missed?: number, at: string}}} HistoryEvents
+ */
+
+/**
+ * The events that the server itself sends on any topic.
+ * @typedef {HistoryEvents & {presence_count: {keys: number, metas: number}, wingbeat_dropped: {count: number}}} OwnEvents
+ */
+
+/**
+ * The payloads of all events of a topic. If the topic declares one of the server's own, its declaration counts.
+ * @template {Topic} T
+ * @typedef {T["on"] & Omit<OwnEvents, keyof T["on"]>} Events
  */
 
 /**
@@ -68,7 +108,7 @@ export class Channel {
   /**
    * Call `socket.channel(topic, params)` instead.
    * @param {string} topic
-   * @param {import("./params.js").Given<any>} params the payload of the join
+   * @param {Given<any>} params the payload of the join
    * @param {Socket} socket
    */
   constructor(topic, params, socket) {
@@ -142,9 +182,9 @@ export class Channel {
   }
 
   /**
-   * @template {keyof (T["on"] & HistoryEvents) & string} E
+   * @template {keyof Events<T> & string} E
    * @param {E} event
-   * @param {(payload: (T["on"] & HistoryEvents)[E], ref?: string | null, joinRef?: string | null) => void} callback
+   * @param {(payload: Events<T>[E], ref?: string | null, joinRef?: string | null) => void} callback
    * @returns {number} the ref for `off`
    */
   on(event, callback) {

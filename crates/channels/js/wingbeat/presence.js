@@ -3,13 +3,34 @@
 
 import { callSafely } from "./callbacks.js";
 
-/** @typedef {import("./channel.js").Channel} Channel */
-/** @typedef {{phx_ref: string, [name: string]: any}} Meta one presence of a key, such as a tab or device */
-/** @typedef {{metas: Meta[], [name: string]: any}} Entry its metas, the oldest first, and data added by the server */
+/** @import { Channel, Topic } from "./channel.js" */
+
+/**
+ * One presence of a key, such as a tab or device.
+ * @template {Topic} [T=any]
+ * @typedef {(unknown extends T["meta"] ? {[name: string]: any} : T["meta"]) & {phx_ref: string}} Meta
+ */
+
+/**
+ * The metas of a key, the oldest first, and data added by the server.
+ * @template {Topic} [T=any]
+ * @typedef {{metas: Meta<T>[], [name: string]: any}} Entry
+ */
+
+/**
+ * `joined` has only the new metas.
+ * @template {Topic} [T=any]
+ * @typedef {(key: string, before: Entry<T> | undefined, joined: Entry<T>) => void} OnJoin
+ */
+
+/**
+ * `gone` has only the removed metas.
+ * @template {Topic} [T=any]
+ * @typedef {(key: string, left: Entry<T>, gone: Entry<T>) => void} OnLeave
+ */
+
 /** @typedef {Record<string, Entry>} Presences by key */
 /** @typedef {{joins: Presences, leaves: Presences}} Diff */
-/** @typedef {(key: string, before: Entry | undefined, joined: Entry) => void} OnJoin `joined` has only the new metas */
-/** @typedef {(key: string, left: Entry, gone: Entry) => void} OnLeave `gone` has only the removed metas */
 
 /**
  * How many diffs may wait for the state of their join. Beyond this, the oldest is dropped, because the state most
@@ -22,7 +43,7 @@ const ignore = () => {};
 /**
  * Creates an object without a prototype. Users may choose the keys, and `__proto__` must be a normal key.
  * @param {Presences} [entries]
- * @returns {Presences}
+ * @returns {Record<string, any>}
  */
 const table = (entries) => Object.assign(Object.create(null), entries);
 
@@ -36,38 +57,42 @@ function metasBeyond({ metas }, others) {
   return metas.filter(({ phx_ref }) => !refs.has(phx_ref));
 }
 
-/** Callbacks get the same objects that `state` has. A changed entry is replaced, never modified. */
+/**
+ * Callbacks get the same objects that `state` has. A changed entry is replaced, never modified.
+ * @template {Topic} [T=any]
+ */
 export class Presence {
-  /** The current presences by key; an object without a prototype. */
+  /** @type {Record<string, Entry<T>>} the current presences by key; an object without a prototype */
   state = table();
   /** @type {string | null} the ref of the join to which the latest state belongs */
   joinRef = null;
   /** @type {[joinRef: string | null, diff: Diff][]} diffs that came before the state of their join @internal */
   _early = [];
-  /** @type {OnJoin} @internal */
+  /** @type {(key: string, before: any, joined: any) => void} @internal */
   _onJoin = ignore;
-  /** @type {OnLeave} @internal */
+  /** @type {(key: string, left: any, gone: any) => void} @internal */
   _onLeave = ignore;
   /** @type {() => void} @internal */
   _onSync = ignore;
 
   /**
    * Create this before the channel joins.
-   * @param {Channel} channel
+   * @param {Channel<T>} channel
    * @param {{events?: {state: string, diff: string}}} [options] other names of the two events
    */
   constructor(channel, { events = { state: "presence_state", diff: "presence_diff" } } = {}) {
+    /** @type {Channel} */
     this.channel = channel;
-    channel.on(events.state, (state) => this._handleState(state));
-    channel.on(events.diff, (diff) => this._handleDiff(diff));
+    this.channel.on(events.state, (state) => this._handleState(state));
+    this.channel.on(events.diff, (diff) => this._handleDiff(diff));
   }
 
-  /** @param {OnJoin} callback replaces the previous one */
+  /** @param {OnJoin<T>} callback replaces the previous one */
   onJoin(callback) {
     this._onJoin = callback;
   }
 
-  /** @param {OnLeave} callback replaces the previous one */
+  /** @param {OnLeave<T>} callback replaces the previous one */
   onLeave(callback) {
     this._onLeave = callback;
   }
@@ -78,11 +103,12 @@ export class Presence {
   }
 
   /**
-   * @template [T=Entry]
-   * @param {(key: string, entry: Entry) => T} [by]
+   * @template [Item=Entry<T>]
+   * @param {(key: string, entry: Entry<T>) => Item} [by]
+   * @returns {Item[]}
    */
   list(by) {
-    return Presence.list(this.state, by);
+    return Presence.list(this.state, /** @type {any} */ (by));
   }
 
   /** Whether the state of the current join has not come yet. */

@@ -15,6 +15,7 @@ import { Serializer, SerializerV1 } from "./serializer.js";
 import { Timer } from "./timer.js";
 import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
 
+/** @import { ChannelArguments, Messages, Route, Topics } from "./channel.js" */
 /** @typedef {import("./params.js").Params} Params */
 /** @typedef {import("./serializer.js").Frame} Frame */
 /** @typedef {import("./serializer.js").Message} Message */
@@ -64,6 +65,7 @@ const STATES = /** @type {const} */ (["connecting", "open", "closing", "closed"]
 
 const ignore = () => {};
 
+/** @template {Route[]} [R=any] the server's routes, if their types are generated */
 export class Socket {
   /** @type {Channel[]} */
   channels = [];
@@ -168,15 +170,14 @@ export class Socket {
   }
 
   /**
-   * @template {import("./channel.js").Topic} [T=any]
-   * @param {string} topic
-   * @param {import("./params.js").Given<T["join"]["payload"]>} [params] the payload of the join; a function is called
-   *   for each join
-   * @param {{history?: true | import("./channel.js").History}} [options] with `history`, the channel gets missed
-   *   messages, if the server keeps them
-   * @returns {Channel<T>}
+   * @template {import("./channel.js").Topic} [T=any] the messages of the topic, if the socket has no routes
+   * @template {Topics<R>} [N=Topics<R>]
+   * @param {N} topic
+   * @param {ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>} rest the payload of the join, or a function that
+   *   is called for each join; and `{history}`, with which the channel gets missed messages if the server keeps them
+   * @returns {Channel<Messages<R, N, T>>}
    */
-  channel(topic, params, options) {
+  channel(topic, ...[params, options]) {
     const channel = new Channel(topic, params, this);
     channel.history = options?.history;
     this.channels.push(channel);

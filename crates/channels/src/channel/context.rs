@@ -21,10 +21,11 @@ use crate::presence::Tracked;
 use crate::pubsub::{
     BroadcastError, ChannelSubscriptions, Delivery, Intercepted, MemberId, SubscribeError, SubscriberId,
 };
+use crate::refusal::Refusal;
 use crate::serializers::encode;
 use crate::socket::Socket;
 use crate::socket::client::Client;
-use crate::telemetry::Watched;
+use crate::telemetry::{Histogram, RouteHistograms, Stopwatch, Watched};
 
 /// The context of one join: its socket and topic, and the methods to push, broadcast, subscribe and track presences.
 pub struct Context<C: Channel> {
@@ -359,6 +360,18 @@ impl<C: Channel> Context<C> {
         }
     }
 
+    /// The refusal as this mount tells it to clients.
+    pub(super) fn explain(&self, refusal: Refusal) -> Refusal {
+        if self.client.mounted.options.tells_payload_errors { refusal.explained() } else { refusal }
+    }
+
+    /// Starts to measure a callback for the histogram of this channel's route, if there is a recorder.
+    #[inline]
+    pub(super) fn stopwatch(&self, histogram: impl FnOnce(&RouteHistograms) -> &Histogram) -> Stopwatch {
+        let route = || self.client.mounted.routes.find(C::Socket::unscope(&self.topic));
+        self.client.telemetry().recorder.stopwatch(|| route().map(|route| histogram(&route.histograms)))
+    }
+
     /// What telemetry reports about this channel.
     pub(super) fn watched(&self) -> Watched<'_> {
         let (telemetry, connection) = (self.client.telemetry(), self.client.connection.id());
@@ -414,7 +427,7 @@ mod tests {
     use wingbeat_phoenix::{Payload, RawEvent};
 
     use super::*;
-    use crate::{ConnectInfo, Joined, Outcome, Params, Refusal, Routes};
+    use crate::{ConnectInfo, Joined, Outcome, Params, Routes};
 
     struct Nobody;
 

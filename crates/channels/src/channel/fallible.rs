@@ -145,7 +145,7 @@ impl<C: TryChannel> Channel for C {
         <C as TryChannel>::handle_in(self, event, cx).await.unwrap_or_else(|error| {
             let refusal: Refusal = error.into();
             refusal.log("handle_in", std::any::type_name::<C>(), Some(cx.topic().as_str()));
-            refusal.into()
+            cx.explain(refusal).into()
         })
     }
 

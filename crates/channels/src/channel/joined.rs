@@ -5,7 +5,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
 
-use wingbeat_phoenix::{FromEvent, IntoPayload, Name, Payload, PayloadRef, RefBuf, Topic, events, shorten};
+use wingbeat_phoenix::{
+    FromEvent, IntoPayload, Name, Payload, PayloadError, PayloadRef, RefBuf, Topic, events, shorten,
+};
 
 use super::actor::{Activation, Actor, Done};
 use super::context::RareState;
@@ -14,9 +16,11 @@ use super::outcome::{Outcome, Reply};
 use super::{Channel, Context};
 use crate::callback::{catch, discard};
 use crate::history::Author;
+use crate::limits::rate;
 use crate::payload::payload_or_panic;
 use crate::pubsub::Intercepted;
 use crate::reason::Reason;
+use crate::refusal::Refusal;
 use crate::socket::Socket;
 use crate::socket::client::Client;
 use crate::telemetry::{Verdict, Watch};
@@ -75,6 +79,7 @@ pub(crate) fn join<C: Channel>(request: JoinRequest<C::Socket>) -> Activation {
         let topic = cx.topic.clone();
         let timeout = cx.client.mounted.options.join_timeout;
         let watch = Watch::join(cx.watched(), C::LOG_JOIN, &payload, timeout);
+        let _stopwatch = cx.stopwatch(|route| &route.join);
         let joined = catch(pin!(Some(watch.within(async { C::join(&topic, payload, &mut cx).await })))).await;
         watch.joined(cx.client.tally(), Verdict::of(joined.as_ref()));
         match joined {
@@ -86,7 +91,7 @@ pub(crate) fn join<C: Channel>(request: JoinRequest<C::Socket>) -> Activation {
             }
             Some(Err(refusal)) => {
                 refusal.log("join", std::any::type_name::<C>(), Some(topic.as_str()));
-                Done::Refused(refusal)
+                Done::Refused(cx.explain(refusal))
             }
             None => {
                 tracing::error!(channel = std::any::type_name::<C>(), %topic, "join panicked");
@@ -120,15 +125,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         // This may run the application's own `Deserialize`, which may panic.
         let event = match catch_unwind(AssertUnwindSafe(|| C::In::from_event(name, payload))) {
             Ok(Ok(event)) => event,
-            Ok(Err(error)) => {
-                let channel = std::any::type_name::<C>();
-                let (event, error) = (name.as_str().map(shorten), error.outline());
-                tracing::warn!(
-                    channel, topic = %self.cx.topic, event, error,
-                    "the channel ends: its `In` type cannot be read from an event"
-                );
-                return Err(self);
-            }
+            Ok(Err(error)) => return self.refuse(name, error),
             Err(_) => {
                 self.cx.client.tally().exceptions.increment();
                 let (channel, event) = (std::any::type_name::<C>(), name.as_str().map(shorten));
@@ -141,6 +138,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         let watch = Watch::handle_in(self.cx.watched(), C::LOG_HANDLE_IN, event_name, &message_ref, payload);
         self.cx.message_ref = Some(message_ref);
         Ok(Box::pin(async move {
+            let _stopwatch = self.cx.stopwatch(|route| &route.handle_in);
             let handled =
                 catch(pin!(Some(watch.within(async { self.channel.handle_in(event, &mut self.cx).await })))).await;
             self.cx.message_ref = None;
@@ -199,6 +197,22 @@ impl<C: Channel> Actor for JoinedChannel<C> {
 }
 
 impl<C: Channel> JoinedChannel<C> {
+    /// Handles an event that cannot be read: replies with an error, or ends the channel.
+    #[cold]
+    fn refuse(self: Box<Self>, name: &Name<'_>, error: PayloadError) -> Result<Activation, Box<dyn Actor>> {
+        let (channel, topic, event) = (std::any::type_name::<C>(), &self.cx.topic, name.as_str().map(shorten));
+        if !self.cx.client.mounted.options.tells_payload_errors {
+            let error = error.outline();
+            tracing::warn!(channel, %topic, event, error, "the channel ends: its `In` type cannot be read from an event");
+            return Err(self);
+        }
+        if let Some(suppressed) = self.cx.client.telemetry().wrong_payloads.admit(rate::now()) {
+            let error = error.outline();
+            tracing::warn!(channel, %topic, event, error, suppressed, "the client sent an event of the wrong shape");
+        }
+        Ok(Box::pin(std::future::ready(Done::Handled(self, Refusal::from(error).explained().into()))))
+    }
+
     fn reauth(mut self: Box<Self>, payload: Payload, message_ref: RefBuf) -> Activation {
         self.cx.cancel_timeout();
         let (watched, payload_ref) = (self.cx.watched(), payload.borrow());
@@ -212,7 +226,7 @@ impl<C: Channel> JoinedChannel<C> {
                 Ok(()) => Reply::status("ok").into(),
                 Err(refusal) => {
                     refusal.log("reauth", std::any::type_name::<C>(), Some(self.cx.topic.as_str()));
-                    Reply::from(refusal).into()
+                    Reply::from(self.cx.explain(refusal)).into()
                 }
             });
             watch.handled(self.cx.client.tally(), Verdict::of_caught(handled.as_ref()));

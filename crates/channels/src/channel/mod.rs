@@ -5,6 +5,7 @@ pub(crate) mod actor;
 mod alarm;
 mod command;
 mod context;
+mod events;
 mod fallible;
 mod grace;
 mod handle;
@@ -57,7 +58,8 @@ pub trait Channel: Sized + Send + 'static {
     type Socket: Socket;
 
     /// What a client may push: an enum with `#[serde(tag = "event", content = "payload")]`, or
-    /// [`RawEvent`](wingbeat_phoenix::RawEvent). An event it does not know ends the channel with `phx_error`.
+    /// [`RawEvent`](wingbeat_phoenix::RawEvent). An event that does not fit ends the channel with `phx_error`, or gets
+    /// an [`error` that names the field](crate::MountOptions::with_payload_errors).
     type In: FromEvent + Send;
 
     /// The events of broadcasts that go through [`handle_out`](Self::handle_out) before the client gets them (row A12).

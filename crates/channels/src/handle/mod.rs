@@ -144,6 +144,15 @@ impl EndpointHandle {
         self.pubsub().broadcast(&topic.into(), event, payload, None)
     }
 
+    /// As [`broadcast`](Self::broadcast), for a variant of an enum with `#[serde(tag = "event", content = "payload")]`.
+    ///
+    /// # Errors
+    /// As [`broadcast`](Self::broadcast), and if `event` is not such a variant.
+    pub fn broadcast_event(&self, topic: impl Into<Topic>, event: impl serde::Serialize) -> Result<(), BroadcastError> {
+        let event = wingbeat_phoenix::RawEvent::new(event).map_err(|error| BroadcastError::Payload(error.into()))?;
+        self.broadcast(topic, &event.event, event.payload)
+    }
+
     /// As [`broadcast`](Self::broadcast), but also waits until the message can no longer be lost. This matters for
     /// topics with [history](crate::Endpoint::with_history) if nodes share a log: it waits until the log has confirmed
     /// the message.

@@ -12,6 +12,13 @@ pub(crate) struct LogThrottle {
     suppressed: AtomicU64,
 }
 
+/// One line a second.
+impl Default for LogThrottle {
+    fn default() -> Self {
+        Self::new(Duration::from_secs(1))
+    }
+}
+
 impl LogThrottle {
     pub(crate) fn new(period: Duration) -> Self {
         Self { period: period.as_nanos() as u64, next_at: AtomicU64::new(0), suppressed: AtomicU64::new(0) }

@@ -28,7 +28,7 @@ use crate::params::{Param, Params};
 use crate::refusal::Refusal;
 use crate::serializers::SerializerId;
 use crate::socket::{ConnectInfo, MountOptions, Mounted, Routes, SessionHook, Socket, Transport};
-use crate::telemetry::{Connecting, ObservedLimit, Verdict, note_request};
+use crate::telemetry::{Connecting, Histogram, ObservedLimit, Verdict, note_request};
 use refused::Refused;
 #[cfg(feature = "testing")]
 pub(crate) use subprotocols::offer_token;
@@ -85,6 +85,7 @@ impl<S: Socket> SocketMount<S> {
             options,
             endpoint,
             telemetry,
+            connect_durations: Histogram::of_connect(type_name::<S>()),
             serializers,
             versions,
             socket_options,
@@ -175,6 +176,8 @@ impl<S: Socket> Mounted<S> {
         serializer: SerializerId,
         info: &ConnectInfo<S::State>,
     ) -> Option<Result<(S, Option<String>, Option<CountedConnection>), Refusal>> {
+        self.telemetry.recorder.detect();
+        let _stopwatch = self.telemetry.recorder.stopwatch(|| Some(&self.connect_durations));
         let connecting = Connecting::begin(&self.telemetry, type_name::<S>(), self.options.log);
         let connected = pin!(Some(connecting.within(async {
             let socket = S::connect(params, info).await?;

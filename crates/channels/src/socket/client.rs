@@ -13,7 +13,7 @@ use super::{Socket, Transport};
 use crate::handle::EndpointState;
 use crate::limits::Limits;
 use crate::serializers::{SerializerId, Serializers};
-use crate::telemetry::{Tally, Telemetry};
+use crate::telemetry::{Histogram, Tally, Telemetry};
 
 /// A connected client, shared by all its channels.
 pub(crate) struct Client<S: Socket> {
@@ -62,6 +62,7 @@ pub(crate) struct Mounted<S: Socket> {
     pub(crate) endpoint: Arc<EndpointState<S::State>>,
     /// The endpoint's telemetry. It is also here for fast access, because every event needs it.
     pub(crate) telemetry: Arc<Telemetry>,
+    pub(crate) connect_durations: Histogram,
     pub(crate) serializers: Arc<Serializers>,
     /// The serializer for each protocol version; the first match wins (row M18).
     pub(crate) versions: Vec<(Requirement, SerializerId)>,

@@ -65,6 +65,11 @@ pub struct MountOptions {
     /// How many malformed messages of one client get an error (`malformed message`) as the reply. Default: 0, as in
     /// Phoenix: the first one closes the connection with 1011. Beyond a higher limit: Close 1008.
     pub max_malformed: u32,
+    /// Whether a push that its channel cannot read gets the reply `error`, with the `reason` "invalid payload" or
+    /// "unknown event", a `field` such as `card.text`, and a `message`. A refusal made from a
+    /// [`PayloadError`](crate::PayloadError), as by `payload.parse()?` in `join`, then names the field, too. Default: no,
+    /// as in Phoenix: such a push ends the channel with `phx_error`.
+    pub tells_payload_errors: bool,
     /// How many channels one client may have at once. Default: 100. Beyond it: `too many channels joined`.
     pub max_channels_per_transport: usize,
     /// How many [subscriptions](crate::Context::subscribe) a channel may have. Two subscriptions to the same topic
@@ -129,6 +134,7 @@ impl Default for MountOptions {
             max_frame_size: 10_000_000,
             validate_utf8: true,
             max_malformed: 0,
+            tells_payload_errors: false,
             max_channels_per_transport: 100,
             max_subscriptions: 100,
             max_mailbox_messages: 64,
@@ -339,6 +345,12 @@ impl MountOptions {
     #[must_use]
     pub fn with_told_refusals(self, tells_refusals: bool) -> Self {
         Self { tells_refusals, ..self }
+    }
+
+    /// Sets whether a payload of the wrong shape gets an `error` that names the field, instead of ending the channel.
+    #[must_use]
+    pub fn with_payload_errors(self, tells_payload_errors: bool) -> Self {
+        Self { tells_payload_errors, ..self }
     }
 
     /// Sets how the connections of this mount are closed when the server drains.

@@ -1,7 +1,7 @@
 //! The routes from topics to channels, and their options for rate limits and slow clients. The first route that matches
 //! wins, so their order counts.
 
-use std::any::Any;
+use std::any::{Any, type_name};
 use std::sync::Arc;
 
 use wingbeat_phoenix::{Message, TopicPattern};
@@ -13,6 +13,9 @@ use crate::channel::raw::{Panicked, Raw, RawJoin, SendFrame, join_raw};
 use crate::channel::{Channel, RawChannel};
 use crate::limits::Rate;
 use crate::pubsub::when_slow::{SlowPolicy, WhenSlow};
+use crate::telemetry::RouteHistograms;
+#[cfg(feature = "typescript")]
+use crate::typescript::declared::ChannelTypes;
 
 /// The channels of a socket, in the order in which they are tried.
 pub struct Routes<S: Socket> {
@@ -29,6 +32,7 @@ pub(crate) struct Route<S: Socket> {
     options: RouteOptions,
     /// How its broadcasts are dropped for slow clients; `None` if they never are.
     pub(crate) slow: Option<Arc<SlowPolicy>>,
+    pub(crate) histograms: RouteHistograms,
 }
 
 /// The options of one route. [`Routes::channel`] returns them, so that you can change them.
@@ -46,6 +50,8 @@ pub struct RouteOptions {
     slow: SlowPolicy,
     topic: Option<Rate>,
     events: Vec<(Box<str>, Rate)>,
+    #[cfg(feature = "typescript")]
+    types: ChannelTypes,
 }
 
 impl RouteOptions {
@@ -89,6 +95,13 @@ impl RouteOptions {
     /// [`with_rate_limit`](Self::with_rate_limit).
     pub fn with_event_rate_limit(&mut self, event: impl Into<Box<str>>, rate: Rate) -> &mut Self {
         self.events.push((event.into(), rate));
+        self
+    }
+
+    /// Declares the types of the messages of this route, for [`typescript::write`](crate::typescript::write).
+    #[cfg(feature = "typescript")]
+    pub fn with_types(&mut self, types: ChannelTypes) -> &mut Self {
+        self.types = types;
         self
     }
 
@@ -203,14 +216,21 @@ impl<S: Socket> Routes<S> {
         intercepts: bool,
         assigns: Option<Box<dyn Any + Send + Sync>>,
     ) -> &mut RouteOptions {
+        let (options, histograms) = (RouteOptions::default(), RouteHistograms::new(type_name::<S>(), pattern));
         let pattern = TopicPattern::parse(pattern).unwrap_or_else(|error| panic!("{error}"));
-        self.routes.push(Route { pattern, entry, intercepts, assigns, options: RouteOptions::default(), slow: None });
+        self.routes.push(Route { pattern, entry, intercepts, assigns, options, slow: None, histograms });
         &mut self.routes.last_mut().expect("it was just added").options
     }
 
     /// All patterns, for the log: `room:*, lobby`.
     pub(crate) fn patterns(&self) -> String {
         self.routes.iter().map(|route| route.pattern.to_string()).collect::<Vec<_>>().join(", ")
+    }
+
+    /// The patterns in their order, with the types of their messages.
+    #[cfg(feature = "typescript")]
+    pub(crate) fn types(&self) -> impl Iterator<Item = (&TopicPattern, &ChannelTypes)> {
+        self.routes.iter().map(|route| (&route.pattern, &route.options.types))
     }
 
     /// The patterns whose channels intercept broadcasts.

@@ -5,6 +5,8 @@
 //! workers do not wait for each other. Events without a worker, such as a connecting client or a broadcast, use
 //! counters that all threads share.
 
+#[cfg_attr(not(feature = "metrics"), path = "no_durations.rs")]
+mod durations;
 mod filter;
 mod level;
 #[cfg(feature = "metrics")]
@@ -20,6 +22,8 @@ use std::sync::{Arc, OnceLock};
 
 #[cfg(feature = "metrics")]
 pub(crate) use self::metrics::publish_broker;
+use durations::Recorder;
+pub(crate) use durations::{Histogram, RouteHistograms, Stopwatch};
 pub(crate) use level::{enabled, log_at};
 pub use observer::{ObservedConnect, ObservedJoin, ObservedLimit, ObservedPush, ObservedTerminate, Observer, Verdict};
 pub use tally::ChannelStats;
@@ -28,12 +32,18 @@ pub(crate) use watch::{Connecting, Watch, Watched, note_request};
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::{Closed, ConnectionId, Drain, Drainer, Redaction, WorkerId, Workers};
 
+use crate::limits::LogThrottle;
+
 /// The counters and observers of an endpoint.
 #[derive(Default)]
 pub(crate) struct Telemetry {
     observers: OnceLock<Box<[Arc<dyn Observer>]>>,
     /// Masks secrets in the log.
     pub(crate) redaction: Redaction,
+    /// Whether the durations of callbacks are wanted.
+    pub(crate) recorder: Recorder,
+    /// Limits the warnings about events of the wrong shape that end no channel.
+    pub(crate) wrong_payloads: LogThrottle,
     /// The counters of each worker. Not set before the endpoint has workers.
     tallies: OnceLock<Box<[Tally]>>,
     /// The counters for events without a worker.

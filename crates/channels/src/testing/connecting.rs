@@ -14,6 +14,7 @@ use wingbeat_transport::MemoryLimits;
 
 use super::endpoint::TestEndpoint;
 use super::socket::TestSocket;
+use super::types::TypeCheck;
 use crate::mount::offer_token;
 use crate::refusal::Refusal;
 
@@ -29,10 +30,11 @@ pub struct Connecting {
     request: http::request::Builder,
     peer_addr: Option<SocketAddr>,
     has_heartbeats: bool,
+    types: Option<TypeCheck>,
 }
 
 impl Connecting {
-    pub(super) fn new(endpoint: TestEndpoint, path: &str) -> Self {
+    pub(super) fn new(endpoint: TestEndpoint, path: &str, types: Option<TypeCheck>) -> Self {
         let request = Request::builder()
             .method(Method::GET)
             .header("host", "localhost")
@@ -48,6 +50,7 @@ impl Connecting {
             request,
             peer_addr,
             has_heartbeats: false,
+            types,
         }
     }
 
@@ -97,7 +100,7 @@ impl Connecting {
     }
 
     async fn connect(self) -> Result<TestSocket, Refused> {
-        let Self { endpoint, path, query, request, peer_addr, has_heartbeats } = self;
+        let Self { endpoint, path, query, request, peer_addr, has_heartbeats, types } = self;
         let request = request.uri(format!("{path}?{query}")).body(());
         let (head, ()) = request.unwrap_or_else(|error| panic!("this is no request: {error}")).into_parts();
         let kit = endpoint.0;
@@ -119,7 +122,7 @@ impl Connecting {
         if has_heartbeats {
             kit.heartbeats.add(&client);
         }
-        Ok(TestSocket::new(kit, connection, client))
+        Ok(TestSocket::new(kit, connection, client, types))
     }
 }
 

@@ -17,6 +17,7 @@ use super::connecting::{Connecting, Refused};
 use super::heartbeats::Heartbeats;
 use super::recorder::{Recorder, Waiters};
 use super::socket::TestSocket;
+use super::types::TypeCheck;
 use crate::endpoint::{Endpoint, SocketPaths};
 use crate::handle::EndpointHandle;
 use crate::socket::Socket;
@@ -81,7 +82,7 @@ impl TestEndpoint {
         let Some((_, path)) = found else {
             panic!("{} is not mounted: give TestEndpoint::start an endpoint with .socket::<{0}>(..)", type_name::<S>())
         };
-        Connecting::new(self.clone(), path)
+        Connecting::new(self.clone(), path, TypeCheck::new::<S>())
     }
 
     /// Records broadcasts to `topic` from now on, for [`assert_broadcast!`](crate::assert_broadcast).

@@ -55,6 +55,8 @@ mod macros;
 mod presence;
 mod recorder;
 mod socket;
+#[cfg_attr(not(feature = "typescript"), path = "no_types.rs")]
+mod types;
 
 pub use adapter_suite::adapter_suite;
 pub use channel::{MessageRef, TestChannel};

@@ -4,7 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
-use std::task::{self, Poll};
+use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
 use tokio::time::timeout;
@@ -15,6 +15,7 @@ use super::channel::{MessageRef, TestChannel};
 use super::endpoint::{Kit, TestEndpoint};
 use super::frame::{self, Frame};
 use super::heartbeats;
+use super::types::TypeCheck;
 use crate::payload::payload_or_panic;
 
 /// How long [`TestSocket::close`] waits for the channels to end.
@@ -35,10 +36,16 @@ pub(super) struct Client {
     mailbox: RefCell<VecDeque<Frame>>,
     /// The topics of joined channels whose end was not reported yet.
     joined: RefCell<Vec<Topic>>,
+    types: Option<TypeCheck>,
 }
 
 impl TestSocket {
-    pub(super) fn new(kit: Rc<Kit>, connection: ConnectionId, client: Rc<MemoryClient>) -> Self {
+    pub(super) fn new(
+        kit: Rc<Kit>,
+        connection: ConnectionId,
+        client: Rc<MemoryClient>,
+        types: Option<TypeCheck>,
+    ) -> Self {
         Self(Rc::new(Client {
             kit,
             connection,
@@ -46,6 +53,7 @@ impl TestSocket {
             refs: Cell::new(0),
             mailbox: RefCell::default(),
             joined: RefCell::default(),
+            types,
         }))
     }
 
@@ -189,6 +197,9 @@ impl Client {
             events::JOIN => Some(message_ref.as_str()),
             _ => join_ref.map(|join_ref| join_ref.0.as_str()),
         };
+        if let Some(types) = &self.types {
+            types.note_sent(&message_ref, event);
+        }
         let message = frame::write(join_ref, &message_ref, topic.as_str(), event, &payload_or_panic(from));
         if let Err(error) = self.client.send(message.as_message()) {
             panic!("{event:?} on {topic} cannot be sent: {error}; {}", self.describe_end());
@@ -202,6 +213,9 @@ impl Client {
             match self.client.poll_recv(cx) {
                 Poll::Ready(Some(message)) => {
                     let frame = Some(Frame::read(&message)).filter(|frame| !heartbeats::is_reply(frame));
+                    if let (Some(types), Some(frame)) = (&self.types, &frame) {
+                        types.assert_fits(frame);
+                    }
                     self.mailbox.borrow_mut().extend(frame);
                 }
                 Poll::Ready(None) => return Open::No,
@@ -263,6 +277,15 @@ impl Client {
             index.map(|index| joined.swap_remove(index)).is_none()
         });
         joined.is_empty()
+    }
+}
+
+/// Messages that the test has not read must fit their types, too.
+impl Drop for Client {
+    fn drop(&mut self) {
+        if self.types.is_some() && !std::thread::panicking() {
+            self.receive(&mut task::Context::from_waker(Waker::noop()));
+        }
     }
 }
 

@@ -1,0 +1,49 @@
+// An application with the types that `crates/channels/tests/typescript` generates. `tsc` reports each
+// `@ts-expect-error` without an error.
+
+import { type Channel, Presence, Socket } from "wingbeat";
+import type { BoardTopic, Routes } from "./channels.js";
+
+const socket = new Socket<Routes>("/socket");
+
+export async function talk(id: number, kind: "board:1" | "board:2") {
+  const board: Channel<BoardTopic> = socket.channel(`board:${id}`, async () => ({ name: "Ada" }), { history: true });
+  const { items } = await socket.channel(kind, { name: "Ada" }).join().answer();
+  const names: string[] = await socket.channel("board:lobby").join().answer();
+  board.on("add", ({ cardId, owner }) => names.push(cardId.toFixed(), owner ?? ""));
+  board.on("wingbeat_dropped", ({ count }) => count.toFixed());
+  board.push("typing").receive("error", (error) => ("reason" in error ? error.field : error.limit));
+  const added: number | string = await board.push("add", { cardId: 1, at: [0, 0] }).answer();
+  const presence = new Presence(board);
+  presence.onJoin((_key, _before, { metas }) => metas.map(({ name, phx_ref }) => name + phx_ref));
+  socket.channel("`${odd}\\:1").push("anything", 1);
+  const untyped: Socket = socket;
+  return [items[0]?.isPinned, added, presence.list((_key, { metas }) => metas[0]?.name.trim()), untyped];
+}
+
+export function mistakes(topic: string) {
+  const board = socket.channel("board:1", { name: "Ada" });
+  // @ts-expect-error: no route has this topic
+  socket.channel("bord:1");
+  // @ts-expect-error: any text is no topic
+  socket.channel(topic);
+  // @ts-expect-error: the join needs a name
+  socket.channel("board:1");
+  // @ts-expect-error: the name is a string
+  socket.channel("board:1", { name: 1 });
+  // @ts-expect-error: the server reads `at`, and writes `shown-at`
+  board.push("add", { cardId: 1, "shown-at": [0, 0] });
+  // @ts-expect-error: the server never writes the password
+  board.on("add", ({ password }) => password);
+  // @ts-expect-error: the owner may be null
+  board.on("add", ({ owner }) => owner.trim());
+  // @ts-expect-error: the reply is not declared
+  board.push("typing").receive("ok", (reply) => reply.id);
+  // @ts-expect-error: a meta has a name, but no status
+  new Presence(board).list((_key, { metas }) => metas[0]?.status);
+}
+
+/** Code that passes its own type on still compiles. */
+export function join<T extends BoardTopic>(socket: Socket, topic: string): Channel<T> {
+  return socket.channel<T>(topic);
+}

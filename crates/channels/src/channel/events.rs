@@ -1,0 +1,34 @@
+//! Sends the application's enums as events: the variant is the name of the event, and its fields are the payload.
+
+use serde::Serialize;
+use wingbeat_phoenix::RawEvent;
+
+use super::{Channel, Context};
+use crate::payload::event_or_panic;
+
+impl<C: Channel> Context<C> {
+    /// As [`push`](Self::push), for a variant of an enum with `#[serde(tag = "event", content = "payload")]`. To use an
+    /// enum with any other method that takes an event and a payload, see [`RawEvent::new`].
+    ///
+    /// # Panics
+    /// As [`push`](Self::push), and if `event` is not such a variant.
+    #[track_caller]
+    pub fn push_event(&self, event: impl Serialize) {
+        let RawEvent { event, payload } = event_or_panic(event);
+        self.push(&event, payload);
+    }
+
+    /// As [`broadcast`](Self::broadcast), for an enum as in [`push_event`](Self::push_event).
+    #[track_caller]
+    pub fn broadcast_event(&self, event: impl Serialize) {
+        let RawEvent { event, payload } = event_or_panic(event);
+        self.broadcast(&event, payload);
+    }
+
+    /// As [`broadcast_from`](Self::broadcast_from), for an enum as in [`push_event`](Self::push_event).
+    #[track_caller]
+    pub fn broadcast_event_from(&self, event: impl Serialize) {
+        let RawEvent { event, payload } = event_or_panic(event);
+        self.broadcast_from(&event, payload);
+    }
+}

@@ -1,0 +1,91 @@
+//! Histograms of how long callbacks take. Their labels are the socket and the pattern of the route, so clients cannot
+//! add series. Without a recorder, a callback pays for reading one flag.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use metrics::{IntoF64, Key, Label, Level, Metadata, Unit, describe_histogram, gauge, with_recorder};
+use tokio::time::Instant;
+
+const CONNECT: &str = "wingbeat_channels_connect_duration_seconds";
+const JOIN: &str = "wingbeat_channels_join_duration_seconds";
+const HANDLE_IN: &str = "wingbeat_channels_handle_in_duration_seconds";
+
+/// The name and labels of a histogram. Each value looks it up again, because a recorder may forget idle histograms.
+#[derive(Clone, Debug)]
+pub(crate) struct Histogram(Arc<Key>);
+
+impl Histogram {
+    pub(crate) fn of_connect(socket: &'static str) -> Self {
+        Self(Arc::new(Key::from_parts(CONNECT, vec![Label::new("socket", socket)])))
+    }
+}
+
+/// The histograms of one route.
+#[derive(Debug)]
+pub(crate) struct RouteHistograms {
+    pub(crate) join: Histogram,
+    pub(crate) handle_in: Histogram,
+}
+
+impl RouteHistograms {
+    pub(crate) fn new(socket: &'static str, route: &str) -> Self {
+        let labels = vec![Label::new("socket", socket), Label::new("route", route.to_owned())];
+        let [join, handle_in] =
+            [JOIN, HANDLE_IN].map(|name| Histogram(Arc::new(Key::from_parts(name, labels.clone()))));
+        Self { join, handle_in }
+    }
+}
+
+/// Whether the application has installed a recorder.
+#[derive(Debug, Default)]
+pub(crate) struct Recorder(AtomicBool);
+
+impl Recorder {
+    /// Looks for a recorder, which may be installed at any time. The crate `metrics` does not tell, but it converts a
+    /// value only if there is one.
+    pub(crate) fn detect(&self) {
+        if !self.0.load(Ordering::Relaxed) {
+            gauge!("wingbeat_channels_joined").increment(self);
+        }
+    }
+
+    /// Starts to measure, if there is a recorder.
+    #[inline]
+    pub(crate) fn stopwatch<'a>(&self, histogram: impl FnOnce() -> Option<&'a Histogram>) -> Stopwatch {
+        if !self.0.load(Ordering::Relaxed) {
+            return Stopwatch(None);
+        }
+        Stopwatch(histogram().map(|histogram| (histogram.clone(), Instant::now())))
+    }
+}
+
+/// The value 0, whose conversion shows that there is a recorder.
+impl IntoF64 for &Recorder {
+    fn into_f64(self) -> f64 {
+        describe_histogram!(CONNECT, Unit::Seconds, "How long connect takes, by socket");
+        describe_histogram!(JOIN, Unit::Seconds, "How long join takes, by route");
+        describe_histogram!(HANDLE_IN, Unit::Seconds, "How long handle_in takes, by route");
+        self.0.store(true, Ordering::Relaxed);
+        0.0
+    }
+}
+
+/// Records its age when it is dropped, so that a callback that times out or is cancelled counts, too.
+#[derive(Debug)]
+pub(crate) struct Stopwatch(Option<(Histogram, Instant)>);
+
+impl Drop for Stopwatch {
+    #[inline]
+    fn drop(&mut self) {
+        if let Some((histogram, begun)) = &self.0 {
+            record(histogram, *begun);
+        }
+    }
+}
+
+fn record(Histogram(key): &Histogram, begun: Instant) {
+    static METADATA: Metadata<'_> = Metadata::new(module_path!(), Level::INFO, Some(module_path!()));
+    let seconds = begun.elapsed().as_secs_f64();
+    with_recorder(|recorder| recorder.register_histogram(key, &METADATA)).record(seconds);
+}

@@ -1,0 +1,122 @@
+//! The shapes of all messages of a socket, by route and event.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use wingbeat_phoenix::TopicPattern;
+
+use super::declared::{ChannelTypes, RustType};
+use super::error::{Fault, TypesError};
+use super::schema::Schemas;
+use super::shape::{Definition, Definitions, Field, Fields, Shape};
+
+/// The key of the definition of errors with a `reason`. No Rust type has this name.
+pub(super) const REFUSAL: &str = " Refusal";
+
+#[derive(Debug)]
+pub(crate) struct Catalog {
+    pub(crate) routes: Vec<RouteShapes>,
+    /// The named types that clients send.
+    pub(super) input: Definitions,
+    /// The named types that the server sends.
+    pub(crate) output: Definitions,
+}
+
+/// The shapes of one route. `None` is a part that the application has not declared.
+#[derive(Debug)]
+pub(crate) struct RouteShapes {
+    pub(crate) pattern: TopicPattern,
+    pub(super) join_payload: Shape,
+    pub(crate) join_reply: Shape,
+    /// The payloads by event. That of a variant without fields is optional.
+    pub(super) pushes: Option<Fields>,
+    pub(crate) replies: BTreeMap<String, Shape>,
+    pub(crate) error: Shape,
+    pub(crate) events: Option<Fields>,
+    pub(crate) meta: Option<Shape>,
+    /// Whether anything is declared.
+    pub(crate) is_typed: bool,
+}
+
+impl Catalog {
+    pub(super) fn new<'a>(
+        declared: impl Iterator<Item = (&'a TopicPattern, &'a ChannelTypes)>,
+    ) -> Result<Self, TypesError> {
+        let (mut input, mut output) = (Schemas::input(), Schemas::output());
+        let routes = declared.map(|(pattern, types)| RouteShapes::new(pattern, types, &mut input, &mut output));
+        let routes = routes.collect::<Result<_, _>>()?;
+        let mut output = output.definitions();
+        output.insert(REFUSAL.to_owned(), refusal());
+        Ok(Self { routes, input: input.definitions(), output })
+    }
+}
+
+impl RouteShapes {
+    fn new(
+        pattern: &TopicPattern,
+        types: &ChannelTypes,
+        input: &mut Schemas,
+        output: &mut Schemas,
+    ) -> Result<Self, Fault> {
+        let ChannelTypes { join_payload, join_reply, pushes, replies, error, events, meta } = types;
+        let route = pattern.to_string();
+        let shapes = Self {
+            pattern: pattern.clone(),
+            join_payload: join_payload.map_or(Shape::Any, |of| input.shape(of)),
+            join_reply: join_reply.map_or(Shape::Any, |of| output.shape(of)),
+            pushes: pushes.map(|of| payloads(input, of, &route)).transpose()?,
+            replies: replies.iter().map(|(event, of)| (event.clone(), output.shape(*of))).collect(),
+            error: Shape::union(error.map(|of| output.shape(of)).into_iter().chain([Shape::Named(REFUSAL.into())])),
+            events: events.map(|of| sent_payloads(output, of, &route)).transpose()?,
+            meta: meta.map(|of| output.shape(of)),
+            is_typed: [join_payload, join_reply, pushes, error, events, meta].iter().any(|part| part.is_some()),
+        };
+        let known: Vec<_> = shapes.pushes.iter().flat_map(Fields::keys).cloned().collect();
+        match shapes.replies.keys().find(|event| !known.contains(event)) {
+            Some(event) => Err(Fault::NoPush { route, event: event.clone(), known }),
+            None => Ok(shapes),
+        }
+    }
+}
+
+/// The payloads of the enum `of` by event.
+fn payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<Fields, Fault> {
+    let no_events = || Fault::NoEvents { route: route.to_owned(), of: of.name };
+    let mut payloads = Fields::new();
+    for Definition { shape, doc } in schemas.variants(of) {
+        let Shape::Object(mut fields, None) = shape else { return Err(no_events()) };
+        let event = fields.remove("event").filter(|_| fields.keys().all(|key| key == "payload"));
+        let payload = fields.remove("payload").unwrap_or_else(|| Field::optional(Shape::empty()));
+        for event in event.ok_or_else(no_events)?.shape.into_alternatives() {
+            let Shape::Literal(Value::String(event)) = event else { return Err(no_events()) };
+            payloads.entry(event).or_insert_with(|| Field { doc: doc.clone(), ..payload.clone() });
+        }
+    }
+    Ok(payloads)
+}
+
+/// As [`payloads`], for events of the server, which can send only objects.
+fn sent_payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<Fields, Fault> {
+    let mut payloads = payloads(schemas, of, route)?;
+    let definitions = schemas.definitions();
+    for (event, payload) in &mut payloads {
+        let alternatives = payload.shape.alternatives(&definitions);
+        if !alternatives.iter().all(|shape| matches!(shape, Shape::Object(..) | Shape::Any)) {
+            return Err(Fault::NoObject { route: route.to_owned(), of: of.name, event: event.clone() });
+        }
+        payload.is_optional = false;
+    }
+    Ok(payloads)
+}
+
+fn refusal() -> Definition {
+    let fields = [
+        ("reason", Field::required(Shape::String)),
+        ("field", Field::optional(Shape::String)),
+        ("message", Field::optional(Shape::String)),
+        ("retry_after_ms", Field::optional(Shape::Number)),
+    ];
+    let fields = fields.map(|(name, field)| (name.to_owned(), field)).into();
+    let doc = "An error of the channel, of the server, or of the client itself.";
+    Definition { shape: Shape::Object(fields, Some(Box::new(Shape::Any))), doc: Some(doc.to_owned()) }
+}

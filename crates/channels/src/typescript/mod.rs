@@ -1,0 +1,88 @@
+//! TypeScript types for the channels of a socket, made from its Rust types. The guide is `docs/guide/types.md`.
+//!
+//! Derive [`JsonSchema`](schemars::JsonSchema) for the messages, declare them in [`ChannelTypes`], and call [`write()`].
+//! The page then creates its socket as `new Socket<Routes>("/socket")`.
+//!
+//! ```text
+//! declared   the Rust types of one route
+//! schema     reads the JSON Schema of a Rust type as a `shape`
+//! catalog    the shapes of all routes, by event
+//! source     writes them as TypeScript, with the `names` of the types
+//! mismatch   checks a value against a shape, for the testing kit
+//! ```
+
+pub(crate) mod catalog;
+pub(crate) mod declared;
+mod error;
+#[cfg(feature = "testing")]
+pub(crate) mod mismatch;
+mod names;
+mod schema;
+pub(crate) mod shape;
+mod source;
+
+use std::any::type_name;
+use std::fs;
+use std::path::Path;
+
+use catalog::Catalog;
+pub use declared::ChannelTypes;
+use error::Fault;
+pub use error::TypesError;
+
+use crate::socket::{Routes, Socket};
+
+/// Writes the types of all channels of `S` to a TypeScript file, and creates its folder. A file that is current stays
+/// untouched, so that a development server does not reload the page.
+///
+/// # Errors
+/// A declared type cannot be what it is declared as, the file cannot be written, or `path` is a file that this function
+/// has not written.
+pub fn write<S: Socket>(path: impl AsRef<Path>) -> Result<(), TypesError> {
+    let (path, wanted) = (path.as_ref(), source::print(&catalog::<S>()?));
+    let failed = |error| TypesError::from(Fault::Write(path.to_owned(), error));
+    match read(path) {
+        Ok(found) if found == wanted => return Ok(()),
+        Ok(found) if !found.trim().is_empty() && !found.contains(source::MARK) => {
+            return Err(Fault::Foreign(path.to_owned()).into());
+        }
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
+        Ok(_) | Err(_) => {}
+    }
+    path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(path, wanted)).map_err(failed)
+}
+
+/// Asserts that the file has what [`write()`] would write now. Call it in a test. Line ends and a byte order mark do
+/// not count.
+///
+/// # Panics
+/// If the file is missing or differs, with the first line that does.
+#[track_caller]
+pub fn assert_current<S: Socket>(path: impl AsRef<Path>) {
+    let (path, socket) = (path.as_ref(), type_name::<S>());
+    let wanted = match catalog::<S>() {
+        Ok(catalog) => source::print(&catalog),
+        Err(error) => panic!("{error}"),
+    };
+    let fault = match read(path) {
+        Ok(found) if found == wanted => return,
+        Ok(found) => {
+            let same = found.lines().zip(wanted.lines()).take_while(|(found, wanted)| found == wanted).count();
+            let [found, wanted] = [&found, &wanted].map(|text| text.lines().nth(same).unwrap_or_default());
+            format!("is out of date from line {}\n  expected: {wanted}\n     found: {found}", same + 1)
+        }
+        Err(error) => format!("cannot be read: {error}"),
+    };
+    panic!("{} {fault}\nWrite it again with wingbeat::typescript::write::<{socket}>.", path.display());
+}
+
+pub(crate) fn catalog<S: Socket>() -> Result<Catalog, TypesError> {
+    Catalog::new(Routes::<S>::declared().types())
+}
+
+/// Reads the file without the changes that git and editors make on Windows.
+fn read(path: &Path) -> std::io::Result<String> {
+    let bytes = fs::read(path)?;
+    let text = String::from_utf8_lossy(&bytes);
+    Ok(text.trim_start_matches('\u{FEFF}').trim_end().lines().flat_map(|line| [line, "\n"]).collect())
+}

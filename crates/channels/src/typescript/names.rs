@@ -1,0 +1,94 @@
+//! Chooses the names of the generated types. A Rust type keeps its name. If the server reads it differently than it
+//! writes it, for example with a default, the form that clients send gets the suffix `Input`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::catalog::{Catalog, REFUSAL, RouteShapes};
+use super::shape::{Definitions, Fields, Shape};
+
+/// The name of the list of all routes.
+pub(super) const ROUTES: &str = "Routes";
+
+/// The names in TypeScript, by the keys of the definitions. Only types that a route uses have one.
+pub(super) type NameTable = BTreeMap<String, String>;
+
+pub(super) struct Names {
+    pub(super) input: NameTable,
+    pub(super) output: NameTable,
+    /// The name of each route's interface; `None` for a route without types.
+    pub(super) topics: Vec<Option<String>>,
+}
+
+impl Names {
+    pub(super) fn new(catalog: &Catalog) -> Self {
+        let typed = || catalog.routes.iter().filter(|route| route.is_typed);
+        let sent = used(typed().flat_map(output_shapes), &catalog.output);
+        let read = used(typed().flat_map(input_shapes), &catalog.input);
+        let mut taken = Taken(BTreeSet::from([ROUTES.to_owned()]));
+        let own = sent.iter().filter(|key| **key != REFUSAL);
+        let mut output: NameTable = own.map(|key| ((*key).to_owned(), taken.add(key))).collect();
+        let input = read.into_iter().map(|key| {
+            let name = match output.get(key) {
+                Some(name) if is_the_same(key, catalog) => name.clone(),
+                Some(name) => taken.add(&format!("{name}Input")),
+                None => taken.add(key),
+            };
+            (key.to_owned(), name)
+        });
+        let input = input.collect();
+        output.extend(sent.contains(REFUSAL).then(|| (REFUSAL.to_owned(), taken.add(REFUSAL))));
+        let topic = |route: &RouteShapes| route.is_typed.then(|| taken.add(&format!("{} topic", route.pattern)));
+        Self { input, output, topics: catalog.routes.iter().map(topic).collect() }
+    }
+}
+
+struct Taken(BTreeSet<String>);
+
+impl Taken {
+    /// Returns a new identifier for `text`: `RoomLobbyTopic` for `room:lobby topic`.
+    fn add(&mut self, text: &str) -> String {
+        let mut name = String::new();
+        for word in text.split(|letter: char| !letter.is_alphabetic() && !letter.is_ascii_digit()) {
+            let mut letters = word.chars();
+            name.extend(letters.next().into_iter().flat_map(char::to_uppercase).chain(letters));
+        }
+        if !name.starts_with(char::is_alphabetic) {
+            name.insert(0, '_');
+        }
+        let numbered = (2..).map(|number| format!("{name}{number}"));
+        let free = [name.clone()].into_iter().chain(numbered).find(|name| self.0.insert(name.clone()));
+        free.expect("some number is free")
+    }
+}
+
+fn input_shapes(route: &RouteShapes) -> impl Iterator<Item = &Shape> {
+    payloads(route.pushes.as_ref()).chain([&route.join_payload])
+}
+
+fn output_shapes(route: &RouteShapes) -> impl Iterator<Item = &Shape> {
+    payloads(route.events.as_ref())
+        .chain(route.replies.values())
+        .chain(&route.meta)
+        .chain([&route.join_reply, &route.error])
+}
+
+fn payloads(events: Option<&Fields>) -> impl Iterator<Item = &Shape> {
+    events.into_iter().flat_map(Fields::values).map(|payload| &payload.shape)
+}
+
+/// The keys of the definitions that `shapes` refer to, directly or not.
+fn used<'a>(shapes: impl Iterator<Item = &'a Shape>, definitions: &'a Definitions) -> BTreeSet<&'a str> {
+    let (mut found, mut open) = (BTreeSet::new(), shapes.flat_map(Shape::names).collect::<Vec<_>>());
+    while let Some(key) = open.pop() {
+        if let Some(definition) = definitions.get(key).filter(|_| found.insert(key)) {
+            open.extend(definition.shape.names());
+        }
+    }
+    found
+}
+
+/// Whether a type, and all that it refers to, is the same in both directions.
+fn is_the_same(key: &str, Catalog { input, output, .. }: &Catalog) -> bool {
+    let named = Shape::Named(key.to_owned());
+    used([&named].into_iter(), input).into_iter().all(|key| input.get(key) == output.get(key))
+}

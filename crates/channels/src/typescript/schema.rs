@@ -1,0 +1,172 @@
+//! Reads a JSON Schema (draft 2020-12) of schemars as a shape. It ignores limits such as `maximum` and `pattern`, which
+//! TypeScript cannot express.
+
+use schemars::SchemaGenerator;
+use schemars::generate::SchemaSettings;
+use serde_json::{Map, Value};
+
+use super::declared::RustType;
+use super::shape::{Definition, Definitions, Field, Fields, MAX_ALIASES, Shape};
+
+/// The longest array of a fixed length that becomes a tuple.
+const MAX_TUPLE_ITEMS: u64 = 16;
+
+/// The schemas of the types that travel in one direction.
+pub(super) struct Schemas(SchemaGenerator);
+
+impl Schemas {
+    /// Types as the server reads them.
+    pub(super) fn input() -> Self {
+        Self(SchemaSettings::draft2020_12().for_deserialize().into_generator())
+    }
+
+    /// Types as the server writes them.
+    pub(super) fn output() -> Self {
+        Self(SchemaSettings::draft2020_12().for_serialize().into_generator())
+    }
+
+    pub(super) fn shape(&mut self, of: RustType) -> Shape {
+        let schema = (of.schema)(&mut self.0);
+        Reader(self.0.definitions()).read(schema.as_value(), 0)
+    }
+
+    /// The variants of an enum, also those of enums in its untagged variants, with their documentation.
+    pub(super) fn variants(&mut self, of: RustType) -> Vec<Definition> {
+        let schema = (of.schema)(&mut self.0);
+        Reader(self.0.definitions()).variants(schema.as_value(), 0)
+    }
+
+    /// The named types that the shapes so far refer to.
+    pub(super) fn definitions(&self) -> Definitions {
+        let reader = Reader(self.0.definitions());
+        reader.0.iter().map(|(name, schema)| (name.clone(), reader.define(schema))).collect()
+    }
+}
+
+/// The schemas of the named types.
+struct Reader<'a>(&'a Map<String, Value>);
+
+impl Reader<'_> {
+    fn define(&self, schema: &Value) -> Definition {
+        Definition { shape: self.read(schema, 0), doc: doc(schema) }
+    }
+
+    fn variants(&self, schema: &Value, depth: usize) -> Vec<Definition> {
+        let named = name(schema).and_then(|name| self.0.get(&name)).map(std::slice::from_ref);
+        match list(schema, "oneOf").or_else(|| list(schema, "anyOf")).or(named) {
+            Some(inner) if depth < MAX_ALIASES => inner.iter().flat_map(|one| self.variants(one, depth + 1)).collect(),
+            _ if *schema == false || schema.get("not").is_some() => Vec::new(),
+            _ => vec![self.define(schema)],
+        }
+    }
+
+    /// A value must fit each keyword of a schema. `#[serde(flatten)]` and `#[serde(tag)]` put several side by side.
+    fn read(&self, schema: &Value, depth: usize) -> Shape {
+        if *schema == false || schema.get("not").is_some_and(|not| *not == true || *not == Value::Object(Map::new())) {
+            return Shape::Union(Vec::new());
+        }
+        let read = |schema| self.read(schema, depth);
+        let unions = ["oneOf", "anyOf"].into_iter().filter_map(|key| list(schema, key));
+        let parts = (name(schema).map(Shape::Named).into_iter())
+            .chain(unions.map(|schemas| Shape::union(schemas.iter().map(read))))
+            .chain(list(schema, "allOf").into_iter().flatten().map(read));
+        parts.fold(self.read_type(schema, depth), |shape, part| self.intersect(shape, part, depth))
+    }
+
+    fn read_type(&self, schema: &Value, depth: usize) -> Shape {
+        if let Some(values) = schema.get("const").map(std::slice::from_ref).or_else(|| list(schema, "enum")) {
+            return Shape::union(values.iter().map(|value| match value {
+                Value::Null => Shape::Null,
+                Value::Array(_) | Value::Object(_) => Shape::Any,
+                value => Shape::Literal(value.clone()),
+            }));
+        }
+        let Some(types) = list(schema, "type").or_else(|| schema.get("type").map(std::slice::from_ref)) else {
+            return if schema.get("properties").is_some() { self.read_object(schema, depth) } else { Shape::Any };
+        };
+        Shape::union(types.iter().map(|name| match name.as_str() {
+            Some("null") => Shape::Null,
+            Some("boolean") => Shape::Boolean,
+            Some("integer") => Shape::Integer,
+            Some("number") => Shape::Number,
+            Some("string") => Shape::String,
+            Some("array") => self.read_array(schema, depth),
+            Some("object") => self.read_object(schema, depth),
+            _ => Shape::Any,
+        }))
+    }
+
+    fn read_array(&self, schema: &Value, depth: usize) -> Shape {
+        if let Some(items) = list(schema, "prefixItems") {
+            return Shape::Tuple(items.iter().map(|item| self.read(item, depth)).collect());
+        }
+        let item = schema.get("items").map_or(Shape::Any, |item| self.read(item, depth));
+        match (schema["minItems"].as_u64().unwrap_or(0), schema["maxItems"].as_u64()) {
+            (min, Some(max)) if min == max && max <= MAX_TUPLE_ITEMS => Shape::Tuple(vec![item; max as usize]),
+            _ => Shape::Array(Box::new(item)),
+        }
+    }
+
+    fn read_object(&self, schema: &Value, depth: usize) -> Shape {
+        let required = list(schema, "required").unwrap_or_default();
+        let fields = schema["properties"].as_object().into_iter().flatten().map(|(name, schema)| {
+            let is_optional = !required.iter().any(|required| required == name);
+            (name.clone(), Field { shape: self.read(schema, depth), is_optional, doc: doc(schema) })
+        });
+        // A map with integers as keys has a pattern for them.
+        let patterns = schema["patternProperties"].as_object().into_iter().flat_map(Map::values);
+        let others = ["additionalProperties", "unevaluatedProperties"].into_iter().filter_map(|key| schema.get(key));
+        let rest: Vec<_> = patterns.chain(others).filter(|rest| **rest != false).collect();
+        let rest = (!rest.is_empty()).then(|| Shape::union(rest.into_iter().map(|rest| self.read(rest, depth))));
+        object(fields.collect(), rest.map(Box::new))
+    }
+
+    /// The shape of the values that fit both. Objects are merged, which reads better than `A & B` does.
+    fn intersect(&self, left: Shape, right: Shape, depth: usize) -> Shape {
+        match (left, right) {
+            (Shape::Any, shape) | (shape, Shape::Any) => shape,
+            (left, right) if left == right => left,
+            (Shape::Named(name), other) | (other, Shape::Named(name)) => match self.0.get(&name) {
+                Some(schema) if depth < MAX_ALIASES => self.intersect(self.read(schema, depth + 1), other, depth + 1),
+                _ => other,
+            },
+            (Shape::Union(shapes), other) | (other, Shape::Union(shapes)) => {
+                Shape::union(shapes.into_iter().map(|shape| self.intersect(shape, other.clone(), depth)))
+            }
+            (Shape::Object(mut fields, rest), Shape::Object(more, more_rest)) => {
+                fields.extend(more);
+                object(fields, rest.or(more_rest))
+            }
+            (literal @ Shape::Literal(_), _) | (_, literal @ Shape::Literal(_)) => literal,
+            (Shape::Integer, Shape::Number) | (Shape::Number, Shape::Integer) => Shape::Integer,
+            (left @ (Shape::Array(_) | Shape::Tuple(_)), Shape::Array(_) | Shape::Tuple(_)) => left,
+            _ => Shape::Union(Vec::new()),
+        }
+    }
+}
+
+/// In TypeScript the type of all other fields must include the types of the named ones.
+fn object(fields: Fields, rest: Option<Box<Shape>>) -> Shape {
+    let rest = rest.map(|rest| if fields.is_empty() { rest } else { Box::new(Shape::Any) });
+    Shape::Object(fields, rest)
+}
+
+fn list<'a>(schema: &'a Value, key: &str) -> Option<&'a [Value]> {
+    schema[key].as_array().map(Vec::as_slice)
+}
+
+fn doc(schema: &Value) -> Option<String> {
+    schema["description"].as_str().map(str::to_owned)
+}
+
+/// The name in `{"$ref": "#/$defs/Name"}`, which is a JSON Pointer (RFC 6901) in the fragment of a URI.
+fn name(schema: &Value) -> Option<String> {
+    let mut parts = schema["$ref"].as_str()?.strip_prefix("#/$defs/")?.split('%');
+    let mut bytes = parts.next()?.as_bytes().to_vec();
+    for part in parts {
+        let (hex, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(hex, 16).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    Some(String::from_utf8(bytes).ok()?.replace("~1", "/").replace("~0", "~"))
+}

@@ -1,0 +1,117 @@
+//! The shape of a JSON value, as far as TypeScript can express it. The generated file and the check of the testing kit
+//! both come from shapes, so they agree.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+/// How deep names are followed without a field or an item between them. Only a type that contains itself directly gets
+/// there, and no finite value has such a type.
+pub(super) const MAX_ALIASES: usize = 32;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Shape {
+    Any,
+    Null,
+    Boolean,
+    /// A `number` that JavaScript must read exactly.
+    Integer,
+    Number,
+    String,
+    Literal(Value),
+    Array(Box<Self>),
+    Tuple(Vec<Self>),
+    /// The fields by name, and the shape of all other fields if there may be any.
+    Object(Fields, Option<Box<Self>>),
+    /// One of several; without any, no value fits.
+    Union(Vec<Self>),
+    /// A key of the [`Definitions`].
+    Named(String),
+}
+
+/// Sorted, because the order in a schema depends on the features of `serde_json`.
+pub(crate) type Fields = BTreeMap<String, Field>;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Field {
+    pub(crate) shape: Shape,
+    pub(crate) is_optional: bool,
+    pub(crate) doc: Option<String>,
+}
+
+impl Field {
+    pub(super) fn required(shape: Shape) -> Self {
+        Self { shape, is_optional: false, doc: None }
+    }
+
+    pub(super) fn optional(shape: Shape) -> Self {
+        Self { shape, is_optional: true, doc: None }
+    }
+}
+
+/// The named types of one direction. serde may read a type differently than it writes it.
+pub(crate) type Definitions = BTreeMap<String, Definition>;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Definition {
+    pub(super) shape: Shape,
+    pub(super) doc: Option<String>,
+}
+
+impl Shape {
+    /// `{}`
+    pub(super) fn empty() -> Self {
+        Self::Object(Fields::new(), None)
+    }
+
+    /// A union without nested unions and repetitions.
+    pub(super) fn union(shapes: impl IntoIterator<Item = Self>) -> Self {
+        let mut all = Vec::new();
+        for shape in shapes.into_iter().flat_map(Self::into_alternatives) {
+            if shape == Self::Any {
+                return Self::Any;
+            }
+            if !all.contains(&shape) {
+                all.push(shape);
+            }
+        }
+        if all.len() == 1 { all.remove(0) } else { Self::Union(all) }
+    }
+
+    pub(super) fn into_alternatives(self) -> Vec<Self> {
+        match self {
+            Self::Union(shapes) => shapes,
+            shape => vec![shape],
+        }
+    }
+
+    /// The alternatives of this shape, none of which is a union or a name.
+    pub(super) fn alternatives<'a>(&'a self, definitions: &'a Definitions) -> Vec<&'a Self> {
+        let (mut found, mut open, mut followed) = (Vec::new(), vec![self], Vec::new());
+        while let Some(shape) = open.pop() {
+            match shape {
+                Self::Union(shapes) => open.extend(shapes.iter().rev()),
+                Self::Named(name) if followed.contains(&name) => {}
+                Self::Named(name) => {
+                    followed.push(name);
+                    open.push(definitions.get(name).map_or(&Self::Any, |definition| &definition.shape));
+                }
+                shape => found.push(shape),
+            }
+        }
+        found
+    }
+
+    /// The names in this shape, without those in their definitions.
+    pub(super) fn names(&self) -> Vec<&str> {
+        match self {
+            Self::Named(name) => vec![name],
+            Self::Array(item) => item.names(),
+            Self::Tuple(shapes) | Self::Union(shapes) => shapes.iter().flat_map(Self::names).collect(),
+            Self::Object(fields, rest) => {
+                fields.values().map(|field| &field.shape).chain(rest.as_deref()).flat_map(Self::names).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
