@@ -45,6 +45,7 @@ enum Kind {
     Unauthorized,
     RateLimited,
     Internal,
+    Unavailable,
 }
 
 impl Refusal {
@@ -89,6 +90,12 @@ impl Refusal {
         Self { kind: Kind::Internal, source: Some(Source(error.into().into())), ..Self::reason("internal error") }
     }
 
+    /// As [`reason`](Self::reason), if the client cannot be checked at the moment and should try again: a connection
+    /// gets 503.
+    pub fn unavailable(reason: impl fmt::Display) -> Self {
+        Self { kind: Kind::Unavailable, ..Self::reason(reason) }
+    }
+
     /// As [`reason`](Self::reason), and 429 for a connection.
     pub(crate) fn too_many(reason: impl fmt::Display) -> Self {
         Self { kind: Kind::RateLimited, ..Self::reason(reason) }
@@ -114,13 +121,14 @@ impl Refusal {
 
     /// The HTTP status for a refused connection without an error handler: 403, or 401 for
     /// [`unauthorized`](Self::unauthorized), 429 for [`rate_limited`](Self::rate_limited), 500 for
-    /// [`internal`](Self::internal).
+    /// [`internal`](Self::internal), 503 for [`unavailable`](Self::unavailable).
     pub fn status(&self) -> StatusCode {
         match self.kind {
             Kind::Forbidden => StatusCode::FORBIDDEN,
             Kind::Unauthorized => StatusCode::UNAUTHORIZED,
             Kind::RateLimited => StatusCode::TOO_MANY_REQUESTS,
             Kind::Internal => StatusCode::INTERNAL_SERVER_ERROR,
+            Kind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
 
@@ -233,6 +241,7 @@ mod tests {
             (Refusal::reason("no"), Some(r#"{"reason":"no"}"#), Some("no"), 403),
             (Refusal::forbidden("no"), Some(r#"{"reason":"no"}"#), Some("no"), 403),
             (Refusal::unauthorized("who?"), Some(r#"{"reason":"who?"}"#), Some("who?"), 401),
+            (Refusal::unavailable("later"), Some(r#"{"reason":"later"}"#), Some("later"), 503),
             (Refusal::with(json!({ "code": 5 })), Some(r#"{"code":5}"#), None, 403),
             (Refusal::with(json!([5])).with_retry_after(minute), Some("[5]"), None, 403),
             (Refusal::plain().with_retry_after(minute), Some(r#"{"retry_after_ms":60000}"#), None, 403),
