@@ -70,8 +70,13 @@ impl Params {
 
     /// The parameters of the query and the path. If both have a name, the path's variable wins (row C3).
     pub(crate) fn of(request: &Request) -> Result<Self, ParamsError> {
-        let mut params = Self::parse(request.head.uri.query().unwrap_or_default())?;
-        for (name, value) in &request.path_params {
+        Self::with_path(request.head.uri.query().unwrap_or_default(), &request.path_params)
+    }
+
+    /// As [`of`](Self::of), for a query that comes later than the path.
+    pub(crate) fn with_path(query: &str, path_params: &[(String, String)]) -> Result<Self, ParamsError> {
+        let mut params = Self::parse(query)?;
+        for (name, value) in path_params {
             // In a path, a plus is not a space.
             params.set(name, decode(&value.replace('+', "%2B"))?);
         }

@@ -27,7 +27,8 @@ pub enum Reason {
     /// does not rejoin by itself.
     Kicked,
     /// The client's credentials expired ([`Context::expire_at`](crate::Context::expire_at)). The client gets
-    /// `phx_error` and rejoins with new ones.
+    /// `phx_error` and rejoins with new ones. If its whole socket expired
+    /// ([`Socket::expires_at`](crate::Socket::expires_at)), the connection is closed instead.
     Expired,
     /// A callback panicked, or the client sent an event that the channel does not know.
     Crashed,

@@ -14,6 +14,8 @@ mod cut_text;
 #[cfg(feature = "testing")]
 mod draining;
 mod ending;
+#[cfg(feature = "testing")]
+mod expiry;
 mod full_inbox;
 mod history;
 mod intercept;
@@ -25,6 +27,8 @@ mod kit_connecting;
 mod last_work;
 mod limits;
 mod long_poll;
+#[cfg(feature = "axum")]
+mod middleware;
 mod mistakes;
 mod model;
 #[cfg(feature = "axum")]

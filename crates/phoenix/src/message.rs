@@ -28,8 +28,12 @@ pub mod events {
     /// Never sent to clients. A broadcast to the id of a socket that ends its channel in the topic named by the
     /// payload.
     pub const KICK: &str = "phx_kick";
-    /// From the client: new credentials for a channel, before the old ones expire. An extension of Wingbeat.
+    /// From the client: new credentials for a channel, before the old ones expire; on the topic [`PHOENIX`], for the
+    /// socket. An extension of Wingbeat.
     pub const REAUTH: &str = "reauth";
+    /// From the server, on the topic [`PHOENIX`]: the socket expires soon, so the client should send [`REAUTH`]. An
+    /// extension of Wingbeat.
+    pub const EXPIRING: &str = "phx_expiring";
     /// From the server: the client's position in the history of the topic. An extension of Wingbeat, sent only to
     /// clients that ask for it.
     pub const HISTORY: &str = "phx_history";

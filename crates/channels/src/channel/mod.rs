@@ -16,7 +16,7 @@ mod task;
 mod tracking;
 
 pub(crate) use actor::{Activation, Actor, Done};
-pub(crate) use alarm::{AlarmKind, FiredAlarm};
+pub(crate) use alarm::{Alarm, AlarmKind, FiredAlarm};
 pub(crate) use command::ChannelCommand;
 pub use context::{Context, PushError};
 pub use fallible::TryChannel;

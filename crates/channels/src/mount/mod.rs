@@ -27,7 +27,9 @@ use crate::multiplexer::{AcceptedClient, Multiplexer};
 use crate::params::{Param, Params};
 use crate::refusal::Refusal;
 use crate::serializers::SerializerId;
-use crate::socket::{ConnectInfo, MountOptions, Mounted, Routes, SessionHook, Socket, Transport};
+use crate::socket::{
+    ConnectInfo, KeptRequest, MountOptions, Mounted, Routes, SessionHook, Socket, Transport, expiry_of,
+};
 use crate::telemetry::{Connecting, ObservedLimit, Verdict, note_request};
 use refused::Refused;
 #[cfg(feature = "testing")]
@@ -106,12 +108,10 @@ impl<S: Socket> Mount for SocketMount<S> {
         let info = self.0.connect_info(request, &params, agreed.auth_token);
         let mounted = self.0.clone();
         let mut answer = Box::pin(async move {
-            let (transport, subprotocol) = (Transport::WebSocket, agreed.subprotocol.as_deref());
-            let asked_at = Instant::now();
-            match mounted.connect(transport, &params, serializer, &info).await {
-                Some(Ok((socket, id, counted))) => {
+            let subprotocol = agreed.subprotocol.as_deref();
+            match mounted.connect(Transport::WebSocket, &params, serializer, &info).await {
+                Some(Ok(accepted)) => {
                     let options = mounted.socket_options.clone();
-                    let accepted = AcceptedClient { mounted, socket, id, serializer, transport, counted, asked_at };
                     accept(&info.head, subprotocol, Box::new(Multiplexer::new(accepted)), options)
                 }
                 Some(Err(refusal)) => mounted.refuse(&refusal, &info.head, subprotocol),
@@ -150,11 +150,9 @@ impl<S: Socket> Opener for SocketMount<S> {
         let mut request = request.clone();
         let auth_token = take_header_token(&mut request.head.headers, &mounted.options);
         let info = mounted.connect_info(request, &params, auth_token);
-        let (transport, asked_at) = (Transport::LongPoll, Instant::now());
-        match mounted.connect(transport, &params, serializer, &info).await {
-            Some(Ok((socket, id, counted))) => {
+        match mounted.connect(Transport::LongPoll, &params, serializer, &info).await {
+            Some(Ok(accepted)) => {
                 let options = mounted.polled_options.clone();
-                let accepted = AcceptedClient { mounted, socket, id, serializer, transport, counted, asked_at };
                 let handler = Box::new(Multiplexer::new(accepted));
                 let (send_positions, has_ended) = (Multiplexer::<S>::send_positions, Multiplexer::<S>::has_ended);
                 Ok(Opened { handler, options, hooks: Some(SocketHooks { send_positions, has_ended }) })
@@ -169,18 +167,20 @@ impl<S: Socket> Opener for SocketMount<S> {
 impl<S: Socket> Mounted<S> {
     /// Calls the application's `connect`; `None` if it panicked.
     async fn connect(
-        &self,
+        self: &Arc<Self>,
         transport: Transport,
         params: &Params,
         serializer: SerializerId,
         info: &ConnectInfo<S::State>,
-    ) -> Option<Result<(S, Option<String>, Option<CountedConnection>), Refusal>> {
+    ) -> Option<Result<AcceptedClient<S>, Refusal>> {
+        let asked_at = Instant::now();
         let connecting = Connecting::begin(&self.telemetry, type_name::<S>(), self.options.log);
         let connected = pin!(Some(connecting.within(async {
             let socket = S::connect(params, info).await?;
             let id = socket.id();
+            let expiry = expiry_of(&socket)?.map(|at| Box::new((at, KeptRequest::of(info))));
             let counted = self.count_connection(id.as_deref())?;
-            Ok((socket, id, counted))
+            Ok(AcceptedClient { mounted: self.clone(), socket, id, serializer, transport, counted, expiry, asked_at })
         })));
         let connected: Option<Result<_, Refusal>> = catch(connected).await;
         if let Some(Err(refusal)) = &connected {
@@ -241,8 +241,8 @@ impl<S: Socket> Mounted<S> {
         let find = |hook: &SessionHook| hook.find(headers, params.get("_csrf_token"), self.options.check_csrf);
         let session = self.options.session.as_ref().and_then(find);
         let values = self.options.values.clone();
-        let Request { head, peer_addr, scheme, .. } = request;
-        ConnectInfo { endpoint: self.endpoint.clone(), head, peer_addr, scheme, auth_token, session, values }
+        let (endpoint, Request { head, peer_addr, scheme, path_params, .. }) = (self.endpoint.clone(), request);
+        ConnectInfo { endpoint, head, peer_addr, scheme, path_params, auth_token, session, values }
     }
 
     /// The serializer for a client's `vsn` (rows C7, C8).

@@ -18,6 +18,7 @@ mod admission;
 mod callbacks;
 mod dropped;
 mod ending;
+mod expiry;
 mod joining;
 pub(crate) mod listing;
 mod mailbox;
@@ -29,9 +30,10 @@ mod slots;
 use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use admission::Admission;
+use expiry::Checked;
 use mailbox::Notification;
 use open_socket::{OpenSocket, Queued};
 use wingbeat_phoenix::DecodeError;
@@ -40,10 +42,10 @@ use wingbeat_websocket::CloseCode;
 
 use crate::channel::{ChannelCommand, Info};
 use crate::limits::CountedConnection;
-use crate::pubsub::SocketCommand;
+use crate::pubsub::{SOCKET, SocketCommand};
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, with_scratch};
-use crate::socket::{Control, Mounted, Socket, Transport};
+use crate::socket::{Control, KeptRequest, Mounted, Socket, Transport};
 use crate::telemetry::Telemetry;
 
 /// A client that `Socket::connect` has accepted, before its connection is open.
@@ -54,6 +56,7 @@ pub(crate) struct AcceptedClient<S: Socket> {
     pub(crate) serializer: SerializerId,
     pub(crate) transport: Transport,
     pub(crate) counted: Option<CountedConnection>,
+    pub(crate) expiry: Option<Box<(SystemTime, KeptRequest)>>,
     /// When `connect` was called.
     pub(crate) asked_at: Instant,
 }
@@ -66,8 +69,8 @@ pub(crate) struct Multiplexer<S: Socket> {
 enum Phase<S: Socket> {
     Opening(Option<Box<AcceptedClient<S>>>),
     Open(OpenSocket<S>),
-    /// The client broke a rule, was logged out or has disconnected, and its messages are ignored. `Some` until
-    /// telemetry has counted the disconnect.
+    /// The client broke a rule, was logged out, has expired or has disconnected, and its messages are ignored. `Some`
+    /// until telemetry has counted the disconnect.
     Closed(Option<Arc<Telemetry>>),
 }
 
@@ -108,6 +111,9 @@ impl<S: Socket> Handler for Multiplexer<S> {
 
     fn handle_message(&mut self, message: transport::Message<'_>, cx: &mut transport::Context<'_>) {
         let Phase::Open(open) = &mut self.phase else { return };
+        if open.has_expired() {
+            return self.expire(cx);
+        }
         let handled = with_scratch(|scratch| {
             let message = match message {
                 transport::Message::Text(text) => open.client.serializer().decode_text(text, scratch)?,
@@ -135,10 +141,17 @@ impl<S: Socket> Handler for Multiplexer<S> {
 
     fn handle_info(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
         let Phase::Open(open) = &mut self.phase else { return };
+        // The last alarm ends the socket here. So does a task that is earlier, because messages may wait behind it.
+        if open.has_expired() {
+            return self.expire(cx);
+        }
         let info = match info.downcast::<ChannelCommand>() {
             Ok(command) => {
                 return match *command {
                     ChannelCommand::HandleInfo(instance, info) => open.notify(instance, Notification::Info(info), cx),
+                    ChannelCommand::HandleAlarm(alarm) if alarm.instance == SOCKET => {
+                        open.handle_expiry_alarm(&alarm, cx)
+                    }
                     ChannelCommand::HandleAlarm(alarm) => open.notify(alarm.instance, Notification::Alarm(alarm), cx),
                     ChannelCommand::Finish(finished) => open.handle_finished(finished, cx),
                 };
@@ -154,7 +167,12 @@ impl<S: Socket> Handler for Multiplexer<S> {
                 open.client.logged_out.store(true, Ordering::Relaxed);
                 return self.disconnect(CloseCode::GOING_AWAY, "", cx);
             }
-            Err(_) => return,
+            Err(info) => {
+                if let Ok(checked) = info.downcast::<Checked>() {
+                    open.handle_checked(*checked, cx);
+                }
+                return;
+            }
         };
         open.notify(instance, notification, cx);
     }
@@ -211,13 +229,26 @@ impl<S: Socket> Multiplexer<S> {
         self.disconnect(code, "", cx);
     }
 
-    /// Closes the connection, ends its channels at once, and ignores further messages. The client may be far from
-    /// reading the Close.
-    fn disconnect(&mut self, code: CloseCode, reason: &str, cx: &mut transport::Context<'_>) {
+    /// Ends a socket whose credentials have expired. Every Phoenix client reconnects after this close code.
+    #[cold]
+    fn expire(&mut self, cx: &mut transport::Context<'_>) {
         let Phase::Open(open) = &mut self.phase else { return };
+        open.client.logged_out.store(true, Ordering::Relaxed);
+        cx.close(CloseCode::GOING_AWAY, Reason::Expired.error());
+        self.end(&Reason::Expired, cx);
+    }
+
+    fn disconnect(&mut self, code: CloseCode, reason: &str, cx: &mut transport::Context<'_>) {
         cx.close(code, reason);
+        self.end(&Reason::Closed, cx);
+    }
+
+    /// Ends the channels of a closing connection at once, and ignores further messages. The client may be far from
+    /// reading the Close.
+    fn end(&mut self, reason: &Reason, cx: &mut transport::Context<'_>) {
+        let Phase::Open(open) = &mut self.phase else { return };
         open.count_dropped(cx);
-        open.end(&Reason::Closed, Queued::Drop, cx);
+        open.end(reason, Queued::Drop, cx);
         self.phase = Phase::Closed(Some(open.client.telemetry().clone()));
     }
 }

@@ -10,6 +10,7 @@ use wingbeat_transport::{self as transport, Cause, Closed, MessageKind};
 use wingbeat_websocket::CloseCode;
 
 use super::AcceptedClient;
+use super::expiry::Expiry;
 use super::joining::is_too_long;
 use super::mailbox::{Mailbox, MailboxItem};
 use super::slots::{Activity, Slots, Stage};
@@ -43,6 +44,7 @@ pub(super) struct RareState {
     pub(super) buckets: Buckets,
     /// Counts this connection towards the limit for its id, if there is one.
     pub(super) _counted: Option<CountedConnection>,
+    pub(super) expiry: Option<Box<Expiry>>,
 }
 
 /// There may be millions of idle clients, so the size matters.
@@ -59,16 +61,18 @@ pub(super) enum Queued {
 
 impl<S: Socket> OpenSocket<S> {
     pub(super) fn new(accepted: AcceptedClient<S>, cx: &mut transport::Context<'_>) -> Self {
-        let AcceptedClient { mounted, socket, id, serializer, transport, counted, .. } = accepted;
+        let AcceptedClient { mounted, socket, id, serializer, transport, counted, expiry, .. } = accepted;
         let connection = cx.handle();
         let member_index = id.as_deref().map(|id| {
             let id_of_socket = MemberId { connection: connection.id(), instance: SOCKET };
             let member = Member { id: id_of_socket, serializer, lane: Lane::FAST };
             cx.turn().local::<Registry>().subscribe(&Topic::from(id), member)
         });
+        let expiry = expiry.map(|expiry| Box::new(Expiry::new(expiry.0, expiry.1, &connection)));
         let (id, logged_out) = (id.map(Into::into), false.into());
         let client = Client { socket, id, serializer, transport, logged_out, connection, mounted };
-        let rare = counted.map(|counted| Box::new(RareState { _counted: Some(counted), ..RareState::default() }));
+        let rare = (counted.is_some() || expiry.is_some())
+            .then(|| Box::new(RareState { _counted: counted, expiry, ..RareState::default() }));
         let (client, slots, joins) = (Arc::new(client), Slots::default(), Bucket::default());
         Self { client, slots, instances: SOCKET, member_index, joins, rare }
     }
@@ -80,8 +84,14 @@ impl<S: Socket> OpenSocket<S> {
     /// Handles a message according to the table in protocol.md, "Routing".
     pub(super) fn handle(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) {
         let (topic, event) = (message.topic.as_str(), message.event.as_str());
-        if topic == Some(events::PHOENIX) && event == Some(events::HEARTBEAT) {
-            return self.reply(&Ref::NULL, message, "ok", self.position(cx).as_ref(), cx);
+        if topic == Some(events::PHOENIX) {
+            match event {
+                Some(events::HEARTBEAT) => {
+                    return self.reply(&Ref::NULL, message, "ok", self.position(cx).as_ref(), cx);
+                }
+                Some(events::REAUTH) if self.expiry().is_some() => return self.reauth(message, cx),
+                _ => {}
+            }
         }
         let Some(index) = topic.and_then(|topic| self.slots.find_by(topic, S::unscope)) else {
             return match event {

@@ -21,7 +21,7 @@ pub(crate) struct Client<S: Socket> {
     pub(crate) id: Option<Box<str>>,
     pub(crate) serializer: SerializerId,
     pub(crate) transport: Transport,
-    /// The application has disconnected the client by its id.
+    /// The application has disconnected the client by its id, or the socket has expired.
     pub(crate) logged_out: AtomicBool,
     pub(crate) connection: ConnectionHandle,
     pub(crate) mounted: Arc<Mounted<S>>,

@@ -6,22 +6,26 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use http::header::{HOST, USER_AGENT};
+use http::header::{AUTHORIZATION, HOST, USER_AGENT};
 use http::request::Parts;
 use http::uri::{Authority, Scheme};
+use wingbeat_transport::PathParams;
 
 use super::session::Session;
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::token::Tokens;
 
-/// Information about a client that wants to connect. Header fields that a page of another site could abuse, such as
-/// cookies and authorization, are left out on purpose (row C29). To find the logged-in user, use
-/// [`MountOptions::with_session`](crate::MountOptions::with_session).
+/// Information about a client that wants to connect. Cookies are left out on purpose, because a page of another site
+/// could abuse them. To find the logged-in user, use [`MountOptions::with_session`](crate::MountOptions::with_session).
+///
+/// When a socket is [renewed](crate::Socket::expires_at), only the params and the auth token are new. Header fields,
+/// the session, extensions and the query of the URI are absent then, so that old credentials renew nothing.
 pub struct ConnectInfo<A> {
     pub(crate) endpoint: Arc<EndpointState<A>>,
     pub(crate) head: Parts,
     pub(crate) peer_addr: Option<SocketAddr>,
     pub(crate) scheme: Scheme,
+    pub(crate) path_params: PathParams,
     pub(crate) auth_token: Option<String>,
     pub(crate) session: Option<Session>,
     pub(crate) values: Values,
@@ -63,6 +67,25 @@ impl<A> ConnectInfo<A> {
     /// The header field `user-agent`.
     pub fn user_agent(&self) -> Option<&str> {
         self.head.headers.get(USER_AGENT)?.to_str().ok()
+    }
+
+    /// The header field `authorization`, such as `Bearer abc`. It is not verified yet.
+    ///
+    /// A page cannot set it for a WebSocket, but a browser adds `Basic` credentials by itself, also for a page of
+    /// another site. Only [`MountOptions::check_origin`](crate::MountOptions) keeps such pages out, so do not accept
+    /// these credentials on a mount that allows any origin.
+    pub fn authorization(&self) -> Option<&str> {
+        self.head.headers.get(AUTHORIZATION)?.to_str().ok()
+    }
+
+    /// The extensions of the request, in which axum or tower middleware can pass the user. Middleware runs only if your
+    /// server listens, see [`Endpoint::into_service`](crate::Endpoint::into_service). With long polling, this is the
+    /// request that opens the session.
+    ///
+    /// If the middleware finds the user by a cookie, only [`MountOptions::check_origin`](crate::MountOptions) keeps
+    /// pages of other sites out.
+    pub fn extensions(&self) -> &http::Extensions {
+        &self.head.extensions
     }
 
     /// The header fields that begin with `x-`, with names in lower case. Values that are not text are left out.

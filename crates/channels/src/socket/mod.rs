@@ -4,13 +4,17 @@ pub(crate) mod client;
 mod connect_info;
 mod drainer;
 mod options;
+mod renewal;
 mod routes;
 mod session;
+
+use std::time::SystemTime;
 
 pub(crate) use client::{Client, Mounted};
 pub use connect_info::ConnectInfo;
 pub use drainer::{DrainOptions, Drainer};
 pub use options::{ErrorHandler, MountOptions};
+pub(crate) use renewal::{KeptRequest, Renewal, expiry_of};
 pub(crate) use routes::{Entry, JoinRaw};
 pub use routes::{RouteOptions, Routes};
 pub(crate) use session::SessionHook;
@@ -33,13 +37,40 @@ pub trait Socket: Sized + Send + Sync + 'static {
     fn channels(routes: &mut Routes<Self>);
 
     /// Identifies a client that connects, or refuses it. This runs for every GET on the mount, even if the request
-    /// cannot be upgraded (row C15). If it panics, the server answers 500.
+    /// cannot be upgraded (row C15). If it panics, the server answers 500. It also checks the fresh credentials of a
+    /// socket that [expires](Self::expires_at).
     fn connect(params: &Params, cx: &ConnectInfo<Self::State>) -> impl Future<Output = Result<Self, Refusal>> + Send;
 
     /// The id of the user, such as `users:7`. All connections with the same id can be closed at once
     /// ([`EndpointHandle::disconnect`](crate::EndpointHandle::disconnect)). Default: `None`.
     fn id(&self) -> Option<String> {
         None
+    }
+
+    /// When the client's credentials expire. Default: `None`, never. The server asks once after `connect`, and refuses
+    /// the client if the time has passed.
+    ///
+    /// At that time, the server closes the connection with 1001, and the channels end with
+    /// [`Reason::Expired`](crate::Reason::Expired). Phoenix clients then reconnect with new params.
+    ///
+    /// Wingbeat's clients renew the socket before, if it has an [`id`](Self::id): they send new params and a new auth
+    /// token, and [`connect`](Self::connect) runs with them for up to 10 s. If it returns a socket with the same id, and
+    /// [`reauth`](Self::reauth) agrees, the expiry of that socket replaces this one. Otherwise the old expiry holds.
+    fn expires_at(&self) -> Option<SystemTime> {
+        None
+    }
+
+    /// Decides whether this socket may stay until `renewed` [expires](Self::expires_at). `connect` has made `renewed`
+    /// from the client's fresh credentials, and it has the same [`id`](Self::id). Default: yes.
+    ///
+    /// **Channels keep seeing `self`**, with the roles of its first token. If roles can change, or several users share
+    /// an id, compare them here and refuse: the socket then ends at its old expiry, and the client reconnects.
+    ///
+    /// # Errors
+    /// The client gets the refusal as the reply `error`.
+    fn reauth(&self, renewed: Self) -> Result<(), Refusal> {
+        let _ = renewed;
+        Ok(())
     }
 
     /// Converts the name of a topic, as clients use it, to the topic that channels, PubSub and presence use. This way,

@@ -9,10 +9,10 @@ use std::rc::Rc;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
 use serde::Serialize;
-use serde_json::Value;
 use wingbeat_transport::MemoryLimits;
 
 use super::endpoint::TestEndpoint;
+use super::query::{self, push_params};
 use super::socket::TestSocket;
 use crate::mount::offer_token;
 use crate::refusal::Refusal;
@@ -44,7 +44,7 @@ impl Connecting {
         Self {
             endpoint,
             path: path.to_owned(),
-            query: "vsn=2.0.0".to_owned(),
+            query: query::VSN.to_owned(),
             request,
             peer_addr,
             has_heartbeats: false,
@@ -58,13 +58,7 @@ impl Connecting {
     /// If `params` does not serialize to a map.
     #[track_caller]
     pub fn params(mut self, params: impl Serialize) -> Self {
-        match serde_json::to_value(params) {
-            Ok(Value::Object(params)) => {
-                params.iter().for_each(|(name, value)| push_pairs(name, value, &mut self.query));
-            }
-            Ok(other) => panic!("params are a map, such as json!({{ \"token\": \"..\" }}), got {other}"),
-            Err(error) => panic!("params cannot be serialized: {error}"),
-        }
+        push_params(params, &mut self.query);
         self
     }
 
@@ -136,37 +130,6 @@ impl IntoFuture for Connecting {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(self.connect())
-    }
-}
-
-/// Appends `name=value`. A nested value becomes several pairs.
-fn push_pairs(name: &str, value: &Value, query: &mut String) {
-    let mut push = |text: &str| {
-        query.push('&');
-        push_encoded(name, query);
-        query.push('=');
-        push_encoded(text, query);
-    };
-    match value {
-        Value::Null => push(""),
-        Value::Bool(value) => push(&value.to_string()),
-        Value::Number(value) => push(&value.to_string()),
-        Value::String(text) => push(text),
-        Value::Array(items) => items.iter().for_each(|item| push_pairs(&format!("{name}[]"), item, query)),
-        Value::Object(members) => {
-            members.iter().for_each(|(key, value)| push_pairs(&format!("{name}[{key}]"), value, query));
-        }
-    }
-}
-
-fn push_encoded(text: &str, query: &mut String) {
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' | b'[' | b']' => {
-                query.push(char::from(byte));
-            }
-            _ => query.push_str(&format!("%{byte:02X}")),
-        }
     }
 }
 

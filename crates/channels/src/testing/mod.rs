@@ -53,6 +53,7 @@ mod frame;
 mod heartbeats;
 mod macros;
 mod presence;
+mod query;
 mod recorder;
 mod socket;
 

@@ -7,6 +7,8 @@ use std::rc::Rc;
 use std::task::{self, Poll};
 use std::time::Duration;
 
+use serde::Serialize;
+use serde_json::json;
 use tokio::time::timeout;
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::{CloseCode, ConnectionId, MemoryClient};
@@ -14,7 +16,7 @@ use wingbeat_transport::{CloseCode, ConnectionId, MemoryClient};
 use super::channel::{MessageRef, TestChannel};
 use super::endpoint::{Kit, TestEndpoint};
 use super::frame::{self, Frame};
-use super::heartbeats;
+use super::{heartbeats, query};
 use crate::payload::payload_or_panic;
 
 /// How long [`TestSocket::close`] waits for the channels to end.
@@ -108,6 +110,26 @@ impl TestSocket {
         let message_ref = self.0.send(None, &topic, events::HEARTBEAT, Payload::empty());
         let answered = self.0.take(|frame| frame.answers(&topic, &message_ref)).await;
         assert!(answered.is_some(), "a heartbeat was not answered: {}", self.0.describe_end());
+    }
+
+    /// Renews a socket that [expires](crate::Socket::expires_at) with new params and a new auth token, and waits for the
+    /// reply. The client never does this by itself. A paused clock does not move the system's time, so the lifetime of
+    /// any token counts from this call.
+    ///
+    /// # Errors
+    /// The payload of the refusal; [`Payload::empty`] if it has none.
+    ///
+    /// # Panics
+    /// If the connection ends before the reply, or `params` does not serialize to a map.
+    pub async fn reauth(&self, params: impl Serialize, auth_token: Option<&str>) -> Result<(), Payload> {
+        let (topic, mut query) = (Topic::from(events::PHOENIX), query::VSN.to_owned());
+        query::push_params(params, &mut query);
+        let credentials = json!({ "auth_query": query, "auth_token": auth_token });
+        let message_ref = self.0.send(None, &topic, events::REAUTH, credentials);
+        let Some(reply) = self.0.take(|frame| frame.answers(&topic, &message_ref)).await else {
+            panic!("reauth was not answered: {}", self.0.describe_end())
+        };
+        if reply.event == "ok" { Ok(()) } else { Err(reply.payload) }
     }
 
     /// Sends text unchanged, even if it is not a valid message.

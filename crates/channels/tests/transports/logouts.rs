@@ -24,7 +24,7 @@ enum State {
 }
 
 /// Waits for the diff in which ada leaves.
-fn see_ada_leave(bob: &mut Peer) {
+pub(crate) fn see_ada_leave(bob: &mut Peer) {
     while bob.recv_json().expect("bob stays")[4]["leaves"]["ada"].is_null() {}
 }
 

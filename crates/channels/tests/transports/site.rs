@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::json;
 use tokio::sync::Semaphore;
@@ -112,7 +112,8 @@ impl App {
     }
 }
 
-struct User(String);
+/// A name, and an expiry.
+struct User(String, Option<SystemTime>);
 
 impl Socket for User {
     type State = App;
@@ -134,14 +135,21 @@ impl Socket for User {
             "undecided" => std::future::pending().await,
             "slow" => {
                 cx.state().wait().await;
-                Ok(Self("slow".into()))
+                Ok(Self("slow".into(), None))
             }
-            name => Ok(Self(name.into())),
+            name => {
+                let lifetime = params.get("lifetime_ms").map(|ms| Duration::from_millis(ms.parse().expect("a number")));
+                Ok(Self(name.into(), lifetime.map(|lifetime| SystemTime::now() + lifetime)))
+            }
         }
     }
 
     fn id(&self) -> Option<String> {
         Some(self.0.clone())
+    }
+
+    fn expires_at(&self) -> Option<SystemTime> {
+        self.1
     }
 }
 
@@ -194,6 +202,7 @@ impl Channel for Room {
                 cx.broadcast("secret", json!({}));
             }
             "expire" => {}
+            "block" => std::thread::sleep(Duration::from_millis(600)),
             "stop" => return Outcome::stop(Reason::Normal),
             _ => return Outcome::stop(Reason::Crashed),
         }

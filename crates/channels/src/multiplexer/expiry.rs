@@ -1,0 +1,165 @@
+//! The expiry of a whole socket, and its renewal (protocol.md, "Expiry and renewal"). The server tells the client when
+//! to renew. So the client needs no clock, and no timer, which a browser would delay in a hidden page.
+
+use std::any::type_name;
+use std::time::{Duration, SystemTime};
+
+use serde_json::json;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep};
+use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, RefBuf, Topic, events};
+use wingbeat_transport::{self as transport, ConnectionHandle, SendError};
+
+use super::open_socket::OpenSocket;
+use crate::channel::{Alarm, AlarmKind, FiredAlarm};
+use crate::limits::{Bucket, Rate};
+use crate::pubsub::SOCKET;
+use crate::refusal::{Refusal, to_millis};
+use crate::socket::{KeptRequest, Renewal, Socket};
+use crate::telemetry::{enabled, log_at};
+
+/// How long before its expiry a socket is first asked to renew, if it lives at least twice as long.
+const LEAD: Duration = Duration::from_secs(150);
+
+/// The shortest time between two such notices.
+const MIN_PAUSE: Duration = Duration::from_millis(500);
+
+/// A later expiry counts as this one, which every `Instant` can hold.
+const MAX_LIFETIME: Duration = Duration::from_secs(30 * 365 * 86_400);
+
+/// How often one socket may run `connect` again.
+const RENEWALS: Rate = Rate::per_second(1).with_burst(10);
+
+/// How long to wait before trying again if the worker's inbox is full.
+const RETRY: Duration = Duration::from_millis(100);
+
+/// The state of a socket that expires.
+pub(super) struct Expiry {
+    deadline: Instant,
+    /// Goes off for the next notice, and at last at the deadline.
+    alarm: Alarm,
+    request: KeptRequest,
+    /// The time of `renewals` counts from here.
+    opened_at: Instant,
+    renewals: Bucket,
+    /// The task that checks credentials.
+    check: Option<AbortHandle>,
+}
+
+/// The result of a check, on its way to the multiplexer.
+#[derive(Clone)]
+pub(super) struct Checked {
+    message_ref: RefBuf,
+    expires_at: Result<Option<SystemTime>, Refusal>,
+}
+
+impl Expiry {
+    pub(super) fn new(expires_at: SystemTime, request: KeptRequest, connection: &ConnectionHandle) -> Self {
+        let (deadline, opened_at) = (deadline_of(Some(expires_at)), Instant::now());
+        let alarm = next_alarm(deadline, connection);
+        Self { deadline, alarm, request, opened_at, renewals: Bucket::default(), check: None }
+    }
+
+    fn renew(&mut self, expires_at: Option<SystemTime>, connection: &ConnectionHandle) {
+        self.deadline = deadline_of(expires_at);
+        self.alarm = next_alarm(self.deadline, connection);
+    }
+
+    /// Counts a renewal, if it may begin now.
+    fn admit(&mut self) -> Result<(), Refusal> {
+        if self.check.is_some() {
+            return Err(Refusal::reason("busy"));
+        }
+        let now = u64::try_from(self.opened_at.elapsed().as_nanos()).unwrap_or(u64::MAX);
+        self.renewals.take(RENEWALS, now).map_err(Refusal::rate_limited)
+    }
+
+    fn remaining(&self) -> Option<Payload> {
+        let remaining = self.deadline.saturating_duration_since(Instant::now());
+        Payload::json(&json!({ "expires_in_ms": to_millis(remaining) })).ok()
+    }
+}
+
+impl Drop for Expiry {
+    fn drop(&mut self) {
+        self.check.iter().for_each(AbortHandle::abort);
+    }
+}
+
+impl<S: Socket> OpenSocket<S> {
+    /// Whether the credentials have expired, even if the alarm for this has not arrived yet.
+    #[inline]
+    pub(super) fn has_expired(&self) -> bool {
+        self.expiry().is_some_and(|expiry| expiry.deadline <= Instant::now())
+    }
+
+    #[inline]
+    pub(super) fn expiry(&self) -> Option<&Expiry> {
+        self.rare.as_ref()?.expiry.as_deref()
+    }
+
+    /// Asks the client to renew, and sets the next alarm.
+    pub(super) fn handle_expiry_alarm(&mut self, alarm: &FiredAlarm, cx: &mut transport::Context<'_>) {
+        let expiry = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut());
+        let Some(expiry) = expiry.filter(|_| alarm.is_current()) else { return };
+        expiry.alarm = next_alarm(expiry.deadline, &self.client.connection);
+        // A socket without an id cannot be renewed.
+        if let Some(payload) = &expiry.remaining().filter(|_| self.client.id.is_some()) {
+            let topic = &Topic::from(events::PHOENIX);
+            self.send(&Outgoing::Push { join_ref: Ref::NULL, topic, event: events::EXPIRING, payload }, cx);
+        }
+    }
+
+    /// Begins to check the credentials in a `reauth`. Other messages do not wait for the check.
+    #[cold]
+    pub(super) fn reauth(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) {
+        let Some(expiry) = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut()) else { return };
+        let admitted = expiry.admit();
+        let renewal =
+            match admitted.and_then(|()| Renewal::read(message.payload, &expiry.request, &self.client.mounted)) {
+                Ok(renewal) => renewal,
+                Err(refusal) => return self.reply(&Ref::NULL, message, "error", refusal.payload(), cx),
+            };
+        let (client, message_ref) = (self.client.clone(), message.message_ref.to_buf());
+        let task = tokio::spawn(async move {
+            let checked = Checked { message_ref, expires_at: renewal.check(&client).await };
+            while let Err(SendError::Busy) = client.connection.info(checked.clone()) {
+                sleep(RETRY).await;
+            }
+        });
+        expiry.check = Some(task.abort_handle());
+    }
+
+    /// Answers a `reauth`. After a refusal, the old expiry holds.
+    pub(super) fn handle_checked(&mut self, checked: Checked, cx: &mut transport::Context<'_>) {
+        let Some(expiry) = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut()) else { return };
+        expiry.check = None;
+        let (status, payload) = match checked.expires_at {
+            Ok(expires_at) => {
+                expiry.renew(expires_at, &self.client.connection);
+                ("ok", expiry.remaining())
+            }
+            Err(refusal) => {
+                if let Some(level) = enabled(self.client.mounted.options.log) {
+                    log_at!(level, socket = type_name::<S>(), reason = %refusal, "refused to renew a socket");
+                }
+                ("error", refusal.payload().cloned())
+            }
+        };
+        let (message_ref, topic) = (checked.message_ref.as_ref(), &Name::from(events::PHOENIX));
+        self.send(&Outgoing::Reply { join_ref: Ref::NULL, message_ref, topic, status, payload: payload.as_ref() }, cx);
+    }
+}
+
+fn deadline_of(expires_at: Option<SystemTime>) -> Instant {
+    let lifetime = expires_at.map_or(MAX_LIFETIME, |at| at.duration_since(SystemTime::now()).unwrap_or_default());
+    Instant::now() + lifetime.min(MAX_LIFETIME)
+}
+
+/// Notices come each time the remaining time has halved, because the SDKs of identity providers return their cached
+/// token until shortly before it expires.
+fn next_alarm(deadline: Instant, connection: &ConnectionHandle) -> Alarm {
+    let remaining = deadline.saturating_duration_since(Instant::now());
+    let pause = remaining.saturating_sub(LEAD).max(remaining / 2).max(MIN_PAUSE).min(remaining);
+    Alarm::set(connection.clone(), SOCKET, AlarmKind::Expiry, pause)
+}

@@ -1,0 +1,109 @@
+//! Checks the fresh credentials of an open socket, with the application's `connect`. Header fields, the session and
+//! extensions are not kept for this: they are as old as the connection, and would renew it for ever.
+
+use std::any::type_name;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::time::{Duration, SystemTime};
+
+use http::Uri;
+use http::uri::Scheme;
+use serde::Deserialize;
+use wingbeat_phoenix::PayloadRef;
+use wingbeat_transport::{PathParams, timeout};
+
+use super::{Client, ConnectInfo, Mounted, Socket};
+use crate::callback::catch;
+use crate::params::Params;
+use crate::refusal::Refusal;
+use crate::token::TokenError;
+
+/// The largest payload of a `reauth`, in bytes.
+const MAX_PAYLOAD_BYTES: usize = 64 << 10;
+
+/// How long the check may take, as `connect` may by default.
+const TIME_LIMIT: Duration = Duration::from_secs(10);
+
+/// The parts of a socket's request that `connect` gets again at each renewal.
+pub(crate) struct KeptRequest {
+    /// Without the query. It is a copy, because a `Uri` would keep the buffer of the whole request.
+    uri: Box<str>,
+    peer_addr: Option<SocketAddr>,
+    path_params: PathParams,
+}
+
+/// The payload of a `reauth` (protocol.md, "Expiry and renewal"). Logs and the inspector mask values with these names.
+#[derive(Deserialize)]
+struct Credentials {
+    #[serde(default)]
+    auth_query: String,
+    auth_token: Option<String>,
+}
+
+/// The arguments of `connect` for one renewal.
+pub(crate) struct Renewal<S: Socket> {
+    params: Params,
+    info: ConnectInfo<S::State>,
+}
+
+impl KeptRequest {
+    pub(crate) fn of<A>(info: &ConnectInfo<A>) -> Self {
+        let uri = info.uri().to_string();
+        let uri = uri.split('?').next().unwrap_or_default().into();
+        Self { uri, peer_addr: info.peer_addr, path_params: info.path_params.clone() }
+    }
+}
+
+impl<S: Socket> Renewal<S> {
+    /// Reads the payload of a `reauth`. The refusal does not quote it.
+    pub(crate) fn read(payload: PayloadRef<'_>, kept: &KeptRequest, mounted: &Mounted<S>) -> Result<Self, Refusal> {
+        if payload.len() > MAX_PAYLOAD_BYTES {
+            let bytes = payload.len();
+            return Err(Refusal::reason(format_args!("expected at most {MAX_PAYLOAD_BYTES} bytes, got {bytes}")));
+        }
+        let Ok(Credentials { auth_query, auth_token }) = payload.to_payload().parse() else {
+            return Err(Refusal::reason("expected an object with the strings auth_query and auth_token"));
+        };
+        let params = Params::with_path(&auth_query, &kept.path_params).map_err(Refusal::reason)?;
+        let (mut head, ()) = http::Request::new(()).into_parts();
+        head.uri = Uri::try_from(&*kept.uri).unwrap_or_default();
+        let info = ConnectInfo {
+            endpoint: mounted.endpoint.clone(),
+            scheme: head.uri.scheme().cloned().unwrap_or(Scheme::HTTP),
+            head,
+            peer_addr: kept.peer_addr,
+            path_params: PathParams::new(),
+            auth_token: auth_token.filter(|_| mounted.options.auth_token),
+            session: None,
+            values: mounted.options.values.clone(),
+        };
+        Ok(Self { params, info })
+    }
+
+    /// Returns the new expiry of `client`.
+    pub(crate) async fn check(self, client: &Client<S>) -> Result<Option<SystemTime>, Refusal> {
+        let checked = pin!(Some(async {
+            let renewed = S::connect(&self.params, &self.info).await?;
+            if client.id.is_none() || renewed.id().as_deref() != client.id.as_deref() {
+                return Err(Refusal::reason("reauth needs credentials with the id of this socket"));
+            }
+            let expires_at = expiry_of(&renewed)?;
+            client.socket.reauth(renewed)?;
+            Ok(expires_at)
+        }));
+        match timeout(TIME_LIMIT, catch(checked)).await {
+            Ok(Some(checked)) => checked.inspect_err(|refusal| refusal.log("reauth", type_name::<S>(), None)),
+            Ok(None) => Err(Refusal::reason("reauth crashed")),
+            Err(_) => Err(Refusal::reason("reauth timeout")),
+        }
+    }
+}
+
+/// The expiry of a socket that `connect` has returned. If it has passed, the client is refused: a client whose
+/// connection opens and closes would try again sooner.
+pub(crate) fn expiry_of<S: Socket>(socket: &S) -> Result<Option<SystemTime>, Refusal> {
+    match socket.expires_at() {
+        Some(at) if at <= SystemTime::now() => Err(TokenError::Expired.into()),
+        expires_at => Ok(expires_at),
+    }
+}

@@ -1,0 +1,219 @@
+//! Tests the expiry of a whole socket and its renewal, with a paused clock. `transports/expiries.rs` has long polling.
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, timeout};
+use wingbeat_channels::testing::{TestEndpoint, TestSocket};
+use wingbeat_channels::{Config, ConnectInfo, Endpoint, MountOptions, Params, Refusal, Routes, Socket};
+
+const HOUR: u64 = 3600;
+
+struct User {
+    name: Option<String>,
+    role: Option<String>,
+    expires_at: Option<SystemTime>,
+}
+
+impl Socket for User {
+    type State = ();
+
+    fn channels(_: &mut Routes<Self>) {}
+
+    async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
+        match params.get("do") {
+            Some("refuse") => return Err(Refusal::reason("banned")),
+            Some("panic") => panic!("asked for"),
+            Some("tell") => {
+                return Err(Refusal::with(json!({
+                    "params": params, "token": cx.auth_token(), "uri": cx.uri().to_string(), "peer": cx.peer_addr(),
+                    "authorization": cx.authorization(), "x": cx.x_headers().count(), "value": cx.value::<u8>(),
+                    "session": cx.session::<u8>(),
+                })));
+            }
+            _ => {}
+        }
+        let seconds = |name| params.get(name).map(|seconds| Duration::from_secs(seconds.parse().expect("a number")));
+        if let Some(wait) = seconds("wait") {
+            sleep(wait).await;
+        }
+        let expires_at = seconds("for").map(|lifetime| SystemTime::now() + lifetime);
+        let text = |name| params.get(name).map(str::to_owned);
+        Ok(Self { name: text("name"), role: text("role"), expires_at })
+    }
+
+    fn id(&self) -> Option<String> {
+        self.name.clone()
+    }
+
+    fn expires_at(&self) -> Option<SystemTime> {
+        self.expires_at
+    }
+
+    fn reauth(&self, renewed: Self) -> Result<(), Refusal> {
+        if renewed.role == self.role { Ok(()) } else { Err(Refusal::reason("another role")) }
+    }
+}
+
+fn start(options: MountOptions) -> TestEndpoint {
+    TestEndpoint::start(Endpoint::new(Config::new()).socket_with::<User>("/:team", options.with_timeout(None)))
+}
+
+async fn connect(params: Value) -> TestSocket {
+    start(MountOptions::new()).connecting::<User>().at("/red/websocket").params(params).await.expect("let in")
+}
+
+fn ada(seconds: u64) -> Value {
+    json!({ "name": "ada", "for": seconds })
+}
+
+/// The seconds until the server closes the connection.
+async fn lifetime(socket: &TestSocket) -> u64 {
+    let begun = Instant::now();
+    assert_eq!(socket.closed().await.value(), 1001);
+    begun.elapsed().as_secs_f64().round() as u64
+}
+
+async fn refusal(socket: &TestSocket, params: Value) -> Value {
+    socket.reauth(params, None).await.expect_err("refused").parse().expect("JSON")
+}
+
+/// The next message as it is on the wire; `None` after the Close.
+async fn next(socket: &TestSocket) -> Option<Value> {
+    loop {
+        if let Some(message) = socket.__memory_client().try_recv() {
+            return serde_json::from_slice(message.as_message().as_bytes()).ok();
+        }
+        if socket.close_code().is_some() {
+            return None;
+        }
+        socket.endpoint().run(sleep(Duration::from_millis(100))).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_socket_ends_at_its_expiry_unless_it_is_renewed() {
+    let socket = connect(ada(HOUR)).await;
+    assert_eq!(lifetime(&socket).await, HOUR);
+    assert_eq!(socket.__memory_client().closed().expect("a Close").reason(), "token_expired");
+    for renewed in [2 * HOUR, 60] {
+        let socket = connect(ada(HOUR)).await;
+        assert!(timeout(Duration::from_secs(HOUR - 1), socket.closed()).await.is_err());
+        socket.reauth(ada(renewed), None).await.expect("renewed");
+        assert_eq!(lifetime(&socket).await, renewed);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_client_is_asked_each_time_the_rest_has_halved() {
+    for (params, expected) in [
+        (ada(600), &[150, 75, 38, 19, 9, 5, 2, 1, 1, 0][..]),
+        (ada(8), &[4, 2, 1, 0]),
+        // It could not renew without an id.
+        (json!({ "for": 8 }), &[]),
+    ] {
+        let (socket, mut seconds) = (connect(params).await, Vec::new());
+        while let Some(mut notice) = next(&socket).await {
+            let ms = notice[4]["expires_in_ms"].take().as_u64().expect("a number");
+            assert_eq!(notice, json!([null, null, "phoenix", "phx_expiring", { "expires_in_ms": null }]));
+            // The real clock takes a little of the lifetime, so the last of these may be absent.
+            seconds.extend((ms > 50).then_some((ms + 499) / 1000));
+        }
+        assert_eq!(seconds.len(), expected.len(), "{seconds:?}");
+        assert!(seconds.iter().zip(expected).all(|(got, expected)| got.abs_diff(*expected) <= 1), "{seconds:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_refusal_the_old_expiry_holds() {
+    let other_id = "reauth needs credentials with the id of this socket";
+    for (first, then, reason) in [
+        (ada(60), json!({ "name": "bob", "for": HOUR }), other_id),
+        (ada(60), json!({ "for": HOUR }), other_id),
+        (json!({ "for": 60 }), json!({ "for": HOUR }), other_id),
+        (ada(60), json!({ "name": "ada", "for": HOUR, "role": "guest" }), "another role"),
+        (ada(60), ada(0), "token has expired"),
+        (ada(60), json!({ "do": "refuse" }), "banned"),
+        (ada(60), json!({ "do": "panic" }), "reauth crashed"),
+        (ada(60), json!({ "a": "x".repeat(65_536) }), "expected at most 65536 bytes, got 65583"),
+    ] {
+        let socket = connect(first).await;
+        assert_eq!(refusal(&socket, then).await["reason"], reason);
+        assert_eq!(lifetime(&socket).await, 60, "{reason}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_malformed_renewal_is_refused_and_not_quoted() {
+    let (socket, expected) =
+        (connect(ada(HOUR)).await, "expected an object with the strings auth_query and auth_token");
+    for (payload, reason) in [
+        (json!("secret"), expected),
+        (json!({ "auth_query": { "token": "secret" } }), expected),
+        (json!({ "auth_query": "token=secret%" }), "the query has a broken percent escape"),
+    ] {
+        socket.send_text(&json!([null, "7", "phoenix", "reauth", payload]).to_string());
+        let reply = json!({ "status": "error", "response": { "reason": reason } });
+        assert_eq!(next(&socket).await, Some(json!([null, "7", "phoenix", "phx_reply", reply])));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_may_wait_but_not_beyond_its_limit_or_the_expiry() {
+    let socket = connect(ada(60)).await;
+    socket.reauth(json!({ "name": "ada", "for": 15, "wait": 9 }), None).await.expect("renewed");
+    assert_eq!(refusal(&socket, json!({ "name": "ada", "for": HOUR, "wait": 11 })).await["reason"], "reauth timeout");
+    socket.send_text(r#"[null,"a","phoenix","reauth",{"auth_query":"name=ada&for=3600&wait=9"}]"#);
+    socket.heartbeat().await;
+    assert_eq!(refusal(&socket, ada(HOUR)).await["reason"], "busy");
+    assert_eq!(lifetime(&socket).await, 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn renewals_have_a_rate_limit() {
+    let socket = connect(ada(HOUR)).await;
+    for _ in 0..10 {
+        socket.reauth(ada(HOUR), None).await.expect("within the burst");
+    }
+    assert_eq!(refusal(&socket, ada(HOUR)).await, json!({ "reason": "rate_limited", "retry_after_ms": 1000 }));
+    sleep(Duration::from_secs(1)).await;
+    socket.reauth(ada(HOUR), None).await.expect("one a second");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_renewal_keeps_the_path_but_no_old_credentials() {
+    for takes_tokens in [true, false] {
+        let options = MountOptions::new().with_auth_token(takes_tokens).with_value(7_u8).with_session(|_| Some(1_u8));
+        let connecting = start(options).connecting::<User>().at("/red/websocket").params(ada(HOUR));
+        let connecting = connecting.params(json!({ "_csrf_token": "t" })).auth_token("old");
+        let socket = connecting.header("authorization", "Bearer old").header("x-user", "ada").await.expect("let in");
+        let told = socket.reauth(json!({ "do": "tell", "team": "blue" }), Some("new")).await.expect_err("it tells");
+        let expected = json!({
+            "params": { "vsn": "2.0.0", "do": "tell", "team": "red" }, "token": takes_tokens.then_some("new"),
+            "uri": "http://localhost/red/websocket", "peer": "127.0.0.1:40000",
+            "authorization": null, "x": 0, "value": 7, "session": null,
+        });
+        assert_eq!(told.parse::<Value>().expect("JSON"), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_expiry_in_the_past_refuses_the_client() {
+    let connecting = start(MountOptions::new()).connecting::<User>().at("/red/websocket").params(ada(0));
+    assert_eq!(connecting.await.expect_err("refused").to_string(), "refused with 403 Forbidden: token has expired");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_socket_stays_if_its_expiry_is_far_away_or_lifted() {
+    let (far, lifted) = (connect(ada(20_000 * 365 * 24 * HOUR)).await, connect(ada(60)).await);
+    lifted.reauth(json!({ "name": "ada" }), None).await.expect("renewed");
+    for socket in [far, lifted] {
+        assert!(timeout(Duration::from_secs(2 * HOUR), socket.closed()).await.is_err());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_socket_without_an_expiry_answers_as_phoenix_does() {
+    let socket = connect(json!({ "name": "ada" })).await;
+    assert_eq!(refusal(&socket, ada(60)).await["reason"], "unmatched topic");
+}

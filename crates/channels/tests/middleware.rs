@@ -1,0 +1,94 @@
+//! Tests that `connect` gets the `Authorization` field, and the user whom axum middleware has found by it.
+
+use std::net::SocketAddr;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::middleware::{Next, from_fn};
+use axum::response::Response;
+use tokio::runtime::Runtime;
+use wingbeat_channels::{
+    Config, ConnectInfo, Endpoint, LongPollOptions, MountOptions, Params, Refusal, Routes, Socket,
+};
+
+use crate::support::client::{http, upgrade};
+use crate::support::poller::get;
+
+#[derive(Clone)]
+struct User(String);
+
+async fn find_user(mut request: Request, next: Next) -> Response {
+    let name = request.headers().get("authorization").and_then(|field| field.to_str().ok()?.strip_prefix("Bearer "));
+    if let Some(user) = name.map(|name| User(name.to_owned())) {
+        request.extensions_mut().insert(user);
+    }
+    next.run(request).await
+}
+
+/// Reports what `connect` got.
+struct Reporter;
+
+impl Socket for Reporter {
+    type State = Sender<String>;
+
+    fn channels(_: &mut Routes<Self>) {}
+
+    async fn connect(_: &Params, cx: &ConnectInfo<Self::State>) -> Result<Self, Refusal> {
+        let user = cx.extensions().get::<User>().map(|user| &user.0);
+        cx.state().send(format!("{user:?} {:?}", cx.authorization())).expect("the test waits");
+        Ok(Self)
+    }
+}
+
+fn reported(reports: &Receiver<String>) -> String {
+    reports.recv_timeout(Duration::from_secs(20)).expect("connect runs")
+}
+
+/// Opens a WebSocket over HTTP/2, and returns the status.
+async fn connect_over_http2(address: SocketAddr) -> u16 {
+    let stream = tokio::net::TcpStream::connect(address).await.expect("someone listens");
+    let (client, connection) = h2::client::handshake(stream).await.expect("HTTP/2");
+    tokio::spawn(async move { drop(connection.await) });
+    while !client.is_extended_connect_protocol_enabled() {
+        tokio::task::yield_now().await;
+    }
+    let request = http::Request::connect(format!("http://{address}/socket/websocket"))
+        .extension(h2::ext::Protocol::from_static("websocket"))
+        .header("sec-websocket-version", "13")
+        .header("authorization", "Bearer ada");
+    let mut client = client.ready().await.expect("room for a stream");
+    let (response, _output) = client.send_request(request.body(()).expect("a request"), false).expect("a request");
+    response.await.expect("an answer").status().as_u16()
+}
+
+#[test]
+fn middleware_passes_the_user_to_connect() {
+    for is_service in [false, true] {
+        let (runtime, (report, reports)) = (Runtime::new().expect("a runtime"), channel());
+        let endpoint = Endpoint::new(Config::new().with_threads(1))
+            .with_state(report)
+            .socket_with::<Reporter>("/socket", MountOptions::new().with_longpoll(LongPollOptions::new()));
+        let (app, _running) = if is_service {
+            let (service, running) = endpoint.into_service().expect("workers");
+            (Router::new().fallback_service(service), running)
+        } else {
+            endpoint.router().expect("workers")
+        };
+        let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).expect("a loopback port");
+        let address = listener.local_addr().expect("an address");
+        runtime.spawn(axum::serve(listener, app.layer(from_fn(find_user))).into_future());
+
+        let ada = r#"Some("ada") Some("Bearer ada")"#;
+        for (field, expected) in [("authorization: Bearer ada\r\n", ada), ("", "None None")] {
+            for request in [upgrade("/socket/websocket", field), get("/socket/longpoll", field)] {
+                http(address, &request);
+                assert_eq!(reported(&reports), expected, "{request}");
+            }
+        }
+        let status = runtime
+            .block_on(async { tokio::time::timeout(Duration::from_secs(20), connect_over_http2(address)).await });
+        assert_eq!((status, reported(&reports).as_str()), (Ok(200), ada));
+    }
+}

@@ -1,0 +1,68 @@
+//! A whole socket expires, unless it is renewed. Ada connects for an hour, and shortens that with a renewal when she is
+//! ready, so that a slow machine changes nothing.
+
+use serde_json::json;
+
+use crate::Case;
+use crate::logouts::see_ada_leave;
+use crate::peer::{Peer, Transport};
+use crate::site::Site;
+
+fn enter(site: &Site, transport: Transport) -> Peer {
+    site.enter(transport, "ada&lifetime_ms=3600000")
+}
+
+fn reauth(query: &str) -> String {
+    json!([null, "9", "phoenix", "reauth", { "auth_query": query }]).to_string()
+}
+
+/// Ada expires after `event`, and goes on. Returns the reason that `terminate` gets, and what she still receives.
+fn expire(transport: Transport, event: &str) -> String {
+    let site = Site::start(|_| {});
+    let (mut bob, mut ada) = (site.enter(Transport::WebSocket, "bob"), enter(&site, transport));
+    ada.push("room:1", event);
+    assert_eq!(if event == "wait" { site.noted() } else { ada.recv() }, if event == "wait" { "waits" } else { "ok" });
+    ada.send(&reauth("name=ada&lifetime_ms=400"));
+    see_ada_leave(&mut bob);
+    site.handle.broadcast("room:1", "secret", json!({})).expect("the worker takes it");
+    assert_eq!(bob.recv(), "secret");
+    let status = ada.push("room:1", "shout");
+    assert!(status.is_none_or(|status| status == 410), "{status:?}");
+    site.open_gate();
+    let reason = site.noted();
+    assert_eq!((bob.rest().len(), site.handle.presence_count("room:1").metas), (0, 1));
+    format!("{reason}; {}, {}", ada.recv(), ada.recv())
+}
+
+/// A callback blocks the worker until after the expiry, so the next push is there before the timer.
+fn push_behind_expiry(transport: Transport) -> String {
+    let site = Site::start(|_| {});
+    let (mut bob, mut ada) = (site.enter(Transport::WebSocket, "bob"), enter(&site, transport));
+    ada.send(&reauth("name=ada&lifetime_ms=500"));
+    assert_eq!(ada.recv(), "ok");
+    let pushes = [r#"["1","2","room:1","block",{}]"#, r#"["1","3","room:1","shout",{}]"#];
+    match &mut ada {
+        Peer::WebSocket(client) => client.send_all(&pushes),
+        Peer::LongPoll(poller, _) => assert_ne!(poller.post(&pushes.join("\n")), 200),
+    }
+    format!("{}; bob hears {:?}", site.noted(), bob.rest())
+}
+
+fn renew_when_asked(transport: Transport) -> String {
+    let site = Site::start(|_| {});
+    let mut ada = transport.connect(site.address(), "name=ada&lifetime_ms=2000");
+    let asked = ada.recv();
+    ada.send(&reauth("name=ada&lifetime_ms=3600000"));
+    let reply = std::iter::from_fn(|| ada.recv_json()).find(|message| message[1] == "9").expect("a reply");
+    let minutes = reply[4]["response"]["expires_in_ms"].as_u64().map(|ms| ms.div_ceil(60_000));
+    format!("{asked}; {minutes:?} min; {}", ada.ask("room:1", "phx_join"))
+}
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![
+        Case::new("a socket expires", "expired; ok, end", |over| expire(over, "ping")),
+        Case::new("a socket expires while a callback waits", "expired; ok, end", |over| expire(over, "wait")),
+        Case::new("a push behind the expiry of a socket", "expired; bob hears []", push_behind_expiry),
+        Case::new("a socket is renewed", "phx_expiring; Some(60) min; ok", renew_when_asked),
+    ]
+}
