@@ -5,14 +5,14 @@ const SECRET = /token|passw|passphrase|secret|jwt|api.?key|authoriz|credential|c
 
 /**
  * A copy of a payload, with "[FILTERED]" for each secret. Undefined if the payload has no JSON form.
- * @param {string} event all values of a join are hidden, because it carries credentials under any name
+ * @param {string} event all values of a join or a `reauth` are hidden, because they carry credentials under any name
  * @param {unknown} payload
  */
 export function filtered(event, payload) {
-  const isJoin = event === "phx_join";
-  if (!isJoin && (payload instanceof ArrayBuffer || ArrayBuffer.isView(payload))) return payload;
+  const isLogin = event === "phx_join" || event === "reauth";
+  if (!isLogin && (payload instanceof ArrayBuffer || ArrayBuffer.isView(payload))) return payload;
   /** @type {(key: string, value: unknown) => unknown} */
-  const hide = (key, value) => (SECRET.test(key) || (isJoin && (key || typeof value !== "object")) ? "[FILTERED]" : value);
+  const hide = (key, value) => (SECRET.test(key) || (isLogin && (key || typeof value !== "object")) ? "[FILTERED]" : value);
   try {
     return JSON.parse(JSON.stringify(payload, hide));
   } catch {

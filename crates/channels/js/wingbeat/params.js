@@ -69,6 +69,11 @@ function pairs(params, nameOf = (key) => key) {
   });
 }
 
+/** @param {Params} params */
+export function queryOf(params) {
+  return pairs(params).join("&");
+}
+
 /**
  * The URL of a connection.
  * @param {string} endPoint a path on this page's host, or a complete ws, wss, http or https URL; `/websocket` is
@@ -76,7 +81,7 @@ function pairs(params, nameOf = (key) => key) {
  * @param {Params} params
  */
 export function endPointURL(endPoint, params) {
-  const address = `${endPoint.replace(/\/(websocket)?$/, "")}/websocket?${pairs(params).join("&")}`;
+  const address = `${endPoint.replace(/\/(websocket)?$/, "")}/websocket?${queryOf(params)}`;
   // A path is relative to the page. http becomes ws, and https becomes wss.
   const whole = address.startsWith("/") ? new URL(address, location.href).href : address;
   return whole.replace(/^http/, "ws");

@@ -10,7 +10,7 @@ import { Heartbeat } from "./heartbeat.js";
 import { filtered, kindOf, publicAddress } from "./log.js";
 import { LongPoll } from "./longpoll.js";
 import { isHidden, watchPage } from "./page.js";
-import { callable, endPointURL, whenGiven } from "./params.js";
+import { callable, endPointURL, queryOf, whenGiven } from "./params.js";
 import { Serializer, SerializerV1 } from "./serializer.js";
 import { Timer } from "./timer.js";
 import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
@@ -33,9 +33,9 @@ import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @property {Store} [sessionStorage] stores that long polling is needed; default: that of the page
  * @property {number} [longpollerTimeout] how many milliseconds a long-poll request may take; default 20,000
  * @property {import("./params.js").Given<Params>} [params] for `connect` on the server; a function is called for each
- *   connection
+ *   connection, and to renew one that expires
  * @property {import("./params.js").Given<string>} [authToken] sent as a subprotocol, or as a header field with long
- *   polling; a function is called for each connection
+ *   polling; a function is called as for `params`
  * @property {number} [timeout] how many milliseconds a push waits for its reply; default 10,000
  * @property {number} [connectTimeoutMs] how long an attempt to connect waits for its params, and again for the
  *   connection to open; then it fails and is repeated; default 20,000
@@ -330,19 +330,33 @@ export class Socket {
     if (attempt !== this._attempt) return;
     this._isDown = false;
     this._reconnectTimer.cancel();
-    const fail = (/** @type {unknown} */ cause) => {
-      if (attempt === this._attempt) this._fail(cause);
-    };
     this._limit("the params");
-    const dial = (/** @type {Params} */ params) =>
-      whenGiven(
-        this.authToken,
-        (token) => {
-          if (attempt === this._attempt) this._dial(params, token);
-        },
-        fail,
-      );
-    whenGiven(this.params, dial, fail);
+    this._withCredentials((params, token) => this._dial(params, token), (cause) => this._fail(cause));
+  }
+
+  /**
+   * Asks the application for the params and the token. Drops the result if the attempt has changed meanwhile.
+   * @internal
+   * @param {(params: Params, token: string | undefined) => void} then
+   * @param {(cause: unknown) => void} handleFailure
+   */
+  _withCredentials(then, handleFailure) {
+    const attempt = this._attempt;
+    const fail = (/** @type {unknown} */ cause) => attempt === this._attempt && handleFailure(cause);
+    const withParams = (/** @type {Params} */ params) =>
+      whenGiven(this.authToken, (token) => attempt === this._attempt && then(params, token), fail);
+    whenGiven(this.params, withParams, fail);
+  }
+
+  /** Sends fresh credentials. The server asks again until it gets some that expire later. @internal */
+  _reauth() {
+    this._withCredentials(
+      (params, auth_token) => {
+        const payload = { auth_query: queryOf({ ...params, vsn: this.vsn }), auth_token };
+        if (this.isConnected()) this.push({ join_ref: null, ref: this.makeRef(), topic: "phoenix", event: "reauth", payload });
+      },
+      (cause) => this._report("reauth_error", cause),
+    );
   }
 
   /**
@@ -478,6 +492,7 @@ export class Socket {
     }
     this._callbacks.call("message", message);
     if (finishPing) callSafely(finishPing);
+    if (message.topic === "phoenix" && message.event === "phx_expiring") this._reauth();
   }
 
   /**
