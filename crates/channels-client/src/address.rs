@@ -41,12 +41,16 @@ impl Address {
     }
 
     pub(crate) fn websocket(&self, params: &Value, vsn: &str) -> String {
-        format!("{}/websocket?{}{}vsn={vsn}", self.base, self.query, pairs(params))
+        format!("{}/websocket?{}", self.base, self.query(params, vsn))
     }
 
     pub(crate) fn long_poll(&self, params: &Value, vsn: &str) -> String {
         let rest = self.base.strip_prefix("ws").unwrap_or(&self.base);
-        format!("http{rest}/longpoll?{}{}vsn={vsn}", self.query, pairs(params))
+        format!("http{rest}/longpoll?{}", self.query(params, vsn))
+    }
+
+    pub(crate) fn query(&self, params: &Value, vsn: &str) -> String {
+        format!("{}{}vsn={vsn}", self.query, pairs(params))
     }
 }
 

@@ -10,6 +10,7 @@ use serde_json::Value;
 use wingbeat_websocket::{CloseCode, Message, Received};
 
 use crate::address::Address;
+use crate::credentials::Credentials;
 use crate::error::{BoxError, PushError, SocketError};
 use crate::long_poll::LongPoll;
 use crate::options::ClientSocketOptions;
@@ -31,12 +32,7 @@ impl Connection {
     /// Gets the params and the auth token from the application, then connects.
     pub(crate) fn open(address: Arc<Address>, options: Arc<ClientSocketOptions>, by_long_poll: bool) -> Connecting {
         Box::pin(async move {
-            let limit = options.function_timeout();
-            let params = options.params.resolve_within(limit).await.map_err(SocketError::Params)?;
-            let token = match &options.auth_token {
-                Some(token) => Some(token.resolve_within(limit).await.map_err(SocketError::Params)?),
-                None => None,
-            };
+            let Credentials { params, token } = Credentials::ask(&options).await?;
             let connected = if by_long_poll {
                 let url = address.long_poll(&params, &options.vsn);
                 LongPoll::connect(&url, token, &options).await.map(|poll| Self::LongPoll(Box::new(poll)))

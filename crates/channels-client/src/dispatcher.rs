@@ -195,6 +195,7 @@ impl Dispatcher {
             | Action::HangUp(..)
             | Action::Release
             | Action::Send(_)
+            | Action::RequestCredentials
             | Action::RequestPayload { .. } => {}
         }
     }

@@ -16,6 +16,7 @@ use wingbeat_websocket::{CloseCode, Message};
 use crate::address::Address;
 use crate::callback::call;
 use crate::connection::{Connecting, Connection};
+use crate::credentials::{Credentials, Renewing};
 use crate::dispatcher::{ChannelEntry, Dispatcher, MAX_KEPT_BYTES};
 use crate::error::{PushError, SocketError};
 use crate::inbox::{Command, Inbox, Responder};
@@ -39,6 +40,8 @@ pub(crate) struct Driver {
     dispatcher: Dispatcher,
     /// Calls to the application's functions for join payloads.
     join_payloads: FuturesUnordered<BoxFuture<'static, Option<JoinPayload>>>,
+    /// The call to the application's functions for a renewal of the current connection.
+    renewing: Option<Renewing>,
     /// Connections that were closed and replaced but still send their remaining output.
     released: FuturesUnordered<BoxFuture<'static, ()>>,
     /// Calls to `disconnect` that wait until no connection is left.
@@ -92,6 +95,7 @@ impl Driver {
             connection: ConnectionState::Down,
             dispatcher,
             join_payloads: FuturesUnordered::new(),
+            renewing: None,
             released: FuturesUnordered::new(),
             disconnect_waiters: Vec::new(),
             output: Vec::new(),
@@ -124,6 +128,7 @@ impl Driver {
                 Some(resolved) = self.join_payloads.next() => if let Some((channel, join, payload)) = resolved {
                     self.dispatcher.session.handle_join_payload(channel, join, payload, now());
                 },
+                Some(payload) = OptionFuture::from(self.renewing.as_mut()) => self.handle_renewal(payload),
                 Some(()) = self.released.next() => {}
                 Some(()) = OptionFuture::from(due) => self.dispatcher.session.handle_due(now()),
             }
@@ -171,6 +176,18 @@ impl Driver {
         }
     }
 
+    /// After an error the connection stays, and the server asks again.
+    fn handle_renewal(&mut self, payload: Result<Payload, SocketError>) {
+        self.renewing = None;
+        match payload {
+            Ok(payload) => self.dispatcher.session.reauth(payload),
+            Err(error) => {
+                tracing::warn!(%error, "cannot renew the socket before it expires");
+                self.dispatcher.listeners.handle_error(&error);
+            }
+        }
+    }
+
     fn handle_end(&mut self, closed: ConnectionEnd, now: Instant) {
         tracing::debug!(code = closed.code.value(), reason = closed.reason, "closed");
         self.dispatcher.session.handle_closed(closed.code, now);
@@ -184,6 +201,7 @@ impl Driver {
                 Action::Connect { by_long_poll } => {
                     let connecting = Connection::open(self.address.clone(), self.options.clone(), by_long_poll);
                     self.connection = ConnectionState::Opening(connecting);
+                    self.renewing = None;
                 }
                 Action::Close(code, reason) => {
                     if let ConnectionState::Open(connection) = &mut self.connection {
@@ -215,6 +233,9 @@ impl Driver {
                     }
                 }
                 Action::RequestPayload { channel, join } => self.request_payload(channel, join),
+                Action::RequestCredentials => {
+                    self.renewing.get_or_insert_with(|| Credentials::renew(self.address.clone(), self.options.clone()));
+                }
                 action => self.dispatcher.notify(action),
             }
         }

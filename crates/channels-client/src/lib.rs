@@ -41,6 +41,7 @@ mod address;
 mod callback;
 mod channel;
 mod connection;
+mod credentials;
 mod delays;
 mod dispatcher;
 mod driver;

@@ -132,7 +132,8 @@ impl ClientSocketOptions {
     }
 
     /// The same as [`with_params`](Self::with_params), with a function that is called for each attempt to connect. If
-    /// it fails or [takes more than 20 s](Self::timeout), the attempt fails and the socket tries again.
+    /// it fails or [takes more than 20 s](Self::timeout), the attempt fails and the socket tries again. It is also
+    /// called when a Wingbeat server asks to renew a socket that expires.
     #[must_use]
     pub fn with_params_from<F, E>(self, params: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
     where
@@ -150,7 +151,7 @@ impl ClientSocketOptions {
     }
 
     /// The same as [`with_auth_token`](Self::with_auth_token), with a function that is called for each attempt to
-    /// connect.
+    /// connect, and for each renewal of a socket that expires.
     #[must_use]
     pub fn with_auth_token_from<F, E>(self, token: impl Fn() -> F + MaybeSend + MaybeSync + 'static) -> Self
     where

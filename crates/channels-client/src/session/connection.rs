@@ -168,6 +168,20 @@ impl<A> Session<A> {
         }
     }
 
+    /// Sends fresh credentials. The reply is not awaited: the server asks again until it gets some that expire later.
+    pub(crate) fn reauth(&mut self, payload: Payload) {
+        if self.is_open() {
+            let (message_ref, topic, event) = (self.next_ref(), Topic::from(events::PHOENIX), events::REAUTH.into());
+            self.actions.push_back(Action::Send(OutgoingMessage {
+                join_ref: None,
+                message_ref,
+                topic,
+                event,
+                payload,
+            }));
+        }
+    }
+
     fn send_heartbeat(&mut self, purpose: Purpose<A>) {
         let message_ref = self.next_ref();
         self.messages.insert(message_ref, PendingMessage { channel: None, purpose, unsent: None, overdue: None });

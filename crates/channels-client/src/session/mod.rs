@@ -72,6 +72,8 @@ pub(crate) enum Action<A> {
         channel: ChannelId,
         join: u64,
     },
+    /// Get fresh credentials from the application, and pass them to [`Session::reauth`].
+    RequestCredentials,
     Answer(A, Result<Payload, PushError>),
     StateChanged(ChannelId, ChannelState),
     /// A join was answered, failed or timed out.
@@ -289,6 +291,10 @@ impl<A> Session<A> {
                         now,
                     );
                 }
+                None
+            }
+            events::EXPIRING if incoming.topic == events::PHOENIX => {
+                self.actions.push_back(Action::RequestCredentials);
                 None
             }
             events::HISTORY => self.handle_history(incoming),

@@ -99,6 +99,7 @@ impl TestClient {
                 Action::Close(code, reason) => format!("close {code} {reason}"),
                 Action::HangUp(code, reason) => format!("hang up {code} {reason}"),
                 Action::Release => "release".to_owned(),
+                Action::RequestCredentials => "credentials".to_owned(),
                 Action::Send(OutgoingMessage { join_ref, message_ref, topic, event, payload }) => {
                     format!("> {} {message_ref} {topic} {event} {}", join_ref.unwrap_or(0), payload.as_json().unwrap())
                 }

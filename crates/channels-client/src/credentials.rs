@@ -1,0 +1,40 @@
+//! The params and the auth token. The application gives them anew for each attempt to connect, and for each renewal of a
+//! socket that expires (`docs/guide/protocol.md`, "Expiry and renewal").
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use wingbeat_phoenix::Payload;
+
+use crate::address::Address;
+use crate::error::SocketError;
+use crate::options::ClientSocketOptions;
+use crate::system::BoxFuture;
+
+pub(crate) struct Credentials {
+    pub(crate) params: Value,
+    pub(crate) token: Option<String>,
+}
+
+/// Returns the payload of a `reauth`.
+pub(crate) type Renewing = BoxFuture<'static, Result<Payload, SocketError>>;
+
+impl Credentials {
+    pub(crate) async fn ask(options: &ClientSocketOptions) -> Result<Self, SocketError> {
+        let limit = options.function_timeout();
+        let params = options.params.resolve_within(limit).await.map_err(SocketError::Params)?;
+        let token = match &options.auth_token {
+            Some(token) => Some(token.resolve_within(limit).await.map_err(SocketError::Params)?),
+            None => None,
+        };
+        Ok(Self { params, token })
+    }
+
+    pub(crate) fn renew(address: Arc<Address>, options: Arc<ClientSocketOptions>) -> Renewing {
+        Box::pin(async move {
+            let Self { params, token } = Self::ask(&options).await?;
+            let payload = json!({ "auth_query": address.query(&params, &options.vsn), "auth_token": token });
+            Payload::json(&payload).map_err(|error| SocketError::Params(error.into()))
+        })
+    }
+}

@@ -1,0 +1,79 @@
+//! Tests that the client renews a socket when the server asks, with a paused clock.
+
+mod support;
+
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use serde_json::json;
+use support::{Client, Server, connect};
+use tokio::sync::mpsc::unbounded_channel;
+use tokio::time::sleep;
+use wingbeat_channels_client::SocketError;
+
+async fn ask(client: &mut Client, topic: &str) {
+    client.send(json!([null, null, topic, "phx_expiring", { "expires_in_ms": 1000 }])).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_client_sends_fresh_credentials_each_time_the_server_asks() {
+    let ((mut server, options), calls) = (Server::start(), AtomicU32::new(0));
+    let token = move || std::future::ready(Ok::<_, String>(format!("t{}", calls.fetch_add(1, Ordering::Relaxed))));
+    let _socket = connect(options.with_params(json!({ "user": { "id": 7 } })).with_auth_token_from(token));
+    let mut client = server.accept().await;
+    for token in ["t1", "t2"] {
+        ask(&mut client, "phoenix").await;
+        let reauth = client.expect("reauth").await;
+        assert_eq!((&reauth[0], &reauth[2]), (&json!(null), &json!("phoenix")));
+        assert_eq!(reauth[4], json!({ "auth_query": "user%5Bid%5D=7&vsn=2.0.0", "auth_token": token }));
+        client.reply(&reauth, "error", json!({ "reason": "banned" })).await;
+    }
+    ask(&mut client, "room:1").await;
+    client.expect("heartbeat").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_function_that_fails_or_hangs_ends_neither_the_connection_nor_later_renewals() {
+    let ((mut server, options), calls) = (Server::start(), AtomicU32::new(0));
+    let socket = connect(options.with_params_from(move || {
+        let call = calls.fetch_add(1, Ordering::Relaxed);
+        async move {
+            match call {
+                1 => Err("no network"),
+                2 => panic!("asked for"),
+                3 => std::future::pending().await,
+                _ => Ok(json!({ "call": call })),
+            }
+        }
+    }));
+    let (report, mut errors) = unbounded_channel();
+    socket.on_error(move |error| report.send(matches!(error, SocketError::Params(_))).unwrap());
+    let mut client = server.accept().await;
+    // The call that hangs is not repeated while it runs.
+    for notices in [1, 1, 3] {
+        for _ in 0..notices {
+            ask(&mut client, "phoenix").await;
+            sleep(Duration::from_secs(1)).await;
+        }
+        assert_eq!(errors.recv().await, Some(true));
+    }
+    ask(&mut client, "phoenix").await;
+    assert_eq!(client.expect("reauth").await[4]["auth_query"], "call=4&vsn=2.0.0");
+}
+
+#[tokio::test(start_paused = true)]
+async fn credentials_that_come_after_their_connection_has_ended_are_dropped() {
+    let ((mut server, options), calls) = (Server::start(), AtomicU32::new(0));
+    let _socket = connect(options.with_params_from(move || {
+        let seconds = if calls.fetch_add(1, Ordering::Relaxed) == 1 { 5 } else { 0 };
+        async move {
+            sleep(Duration::from_secs(seconds)).await;
+            Ok::<_, String>(json!({}))
+        }
+    }));
+    let mut client = server.accept().await;
+    ask(&mut client, "phoenix").await;
+    sleep(Duration::from_secs(1)).await;
+    drop(client);
+    server.accept().await.expect("heartbeat").await;
+}
