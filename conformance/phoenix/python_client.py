@@ -13,6 +13,7 @@ import itertools
 import logging
 import os
 import sys
+import time
 import traceback
 import urllib.request
 
@@ -62,9 +63,9 @@ class App:
         request = urllib.request.Request(f"http://{self.address}/admin/{path}", method="POST")
         return (await asyncio.to_thread(lambda: urllib.request.urlopen(request).read())).decode()
 
-    def client(self, version, params="", **options):
+    def client(self, version, params="", path="socket", **options):
         return PHXChannelsClient(
-            f"ws://{self.address}/socket/websocket?{params}",
+            f"ws://{self.address}/{path}/websocket?{params}",
             "no key",
             protocol_version=version,
             reconnect_policy=AT_ONCE,
@@ -256,6 +257,20 @@ async def the_server_is_started_again(app, version):
     await comes_back(app, version, restart)
 
 
+async def stays_until_its_socket_expires(app, version):
+    """The client ignores the requests to renew."""
+    lost = asyncio.Event()
+
+    async def on_disconnect(_):
+        lost.set()
+
+    expiry_ms = int(time.time() * 1000) + 1500
+    async with app.client(version, f"token={expiry_ms}", "expiring_socket", on_disconnect=on_disconnect) as client:
+        room = await Room.join(client, "room:expiring")
+        await lost.wait()
+        assert time.time() * 1000 >= expiry_ms and room.heard.empty()
+
+
 TESTS = [
     (pushes_and_replies, [V1, V2]),
     (many_topics, [V1, V2]),
@@ -269,6 +284,7 @@ TESTS = [
     (a_stop_loses_the_topic, [V1, V2]),
     (the_server_disconnects, [V1, V2]),
     (the_server_is_started_again, [V1, V2]),
+    (stays_until_its_socket_expires, [V1, V2]),
 ]
 
 

@@ -1,7 +1,9 @@
 //! Tests the channels client with our own server, over both transports and in both protocol versions.
 
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use serde::Deserialize;
@@ -10,8 +12,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{
-    Channel, ClientSocketOptions, CloseCode, Delays, FallbackMemory, Payload, Presence, PushError, RawEvent, Socket,
-    Transport,
+    Channel, ClientSocketOptions, CloseCode, ConnectOptions, Delays, FallbackMemory, Payload, Presence, PushError,
+    RawEvent, Socket, Transport,
 };
 use wingbeat_conformance::reference_app;
 
@@ -225,5 +227,49 @@ async fn cl_j18_where_no_websocket_gets_through_long_poll_takes_over() {
         assert_eq!(told.recv().await, Some(expected));
         socket.disconnect().await;
         while told.try_recv().is_ok() {}
+    }
+}
+
+/// A token of `/expiring_socket`.
+fn token_for(lifetime: Duration) -> String {
+    (SystemTime::now() + lifetime).duration_since(UNIX_EPOCH).unwrap().as_millis().to_string()
+}
+
+#[tokio::test]
+async fn a_socket_that_expires_is_renewed_without_a_reconnect() {
+    const LIFETIME: Duration = Duration::from_secs(3);
+    let app = App::start();
+    let mut clients = Vec::new();
+    for (way, options) in ways() {
+        let calls = AtomicU32::new(0);
+        let token = move || {
+            let lifetime = if calls.fetch_add(1, Ordering::Relaxed) == 0 { LIFETIME } else { 1000 * LIFETIME };
+            std::future::ready(Ok::<_, String>(token_for(lifetime)))
+        };
+        let socket = app.connect("/expiring_socket", options.with_auth_token_from(token));
+        let closes = Arc::new(AtomicU32::new(0));
+        let counted = closes.clone();
+        socket.on_close(move |_| _ = counted.fetch_add(1, Ordering::Relaxed));
+        clients.push((way, joined(&socket, "room:lobby").await, socket, closes));
+    }
+    // The end of a later socket that cannot renew shows that the first tokens have expired.
+    let unrenewed =
+        app.connect("/expiring_socket", ClientSocketOptions::default().with_auth_token(token_for(LIFETIME)));
+    let (report, mut ends) = mpsc::unbounded_channel();
+    unrenewed.on_close(move |end| _ = report.send((end.code, end.reason.clone())));
+    assert_eq!(ends.recv().await.unwrap(), (CloseCode::GOING_AWAY, "token_expired".into()));
+    for (way, room, _socket, closes) in clients {
+        room.push("echo", json!({ "n": 1 })).await.unwrap();
+        assert_eq!(closes.load(Ordering::Relaxed), 0, "{way}");
+    }
+}
+
+#[tokio::test]
+async fn connect_gets_the_authorization_field_of_the_client() {
+    let app = App::start();
+    for (_, options) in ways() {
+        let field = format!("Bearer {}", token_for(Duration::from_secs(3600)));
+        let connect = ConnectOptions::default().with_header("authorization".parse().unwrap(), field.parse().unwrap());
+        joined(&app.connect("/expiring_socket", options.with_connect(connect)), "room:lobby").await;
     }
 }

@@ -1,8 +1,8 @@
 //! The reference app: the Phoenix app from which the transcripts were recorded, rebuilt with Wingbeat.
 //!
 //! The transcripts compare its answers with the recorded ones. So its paths, timeouts and answers must stay those of
-//! the recorded app. Topics with history, boards, `presence:lobby`, `/echo` and `/bearer_socket` are additions for
-//! other tests.
+//! the recorded app. Topics with history, boards, `presence:lobby`, `/echo`, `/bearer_socket` and
+//! `/expiring_socket` are additions for other tests.
 
 mod admin;
 mod board;
@@ -24,7 +24,7 @@ use wingbeat_channels::{
 use wingbeat_transport::Listener;
 
 pub use board::with_boards;
-use sockets::{AuthSocket, BearerSocket, PlainSocket, RejectSocket, UserSocket};
+use sockets::{AuthSocket, BearerSocket, ExpiringSocket, PlainSocket, RejectSocket, UserSocket};
 
 /// The secret for tokens, the same as in the recorded app.
 const SECRET_KEY_BASE: &str = "anchor-secret-key-base-0123456789abcdefghijklmnopqrstuvwxyzABCDEF";
@@ -82,6 +82,7 @@ pub fn start_at(
         )
         .socket_with::<AuthSocket>("/auth_socket", polled())
         .socket_with::<BearerSocket>("/bearer_socket", polled().with_auth_token(true))
+        .socket_with::<ExpiringSocket>("/expiring_socket", polled().with_auth_token(true))
         .socket_with::<RejectSocket>("/reject_socket", polled().with_error_handler(explain))
         // In the lobby, changes of presence are sent in batches, as by default. Elsewhere each is sent separately, as
         // in the recorded app.

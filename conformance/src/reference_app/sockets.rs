@@ -1,6 +1,6 @@
 //! The sockets of the app, each with its own rule for who may connect.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use wingbeat_channels::token::VerifyOptions;
 use wingbeat_channels::{ConnectInfo, Params, Refusal, Routes, Socket};
@@ -139,6 +139,33 @@ impl AppSocket for BearerSocket {
         Some(self.user_id)
     }
 }
+
+/// Accepts a client until the time that it sends as its token, in milliseconds since 1970.
+pub(super) struct ExpiringSocket(SystemTime);
+
+impl Socket for ExpiringSocket {
+    type State = ();
+
+    fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<Room<Self>>("room:*");
+    }
+
+    async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
+        let token = params.get("token").or(cx.auth_token()).or_else(|| cx.authorization()?.strip_prefix("Bearer "));
+        let at = token.and_then(|token| UNIX_EPOCH.checked_add(Duration::from_millis(token.parse().ok()?)));
+        at.map(Self).ok_or_else(Refusal::plain)
+    }
+
+    fn id(&self) -> Option<String> {
+        Some("expiring".into())
+    }
+
+    fn expires_at(&self) -> Option<SystemTime> {
+        Some(self.0)
+    }
+}
+
+impl AppSocket for ExpiringSocket {}
 
 /// Refuses all clients. The param `why` is the reason.
 pub(super) struct RejectSocket;

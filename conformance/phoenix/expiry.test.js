@@ -1,0 +1,60 @@
+// A socket that expires: Wingbeat's client renews it, and npm phoenix comes back with a fresh token.
+
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { WebSocket } from "ws";
+
+import { client, NAMES } from "./clients.js";
+import { start } from "./server.js";
+import { answer, join, limit } from "./suite.js";
+
+/** A token of `/expiring_socket` is the time of its expiry. */
+const LIFETIME_MS = 3000;
+const HOUR_MS = 3_600_000;
+
+const clients = await Promise.all(NAMES.map(client));
+
+describe("a socket that expires", { concurrency: true }, () => {
+  let server;
+  before(async () => {
+    server = await start();
+  });
+  after(() => server.stop());
+
+  /** Joins a room. `seen` counts connections and lists the events of the topic `phoenix`. */
+  async function enter(t, Socket, transport, token) {
+    const options = { transport, params: () => ({ token: token() }), reconnectAfterMs: () => 20, rejoinAfterMs: () => 20 };
+    const socket = new Socket(`ws://${server.address}/expiring_socket`, options);
+    t.after(() => socket.disconnect());
+    const seen = { opens: 0, events: [] };
+    socket.onOpen(() => (seen.opens += 1));
+    socket.onMessage(({ topic, event }) => topic === "phoenix" && seen.events.push(event));
+    socket.connect();
+    return { socket, seen, room: await join(socket, "room:lobby") };
+  }
+
+  for (const { name, Socket, LongPoll } of clients) {
+    for (const [over, transport] of Object.entries({ WebSocket, "long poll": LongPoll })) {
+      if (name === "wingbeat") {
+        test(`${name} over ${over} renews it, although its first new token is the old one`, limit, async (t) => {
+          const first = Date.now() + LIFETIME_MS;
+          const tokens = [first, first];
+          const { seen, room } = await enter(t, Socket, transport, () => tokens.shift() ?? first + HOUR_MS);
+          // The end of a socket that keeps the first token shows that it has expired.
+          const { socket } = await enter(t, Socket, transport, () => first);
+          await new Promise((resolve) => socket.onClose(resolve));
+          assert.equal((await answer(room.push("echo", {}))).status, "ok");
+          assert.deepEqual(seen, { opens: 1, events: ["phx_expiring", "phx_reply", "phx_expiring", "phx_reply"] });
+        });
+        continue;
+      }
+      test(`${name} over ${over} is closed, and comes back with a fresh token`, limit, async (t) => {
+        const first = Date.now() + LIFETIME_MS;
+        const { socket, seen, room } = await enter(t, Socket, transport, () => (Date.now() < first ? first : first + HOUR_MS));
+        await new Promise((resolve) => socket.onOpen(resolve));
+        assert.ok(Date.now() >= first && seen.events.includes("phx_expiring"));
+        assert.equal((await answer(room.push("echo", {}))).status, "ok");
+      });
+    }
+  }
+});
