@@ -150,7 +150,7 @@ impl<S: Socket> Handler for Multiplexer<S> {
                 return match *command {
                     ChannelCommand::HandleInfo(instance, info) => open.notify(instance, Notification::Info(info), cx),
                     ChannelCommand::HandleAlarm(alarm) if alarm.instance == SOCKET => {
-                        open.handle_expiry_alarm(&alarm, cx)
+                        open.handle_expiry_alarm(&alarm, cx);
                     }
                     ChannelCommand::HandleAlarm(alarm) => open.notify(alarm.instance, Notification::Alarm(alarm), cx),
                     ChannelCommand::Finish(finished) => open.handle_finished(finished, cx),
