@@ -116,8 +116,7 @@ async fn the_client_is_asked_each_time_the_rest_has_halved() {
         while let Some(mut notice) = next(&socket).await {
             let ms = notice[4]["expires_in_ms"].take().as_u64().expect("a number");
             assert_eq!(notice, json!([null, null, "phoenix", "phx_expiring", { "expires_in_ms": null }]));
-            // The real clock takes a little of the lifetime, so the last of these may be absent.
-            seconds.extend((ms > 50).then_some((ms + 499) / 1000));
+            seconds.push(ms / 1000);
         }
         assert_eq!(seconds.len(), expected.len(), "{seconds:?}");
         assert!(seconds.iter().zip(expected).all(|(got, expected)| got.abs_diff(*expected) <= 1), "{seconds:?}");
