@@ -29,8 +29,13 @@ const CRATE_RULES: &[CrateRules] = &[
         never: &["mio", "clap"],
     },
     CrateRules {
+        name: "wingbeat-jwt",
+        imports: &["wingbeat-channels", "wingbeat-client", "wingbeat-phoenix", "wingbeat-websocket"],
+        never: &["mio", "hyper", "axum", "clap"],
+    },
+    CrateRules {
         name: "wingbeat-supabase",
-        imports: &["wingbeat-channels", "wingbeat-transport", "wingbeat-phoenix"],
+        imports: &["wingbeat-channels", "wingbeat-jwt", "wingbeat-transport", "wingbeat-phoenix"],
         never: &["mio", "hyper", "axum", "clap"],
     },
     CrateRules {
@@ -81,6 +86,7 @@ const CRATE_RULES: &[CrateRules] = &[
             "wingbeat-channels-client",
             "wingbeat-client",
             "wingbeat-inspector",
+            "wingbeat-jwt",
             "wingbeat-nats",
             "wingbeat-redis",
             "wingbeat-rooms",

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
+use wingbeat_jwt::times;
 
 /// The verified claims of a token or an API key. Clones are cheap: they share the data.
 #[derive(Clone, PartialEq)]
@@ -33,7 +34,7 @@ impl Claims {
     /// Returns when the token expires, in seconds of Unix time. `None` for API keys that are not tokens: they do not
     /// expire.
     pub fn exp(&self) -> Option<i64> {
-        number(self.get("exp")?)
+        times::seconds(self.get("exp")?)
     }
 
     /// Returns any claim by its name.
@@ -52,11 +53,6 @@ impl Claims {
     fn text(&self, claim: &str) -> Option<&str> {
         self.get(claim)?.as_str()
     }
-}
-
-/// Reads a time in seconds. Tokens may write it with a fraction, which is rounded (RFC 7519 §2, NumericDate).
-pub(crate) fn number(value: &Value) -> Option<i64> {
-    value.as_i64().or_else(|| value.as_f64().map(|seconds| seconds.round() as i64))
 }
 
 /// Prints only the role, because the other claims are personal data.

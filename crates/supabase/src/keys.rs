@@ -1,33 +1,32 @@
 //! Verifies JSON Web Tokens (RFC 7519) and API keys. The signature is checked before any claim is read, and the type of
 //! the key must fit the algorithm that the token names.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jsonwebtoken::errors::ErrorKind;
-use jsonwebtoken::{AlgorithmFamily, DecodingKey, Header, decode_header};
+use jsonwebtoken::{Header, decode_header};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use subtle::ConstantTimeEq as _;
-use wingbeat_phoenix::from_json;
+use wingbeat_jwt::jwks::{self, JwkError};
+use wingbeat_jwt::key::{self, Key};
+use wingbeat_jwt::parts::Parts;
+use wingbeat_jwt::signature;
+use wingbeat_jwt::times::{self, TimeError};
 
-use crate::claims::{Claims, number};
-use crate::{jwks, signature};
+use crate::claims::Claims;
 
 /// The shortest allowed secret, in bytes: as long as the hash of HS256 (RFC 7518 §3.2).
-pub const MIN_SECRET_BYTES: usize = 32;
-
-/// The minimum tolerance for `nbf`, in seconds, because the issuer's clock may be ahead. `iat` is not checked.
-const AHEAD_LEEWAY_SECONDS: i64 = 60;
+pub const MIN_SECRET_BYTES: usize = key::MIN_SECRET_BYTES;
 
 /// The secret, public keys and API keys that verify clients.
 #[derive(Clone)]
 pub struct Keys {
-    secret: Option<DecodingKey>,
+    secret: Option<Key>,
     /// The keys of a set, with the `kid` that selects them. Keys without `kid` verify tokens whose `kid` names no key
     /// of the set.
-    set: Vec<(Option<String>, DecodingKey)>,
+    set: Vec<Key>,
     /// API keys that are no tokens, with their claims.
     api_keys: Vec<(String, Claims)>,
     leeway: Duration,
@@ -48,7 +47,7 @@ impl Keys {
         if secret.len() < MIN_SECRET_BYTES {
             return Err(KeyError::Short(secret.len()));
         }
-        Ok(Self { secret: Some(DecodingKey::from_secret(secret)), ..self })
+        Ok(Self { secret: Some(Key::secret(secret)), ..self })
     }
 
     /// Accepts tokens that are signed with a key of this JSON Web Key Set, such as ES256, RS256 or EdDSA. The token's
@@ -59,13 +58,13 @@ impl Keys {
     /// # Errors
     /// `jwks` is not a key set, or none of its keys can be used. The error gives the reason for the first key.
     pub fn with_jwks(mut self, jwks: &str) -> Result<Self, KeyError> {
-        let keys = jwks::list(jwks)?;
+        let keys = jwks::list(jwks).map_err(KeyError::from_jwk)?;
         if keys.is_empty() {
             tracing::warn!("the JWKS has no key, so it verifies no token");
         }
         let (mut is_usable, mut first_error) = (keys.is_empty(), None);
         for jwk in &keys {
-            match jwks::read(jwk) {
+            match jwks::read(jwk).map_err(KeyError::from_jwk) {
                 Ok(key) => {
                     self.set.push(key);
                     is_usable = true;
@@ -116,31 +115,16 @@ impl Keys {
             return Err(TokenError::UnknownApiKey);
         }
         let header = decode_header(token).map_err(|_| TokenError::Malformed)?;
-        let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
-        let (_, claims) = signed.split_once('.').ok_or(TokenError::Malformed)?;
-        let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).map_err(|_| TokenError::Malformed);
-        let (claims, signature) = (decode(claims)?, decode(signature)?);
-        let mut keys = self.find(header.kid.as_deref(), header.alg.family()).peekable();
+        let parts = Parts::split(token).ok_or(TokenError::Malformed)?;
+        // The secret has no `kid`, so it verifies tokens whose `kid` names no key of the set, like most tokens of
+        // Supabase's auth server.
+        let keys = self.set.iter().chain(&self.secret);
+        let mut keys = key::select(keys, header.kid.as_deref(), header.alg.family()).peekable();
         keys.peek().ok_or_else(|| TokenError::NoKey(header.kid.clone()))?;
-        if !keys.any(|key| signature::is_valid(header.alg, key, signed.as_bytes(), &signature)) {
+        if !keys.any(|key| parts.is_signed_by(key, header.alg)) {
             return Err(TokenError::Signature);
         }
-        // Names in the claims may contain half an emoji, cut by the issuer. `from_json` accepts that.
-        let claims = std::str::from_utf8(&claims).map_err(|_| TokenError::Malformed)?;
-        self.check_claims(from_json(claims).map_err(|_| TokenError::Malformed)?)
-    }
-
-    /// Returns the keys that can verify a token. The secret verifies tokens whose `kid` names no key of the set, like
-    /// most tokens of Supabase's auth server.
-    fn find(&self, kid: Option<&str>, family: AlgorithmFamily) -> impl Iterator<Item = &DecodingKey> {
-        let of = move |kid: Option<&str>| {
-            let kid = kid.map(str::to_owned);
-            self.set.iter().filter(move |(name, key)| *name == kid && key.family() == family).map(|(_, key)| key)
-        };
-        let named = kid.and_then(|kid| of(Some(kid)).next());
-        let is_named = named.is_some();
-        let others = of(None).chain(self.secret.as_ref().filter(|_| family == AlgorithmFamily::Hmac));
-        named.into_iter().chain(others.filter(move |_| !is_named))
+        self.check_claims(parts.claims().ok_or(TokenError::Malformed)?)
     }
 
     fn check_claims(&self, claims: Map<String, Value>) -> Result<Claims, TokenError> {
@@ -153,19 +137,16 @@ impl Keys {
 
     /// Checks the times of claims whose signature was verified before.
     pub(crate) fn check_times(&self, claims: &Claims) -> Result<(), TokenError> {
-        let (now, leeway) = (unix_time(), i64::try_from(self.leeway.as_secs()).unwrap_or(i64::MAX));
-        let early = leeway.max(AHEAD_LEEWAY_SECONDS);
-        match (claims.exp(), claims.get("nbf").and_then(number)) {
-            (Some(exp), _) if exp.saturating_add(leeway) <= now => Err(TokenError::Expired(now.saturating_sub(exp))),
-            (_, Some(nbf)) if nbf > now.saturating_add(early) => Err(TokenError::NotYet),
-            _ => Ok(()),
-        }
+        let nbf = claims.get("nbf").and_then(times::seconds);
+        times::check(claims.exp(), nbf, self.leeway, SystemTime::now()).map_err(|error| match error {
+            TimeError::Expired(seconds) => TokenError::Expired(seconds),
+            TimeError::NotYet(_) => TokenError::NotYet,
+        })
     }
 
     /// Returns the time until the claims expire; `None` if they never do.
     pub(crate) fn remaining(&self, claims: &Claims) -> Option<Duration> {
-        let exp = u64::try_from(claims.exp()?).unwrap_or_default();
-        let end = UNIX_EPOCH.checked_add(Duration::from_secs(exp))?.checked_add(self.leeway)?;
+        let end = times::end(claims.exp()?, self.leeway)?;
         Some(end.duration_since(SystemTime::now()).unwrap_or_default())
     }
 }
@@ -203,11 +184,6 @@ pub fn sign(secret: impl AsRef<[u8]>, claims: &impl Serialize) -> Result<String,
     Ok(format!("{signed}.{signature}"))
 }
 
-pub(crate) fn unix_time() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
-}
-
 /// Why a key or its claims cannot be used.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
@@ -225,18 +201,17 @@ pub enum KeyError {
     #[error("the claims cannot be signed: {0}")]
     Claims(jsonwebtoken::errors::Error),
     /// The type or algorithm of the key is not supported. Holds its `kid`.
-    #[error("the key {:?} cannot be used: {}", .0, why_unusable(.1))]
+    #[error("the key {:?} cannot be used: {}", .0, jwks::why_unusable(.1))]
     Unusable(String, jsonwebtoken::errors::Error),
 }
 
-fn why_unusable(error: &jsonwebtoken::errors::Error) -> String {
-    match error.kind() {
-        ErrorKind::UnsupportedAlgorithm => {
-            "expected the kty RSA, EC, OKP or oct with all its fields, and an alg that fits it, such as ES256"
-                .to_owned()
+impl KeyError {
+    fn from_jwk(error: JwkError) -> Self {
+        match error {
+            JwkError::Short(bytes) => Self::Short(bytes),
+            JwkError::NoSet(error) => Self::NoSet(error),
+            JwkError::Unusable(kid, error) => Self::Unusable(kid, error),
         }
-        ErrorKind::Base64(_) => "expected base64url without padding in its fields".to_owned(),
-        _ => error.to_string(),
     }
 }
 

@@ -1,16 +1,28 @@
 //! Parses JSON Web Key Sets (RFC 7517). A set may hold secrets, so no error quotes it.
 
+use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{AlgorithmFamily, DecodingKey};
 use serde::Deserialize;
 use serde_json::Value;
 use wingbeat_phoenix::PayloadError;
 
-use crate::keys::{KeyError, MIN_SECRET_BYTES};
+use crate::key::{Key, MIN_SECRET_BYTES};
+
+/// Why a set or one of its keys cannot be used.
+#[derive(Debug)]
+pub enum JwkError {
+    /// The secret is too short. Holds its length in bytes.
+    Short(usize),
+    /// The text is not JSON, or not a JSON Web Key Set.
+    NoSet(serde_json::Error),
+    /// The type or algorithm of the key is not supported. Holds its `kid`.
+    Unusable(String, jsonwebtoken::errors::Error),
+}
 
 /// Returns the keys of a set, of a list, or the one key that `jwks` is.
-pub(crate) fn list(jwks: &str) -> Result<Vec<Value>, KeyError> {
-    let mut json: Value = serde_json::from_str(jwks.trim_start_matches('\u{FEFF}')).map_err(KeyError::NoSet)?;
+pub fn list(jwks: &str) -> Result<Vec<Value>, JwkError> {
+    let mut json: Value = serde_json::from_str(jwks.trim_start_matches('\u{FEFF}')).map_err(JwkError::NoSet)?;
     match json.get_mut("keys").map_or(Value::Null, Value::take) {
         Value::Array(keys) => Ok(keys),
         _ => match json {
@@ -22,23 +34,23 @@ pub(crate) fn list(jwks: &str) -> Result<Vec<Value>, KeyError> {
     }
 }
 
-fn no_set(why: &str) -> KeyError {
-    KeyError::NoSet(serde::de::Error::custom(why))
+fn no_set(why: &str) -> JwkError {
+    JwkError::NoSet(serde::de::Error::custom(why))
 }
 
-/// Parses a key of a set. Returns it with its `kid`.
-pub(crate) fn read(jwk: &Value) -> Result<(Option<String>, DecodingKey), KeyError> {
+/// Parses a key of a set.
+pub fn read(jwk: &Value) -> Result<Key, JwkError> {
     // The errors of serde quote values, which may be secrets.
     let jwk = Jwk::deserialize(jwk).map_err(|error| no_set(&PayloadError::Json(error).outline()))?;
     let kid = jwk.common.key_id.clone();
-    let unusable = |error| KeyError::Unusable(kid.clone().unwrap_or_default(), error);
+    let unusable = |error| JwkError::Unusable(kid.clone().unwrap_or_default(), error);
     let key = DecodingKey::from_jwk(&jwk).map_err(unusable)?;
     check(&jwk, &key).map_err(|()| unusable(unsupported()))?;
     match key.try_get_as_bytes() {
         Ok(secret) if key.family() == AlgorithmFamily::Hmac && secret.len() < MIN_SECRET_BYTES => {
-            Err(KeyError::Short(secret.len()))
+            Err(JwkError::Short(secret.len()))
         }
-        _ => Ok((kid, key)),
+        _ => Ok(Key { kid, key }),
     }
 }
 
@@ -50,5 +62,17 @@ fn check(jwk: &Jwk, key: &DecodingKey) -> Result<(), ()> {
 }
 
 fn unsupported() -> jsonwebtoken::errors::Error {
-    jsonwebtoken::errors::ErrorKind::UnsupportedAlgorithm.into()
+    ErrorKind::UnsupportedAlgorithm.into()
+}
+
+/// Explains the error of [`JwkError::Unusable`].
+pub fn why_unusable(error: &jsonwebtoken::errors::Error) -> String {
+    match error.kind() {
+        ErrorKind::UnsupportedAlgorithm => {
+            "expected the kty RSA, EC, OKP or oct with all its fields, and an alg that fits it, such as ES256"
+                .to_owned()
+        }
+        ErrorKind::Base64(_) => "expected base64url without padding in its fields".to_owned(),
+        _ => error.to_string(),
+    }
 }

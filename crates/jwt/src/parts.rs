@@ -1,0 +1,39 @@
+//! Splits a token into its claims and its signature (RFC 7515 §7.1).
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::Algorithm;
+use serde_json::{Map, Value};
+use wingbeat_phoenix::from_json;
+
+use crate::key::Key;
+use crate::signature;
+
+/// The decoded parts of a token that is not verified yet.
+pub struct Parts<'a> {
+    /// The header and the claims, as they were signed.
+    signed: &'a str,
+    claims: Vec<u8>,
+    signature: Vec<u8>,
+}
+
+impl<'a> Parts<'a> {
+    /// `None` unless the header is followed by two parts in base64url.
+    pub fn split(token: &'a str) -> Option<Self> {
+        let (signed, signature) = token.rsplit_once('.')?;
+        let (_, claims) = signed.split_once('.')?;
+        let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).ok();
+        Some(Self { signed, claims: decode(claims)?, signature: decode(signature)? })
+    }
+
+    /// Whether `key` has signed the token with `algorithm`.
+    pub fn is_signed_by(&self, key: &Key, algorithm: Algorithm) -> bool {
+        signature::is_valid(algorithm, &key.key, self.signed.as_bytes(), &self.signature)
+    }
+
+    /// Parses the claims; `None` if they are not a JSON object.
+    pub fn claims(&self) -> Option<Map<String, Value>> {
+        // Names in the claims may contain half an emoji, cut by the issuer. `from_json` accepts that.
+        from_json(str::from_utf8(&self.claims).ok()?).ok()
+    }
+}
