@@ -65,6 +65,21 @@ pub fn private_key(input: &[u8]) -> Result<String, PemError> {
     }
 }
 
+/// Returns all public keys of `input`, in the forms of X.509 and PKCS #1. Without any, returns its first certificate:
+/// the others of a chain have the keys of authorities.
+///
+/// # Errors
+/// There is neither a public key nor a certificate, or one is damaged.
+pub fn public_keys(input: &[u8]) -> Result<Vec<String>, PemError> {
+    let text = text(input);
+    let mut found: Vec<_> = sections(&text).filter(|section| section.label.ends_with("PUBLIC KEY")).collect();
+    if found.is_empty() {
+        let certificate = sections(&text).find(|section| section.label == "CERTIFICATE");
+        found.push(certificate.ok_or_else(|| why_missing(input, &text))?);
+    }
+    found.iter().map(Section::to_strict).collect()
+}
+
 /// Decodes `input` to ASCII, with real line ends in place of `\n` and `\r`.
 ///
 /// PEM is ASCII, so its encoding need not be known, and may change within joined files: without their zero bytes,

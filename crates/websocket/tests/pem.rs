@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use wingbeat_websocket::pem::{PemError, certificates, file_name, private_key};
+use wingbeat_websocket::pem::{PemError, certificates, file_name, private_key, public_keys};
 
 fn section(label: &str, der: &[u8]) -> String {
     let lines: String = der.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
@@ -47,6 +47,18 @@ proptest! {
             prop_assert_eq!(private_key(&file), Ok(key.clone()), "{}", name);
         }
     }
+}
+
+#[test]
+fn public_keys_are_all_read_but_only_the_first_certificate() {
+    let keys = [section("PUBLIC KEY", b"new"), section("RSA PUBLIC KEY", b"old")];
+    let chain = [section("CERTIFICATE", b"own"), section("CERTIFICATE", b"issuer")];
+    for (text, expected) in [(chain.concat() + &keys.concat(), &keys[..]), (chain.concat(), &chain[..1])] {
+        for (name, file) in forms(&text) {
+            assert_eq!(public_keys(&file).as_deref(), Ok(expected), "{name}");
+        }
+    }
+    assert_eq!(public_keys(section("PRIVATE KEY", b"the key").as_bytes()), Err(PemError::Missing));
 }
 
 #[test]
