@@ -10,6 +10,7 @@ mod envelope;
 mod handshake;
 mod incoming;
 mod inflater;
+mod jwt;
 mod negotiation;
 mod packet;
 mod pem;
@@ -57,6 +58,7 @@ pub use envelope::envelope;
 pub use handshake::handshake;
 pub use incoming::incoming;
 pub use inflater::inflater;
+pub use jwt::jwt;
 pub use negotiation::negotiation;
 pub use packet::packet;
 pub use pem::pem;
@@ -77,6 +79,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("handshake", handshake),
     ("incoming", incoming),
     ("inflater", inflater),
+    ("jwt", jwt),
     ("negotiation", negotiation),
     ("packet", packet),
     ("pem", pem),

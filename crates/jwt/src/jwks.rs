@@ -2,7 +2,7 @@
 
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::Jwk;
-use jsonwebtoken::{AlgorithmFamily, DecodingKey};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
 use serde::Deserialize;
 use serde_json::Value;
 use wingbeat_phoenix::PayloadError;
@@ -45,20 +45,20 @@ pub fn read(jwk: &Value) -> Result<Key, JwkError> {
     let kid = jwk.common.key_id.clone();
     let unusable = |error| JwkError::Unusable(kid.clone().unwrap_or_default(), error);
     let key = DecodingKey::from_jwk(&jwk).map_err(unusable)?;
-    check(&jwk, &key).map_err(|()| unusable(unsupported()))?;
+    let algorithm = check(&jwk, &key).map_err(|()| unusable(unsupported()))?;
     match key.try_get_as_bytes() {
         Ok(secret) if key.family() == AlgorithmFamily::Hmac && secret.len() < MIN_SECRET_BYTES => {
             Err(JwkError::Short(secret.len()))
         }
-        _ => Ok(Key { kid, key }),
+        _ => Ok(Key { kid, algorithm, key }),
     }
 }
 
-/// Refuses a key whose `alg` does not fit its type.
-fn check(jwk: &Jwk, key: &DecodingKey) -> Result<(), ()> {
-    let Some(algorithm) = jwk.common.key_algorithm else { return Ok(()) };
-    let algorithm: jsonwebtoken::Algorithm = algorithm.to_string().parse().map_err(drop)?;
-    if algorithm.family() == key.family() { Ok(()) } else { Err(()) }
+/// Returns the `alg` of a key, and refuses one that does not fit its type.
+fn check(jwk: &Jwk, key: &DecodingKey) -> Result<Option<Algorithm>, ()> {
+    let Some(algorithm) = jwk.common.key_algorithm else { return Ok(None) };
+    let algorithm: Algorithm = algorithm.to_string().parse().map_err(drop)?;
+    if algorithm.family() == key.family() { Ok(Some(algorithm)) } else { Err(()) }
 }
 
 fn unsupported() -> jsonwebtoken::errors::Error {

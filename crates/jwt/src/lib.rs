@@ -1,6 +1,37 @@
-//! Verifies JSON Web Tokens (RFC 7519).
+//! Verifies the JSON Web Tokens (RFC 7519) of identity providers, with a secret, a PEM key or a JWKS address.
+//!
+//! ```
+//! use wingbeat_channels::Refusal;
+//! use wingbeat_jwt::Verifier;
+//!
+//! #[derive(serde::Deserialize)]
+//! struct Claims {
+//!     sub: String,
+//! }
+//!
+//! async fn user(verifier: &Verifier, token: Option<&str>) -> Result<String, Refusal> {
+//!     Ok(verifier.verify::<Claims>(token).await?.claims.sub)
+//! }
+//! ```
+//!
+//! Create one [`Verifier`] at the start, and keep it in the state of the endpoint. The guide `docs/guide/login.md` has
+//! a whole server.
+//!
+//! # Inside
+//!
+//! `token` reads the header and checks the signature, with keys from `pem` or from a `provider`. Then `expected` checks
+//! the claims. The crate `jsonwebtoken` reads keys and names algorithms, and `ring` does the cryptography.
 
-// `wingbeat-supabase` shares these modules. Applications must not use them: they may change in any release.
+mod error;
+mod expected;
+mod pem;
+#[cfg(feature = "jwks")]
+mod provider;
+mod token;
+mod verifier;
+
+// `wingbeat-supabase` and the fuzzer share these modules. Applications must not use them: they may change in any
+// release.
 #[doc(hidden)]
 pub mod jwks;
 #[doc(hidden)]
@@ -8,6 +39,16 @@ pub mod key;
 #[doc(hidden)]
 pub mod parts;
 #[doc(hidden)]
+pub mod published;
+#[doc(hidden)]
 pub mod signature;
 #[doc(hidden)]
 pub mod times;
+
+pub use error::{SetupError, VerifyError};
+#[cfg(feature = "jwks")]
+pub use provider::Jwks;
+pub use verifier::{Verified, Verifier};
+#[cfg(feature = "jwks")]
+#[doc(no_inline)]
+pub use wingbeat_client::{DialOptions, TlsOptions};

@@ -34,6 +34,10 @@ impl<'a> Parts<'a> {
     /// Parses the claims; `None` if they are not a JSON object.
     pub fn claims(&self) -> Option<Map<String, Value>> {
         // Names in the claims may contain half an emoji, cut by the issuer. `from_json` accepts that.
-        from_json(str::from_utf8(&self.claims).ok()?).ok()
+        from_json(self.claims_json()?).ok()
+    }
+
+    pub(crate) fn claims_json(&self) -> Option<&str> {
+        str::from_utf8(&self.claims).ok()
     }
 }

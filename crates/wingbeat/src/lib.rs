@@ -96,6 +96,8 @@ pub use wingbeat_channels_client as channels_client;
 pub use wingbeat_client as client;
 #[cfg(feature = "inspector")]
 pub use wingbeat_inspector as inspector;
+#[cfg(feature = "jwt")]
+pub use wingbeat_jwt as jwt;
 #[cfg(feature = "nats")]
 pub use wingbeat_nats as nats;
 pub use wingbeat_phoenix as phoenix;
@@ -146,6 +148,9 @@ mod guide {
     struct Inspecting;
     #[doc = include_str!("../../../docs/guide/limits.md")]
     struct Limits;
+    #[cfg(feature = "jwt")]
+    #[doc = include_str!("../../../docs/guide/login.md")]
+    struct Login;
     #[cfg(feature = "axum")]
     #[doc = include_str!("../../../docs/guide/mounting.md")]
     struct Mounting;

@@ -1,0 +1,80 @@
+//! Why a verifier cannot be created, and why it refuses a token. No error contains a key or a token.
+
+use std::fmt;
+use std::time::Duration;
+
+use wingbeat_channels::Refusal;
+use wingbeat_channels::token::TokenError;
+
+/// The secret, the key or the address cannot be used. The text says what was expected.
+#[derive(Clone, thiserror::Error)]
+#[error("{0}")]
+pub struct SetupError(pub(crate) String);
+
+/// Prints a sentence, because a `main` that returns an error prints its `Debug` form.
+impl fmt::Debug for SetupError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// Why a token was refused. The text names the cause, and is meant for the server.
+///
+/// `?` converts it into a [`Refusal`] that tells the client less: `token is missing`, `token has expired` or `token is
+/// invalid`, with 403. If the error [is temporary](Self::is_temporary), the client gets 503 and a time to try again.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct VerifyError(pub(crate) Cause);
+
+impl VerifyError {
+    /// Whether the token has expired.
+    pub fn is_expired(&self) -> bool {
+        matches!(self.0, Cause::Expired(_))
+    }
+
+    /// Whether the token may be valid, but its key cannot be fetched at this time.
+    pub fn is_temporary(&self) -> bool {
+        matches!(self.0, Cause::Unavailable { .. })
+    }
+}
+
+impl From<VerifyError> for Refusal {
+    fn from(error: VerifyError) -> Self {
+        match error.0 {
+            Cause::Missing => TokenError::Missing.into(),
+            Cause::Expired(_) => TokenError::Expired.into(),
+            Cause::Unavailable { retry_after, .. } => Self::rate_limited(retry_after),
+            _ => TokenError::Invalid.into(),
+        }
+    }
+}
+
+/// The kinds of refusals. Text from a token is shortened and escaped, because anybody can write it.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum Cause {
+    #[error("the token is missing")]
+    Missing,
+    #[error("the token is malformed: {0}")]
+    Malformed(String),
+    #[error("the token's alg is {0:?}, which is not supported")]
+    UnknownAlgorithm(String),
+    #[error("the token's alg is {0:?}, which does not fit the key")]
+    WrongAlgorithm(jsonwebtoken::Algorithm),
+    #[error("the provider has no key for the token's kid {0:?}")]
+    UnknownKey(String),
+    #[error("the token's signature is wrong")]
+    Signature,
+    #[error("the token expired {0} s ago")]
+    Expired(i64),
+    #[error("the token's nbf is {0} s ahead: check the clocks of the provider and of this server")]
+    NotYet(i64),
+    #[error("the token has the wrong issuer: {0}")]
+    Issuer(String),
+    #[error("the token has the wrong audience: {0}")]
+    Audience(String),
+    #[error("the token's claims cannot be used: {0}")]
+    Claims(String),
+    #[cfg_attr(not(feature = "jwks"), expect(dead_code, reason = "only a provider can be away"))]
+    #[error("the token's key is not known yet: {why}")]
+    Unavailable { why: String, retry_after: Duration },
+}

@@ -1,0 +1,114 @@
+//! The claims that a token must have: its times, its issuer and its audience (RFC 7519 §4.1).
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::{Map, Value};
+
+use crate::error::Cause;
+use crate::times::{self, TimeError};
+
+/// The end of the year 9999, which every system can express. A later `exp` counts as this one.
+const LATEST_SECONDS: i64 = 253_402_300_799;
+
+/// The longest leeway. With it, the end of a token is still a time that every system can express.
+const MAX_LEEWAY_SECONDS: u64 = u32::MAX as u64;
+
+/// How much of a wrong issuer or audience an error shows. Issuers are long URLs that often differ only at the end.
+const SHOWN_CHARACTERS: usize = 200;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Expected {
+    /// Empty: any issuer.
+    pub(crate) issuers: Vec<String>,
+    /// Empty: only tokens without an audience.
+    pub(crate) audiences: Vec<String>,
+    pub(crate) audience_claim: String,
+    leeway: Duration,
+}
+
+impl Expected {
+    pub(crate) fn new() -> Self {
+        Self { issuers: Vec::new(), audiences: Vec::new(), audience_claim: "aud".to_owned(), leeway: Duration::ZERO }
+    }
+
+    /// Rounds up to whole seconds, so that [`times::check`] and [`times::end`] agree.
+    pub(crate) fn set_leeway(&mut self, leeway: Duration) {
+        let seconds = leeway.as_secs().saturating_add(u64::from(leeway.subsec_nanos() > 0));
+        self.leeway = Duration::from_secs(seconds.min(MAX_LEEWAY_SECONDS));
+    }
+
+    /// Returns the time from which the token is refused.
+    pub(crate) fn check(&self, claims: &Map<String, Value>, now: SystemTime) -> Result<SystemTime, Cause> {
+        self.check_issuer(claims.get("iss"))?;
+        self.check_audience(claims.get(&self.audience_claim))?;
+        let no_time = |name| Cause::Claims(format!("expected seconds of Unix time as {name}"));
+        let exp = claims.get("exp").and_then(times::seconds).ok_or_else(|| no_time("exp"))?.min(LATEST_SECONDS);
+        let nbf = claims.get("nbf").filter(|nbf| !nbf.is_null());
+        let nbf = nbf.map(|nbf| times::seconds(nbf).ok_or_else(|| no_time("nbf"))).transpose()?;
+        times::check(Some(exp), nbf, self.leeway, now).map_err(|error| match error {
+            TimeError::Expired(seconds) => Cause::Expired(seconds),
+            TimeError::NotYet(seconds) => Cause::NotYet(seconds),
+        })?;
+        times::end(exp, self.leeway).ok_or_else(|| no_time("exp"))
+    }
+
+    fn check_issuer(&self, found: Option<&Value>) -> Result<(), Cause> {
+        if self.issuers.is_empty() || found.is_some_and(|found| is_among(found, &self.issuers)) {
+            return Ok(());
+        }
+        Err(Cause::Issuer(format!("expected iss in {:?}, found {}", self.issuers, show(found))))
+    }
+
+    fn check_audience(&self, found: Option<&Value>) -> Result<(), Cause> {
+        let named = match found {
+            None | Some(Value::Null) => &[],
+            Some(Value::Array(list)) => &list[..],
+            Some(one) => std::slice::from_ref(one),
+        };
+        let (claim, audiences) = (&self.audience_claim, &self.audiences);
+        if (named.is_empty() && audiences.is_empty()) || named.iter().any(|found| is_among(found, audiences)) {
+            return Ok(());
+        }
+        // RFC 7519 §4.1.3: a recipient that the audience does not name must refuse the token.
+        Err(Cause::Audience(match audiences[..] {
+            [] => format!("expected no {claim}, found {}; accept it with Verifier::with_audience", show(found)),
+            _ => format!("expected {claim} in {audiences:?}, found {}", show(found)),
+        }))
+    }
+}
+
+fn is_among(found: &Value, accepted: &[String]) -> bool {
+    accepted.iter().any(|accepted| found == accepted)
+}
+
+/// Returns the start of a claim as JSON in ASCII, which cannot break a line of the log.
+fn show(found: Option<&Value>) -> String {
+    let Some(found) = found else { return "none".to_owned() };
+    let printable = |letter: char| if letter == ' ' || letter.is_ascii_graphic() { letter } else { '?' };
+    found.to_string().chars().take(SHOWN_CHARACTERS).map(printable).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::UNIX_EPOCH;
+
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+    use serde_json::json;
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(7519), ..ProptestConfig::default() })]
+
+        #[test]
+        fn a_token_is_refused_from_the_very_time_that_it_expires_at(exp in 1e3..1e13f64, leeway_ms in 0..200_000u64) {
+            let mut expected = Expected::new();
+            expected.set_leeway(Duration::from_millis(leeway_ms));
+            let claims = Map::from_iter([("exp".to_owned(), json!(exp))]);
+            let end = expected.check(&claims, UNIX_EPOCH).unwrap();
+            prop_assert_eq!(expected.check(&claims, end - Duration::from_micros(1)).ok(), Some(end));
+            prop_assert!(matches!(expected.check(&claims, end), Err(Cause::Expired(_))));
+        }
+    }
+}

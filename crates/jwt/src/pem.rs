@@ -1,0 +1,110 @@
+//! Reads public keys from PEM: of X.509 (RFC 5280 §4.1.2.7), of PKCS #1 (RFC 8017 §A.1.1), and in certificates. The
+//! input may be a private key by mistake, so no error quotes it.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use jsonwebtoken::DecodingKey;
+use wingbeat_websocket::pem::{self, PemError};
+
+use crate::key::Key;
+
+// The tags of DER.
+const INTEGER: u8 = 0x02;
+const BIT_STRING: u8 = 0x03;
+const OBJECT_ID: u8 = 0x06;
+const SEQUENCE: u8 = 0x30;
+const VERSION: u8 = 0xA0;
+
+// The object identifiers of key types and curves (RFC 3279 §2.3.1, RFC 5480 §2.1.1, RFC 8410 §3).
+const RSA: &[u8] = b"\x2A\x86\x48\x86\xF7\x0D\x01\x01\x01";
+const RSA_PSS: &[u8] = b"\x2A\x86\x48\x86\xF7\x0D\x01\x01\x0A";
+const EC: &[u8] = b"\x2A\x86\x48\xCE\x3D\x02\x01";
+const P256: &[u8] = b"\x2A\x86\x48\xCE\x3D\x03\x01\x07";
+const P384: &[u8] = b"\x2B\x81\x04\x00\x22";
+const ED25519: &[u8] = b"\x2B\x65\x70";
+
+/// Returns the public keys of `input`. The error says what was expected.
+pub(crate) fn read(input: &[u8]) -> Result<Vec<Key>, String> {
+    let found = |what: &str| format!("expected a public key or a certificate in PEM, found {what}");
+    let text = pem::text(input);
+    let sections = match pem::public_keys(input) {
+        Ok(sections) => sections,
+        Err(PemError::Missing) if text.contains("PRIVATE") && text.contains("-----BEGIN") => {
+            return Err(found("a private key; get its public key with `openssl pkey -in FILE -pubout`"));
+        }
+        // The console of Keycloak shows a key without BEGIN and END lines.
+        Err(PemError::Missing) if decode(&text).is_some_and(|der| parse(&der).is_some()) => vec![text],
+        Err(PemError::Missing) => return Err(found("none; pass the content of the file, not its name")),
+        Err(error) => return Err(found(&error.to_string())),
+    };
+    let read = |section: &String| {
+        let key = decode(section).and_then(|der| parse(&der)).ok_or_else(|| found("a damaged one"))?;
+        let key = Key::unnamed(key.ok_or("expected a key of RSA, P-256, P-384 or Ed25519, found another type")?);
+        key.check_public().map(|()| key)
+    };
+    sections.iter().map(read).collect()
+}
+
+/// Decodes the base64 of one section.
+fn decode(section: &str) -> Option<Vec<u8>> {
+    let lines = section.lines().filter(|line| !line.starts_with("-----"));
+    let base64: String = lines.flat_map(str::split_whitespace).collect();
+    STANDARD.decode(base64.trim_matches(['"', '\''])).ok()
+}
+
+/// Parses any of the three forms, which differ in their first values. `None` if `der` is none of them, and `Some(None)`
+/// for a type of key that is not supported.
+fn parse(der: &[u8]) -> Option<Option<DecodingKey>> {
+    let values = Der(der).take(SEQUENCE)?;
+    rsa_key(values).map(Some).or_else(|| key_info(values)).or_else(|| key_info(key_info_of_certificate(values)?))
+}
+
+fn rsa_key(mut values: Der<'_>) -> Option<DecodingKey> {
+    let (n, e) = (values.take(INTEGER)?.0, values.take(INTEGER)?.0);
+    // DER puts a zero before a number whose first bit is set. A private key has more values.
+    let n = n.strip_prefix(&[0]).unwrap_or(n);
+    let e = e.strip_prefix(&[0]).unwrap_or(e);
+    values.0.is_empty().then(|| DecodingKey::from_rsa_raw_components(n, e))
+}
+
+fn key_info(mut values: Der<'_>) -> Option<Option<DecodingKey>> {
+    let mut algorithm = values.take(SEQUENCE)?;
+    let kind = algorithm.take(OBJECT_ID)?.0;
+    // The first byte is the number of unused bits.
+    let key = values.take(BIT_STRING)?.0.strip_prefix(&[0])?;
+    Some(match (kind, algorithm.take(OBJECT_ID)) {
+        (RSA | RSA_PSS, _) => Some(rsa_key(Der(key).take(SEQUENCE)?)?),
+        (EC, Some(Der(P256 | P384))) => Some(DecodingKey::from_ec_der(key)),
+        (ED25519, _) => Some(DecodingKey::from_ed_der(key)),
+        _ => None,
+    })
+}
+
+/// RFC 5280 §4.1: the key follows the optional version, the serial number, the algorithm, the issuer, the validity and
+/// the subject.
+fn key_info_of_certificate(mut values: Der<'_>) -> Option<Der<'_>> {
+    let mut signed = values.take(SEQUENCE)?;
+    signed.take(VERSION);
+    for tag in [INTEGER, SEQUENCE, SEQUENCE, SEQUENCE, SEQUENCE] {
+        signed.take(tag)?;
+    }
+    signed.take(SEQUENCE)
+}
+
+/// Values in DER that are not read yet.
+#[derive(Clone, Copy)]
+struct Der<'a>(&'a [u8]);
+
+impl Der<'_> {
+    /// Removes the next value and returns its content, if it has this tag and is shorter than 64 KiB.
+    fn take(&mut self, tag: u8) -> Option<Self> {
+        let (length, rest) = match self.0.strip_prefix(&[tag])? {
+            [length @ ..=0x7F, rest @ ..] | [0x81, length, rest @ ..] => (usize::from(*length), rest),
+            [0x82, high, low, rest @ ..] => (usize::from(u16::from_be_bytes([*high, *low])), rest),
+            _ => return None,
+        };
+        let (content, rest) = rest.split_at_checked(length)?;
+        self.0 = rest;
+        Some(Self(content))
+    }
+}

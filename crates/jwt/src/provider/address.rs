@@ -1,0 +1,144 @@
+//! The address of a provider's keys, and one request for them.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use wingbeat_client::connection::{Connection, ConnectionOptions, RequestError, Retry};
+use wingbeat_client::http::header::{ACCEPT, USER_AGENT};
+use wingbeat_client::http::{Request, StatusCode};
+use wingbeat_client::{Bytes, DialOptions};
+use wingbeat_websocket::handshake::WebSocketUri;
+
+use crate::error::SetupError;
+
+/// How long a fetch may take, from the lookup of the name to the end of the body.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The largest key set. A key with its certificate has about 2 KiB.
+const MAX_BODY_BYTES: usize = 512 << 10;
+
+/// The address at which a provider publishes its keys, as a JSON Web Key Set: the `jwks_uri` in its
+/// `/.well-known/openid-configuration`.
+///
+/// A [`Verifier`](crate::Verifier) fetches the keys when it is created, [regularly](Self::with_refresh_interval), and
+/// for a token with an unknown `kid`: three times in a row, then once in 5 s. A fetch may take 5 s and 512 KiB, and
+/// follows no redirect. If it fails or brings no usable key, the server logs a warning and keeps the keys that it has.
+#[derive(Clone)]
+pub struct Jwks {
+    scheme: &'static str,
+    uri: WebSocketUri,
+    dial: DialOptions,
+    pub(super) refresh_interval: Duration,
+}
+
+impl Jwks {
+    /// Takes an `https` URL, or an `http` URL of this machine.
+    ///
+    /// # Errors
+    /// `url` is neither.
+    pub fn new(url: &str) -> Result<Self, SetupError> {
+        let jwks = Self::danger_allow_http(url)?;
+        let host = jwks.uri.host();
+        let is_loopback =
+            host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        if jwks.uri.is_secure() || is_loopback {
+            return Ok(jwks);
+        }
+        let why = "in a network that you trust, use Jwks::danger_allow_http";
+        Err(SetupError(format!("expected https as the address of the keys, found {}; {why}", jwks.shown())))
+    }
+
+    /// As [`new`](Self::new), but takes `http` for any host, such as a provider in the same cluster. **Anyone who can
+    /// change this traffic can log in as any user.**
+    ///
+    /// # Errors
+    /// `url` is no `https` or `http` URL, or has a user or a password.
+    pub fn danger_allow_http(url: &str) -> Result<Self, SetupError> {
+        let invalid = |why: &dyn fmt::Display| SetupError(format!("the address of the keys is invalid: {why}"));
+        let (scheme, rest) = url.trim().split_once("://").unwrap_or_default();
+        let (scheme, same_port) = match &*scheme.to_ascii_lowercase() {
+            "https" => ("https", "wss"),
+            "http" => ("http", "ws"),
+            _ => return Err(invalid(&"expected a URL that begins with https://")),
+        };
+        if wingbeat_client::take_credentials(url).1.is_some() {
+            return Err(invalid(&"expected a URL without user and password"));
+        }
+        let rest = rest.split('#').next().unwrap_or_default();
+        let uri = WebSocketUri::parse(&format!("{same_port}://{rest}")).map_err(|error| invalid(&error))?;
+        Ok(Self { scheme, uri, dial: DialOptions::default(), refresh_interval: Duration::from_secs(5 * 60) })
+    }
+
+    /// Sets trusted authorities, a client certificate and proxies. Default: the authorities of the system, no proxy.
+    ///
+    /// ```
+    /// use wingbeat_jwt::{DialOptions, Jwks, TlsOptions};
+    ///
+    /// # fn example(authority: &[u8]) -> Result<(), Box<dyn std::error::Error>> {
+    /// let dial = DialOptions::default().with_tls(TlsOptions::system().with_authorities_pem(authority)?);
+    /// let jwks = Jwks::new("https://login.internal/keys")?.with_dial(dial);
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn with_dial(self, dial: DialOptions) -> Self {
+        Self { dial, ..self }
+    }
+
+    /// Sets the time between fetches, after which a withdrawn key stops working. Default: 5 min; at least 1 s.
+    #[must_use]
+    pub fn with_refresh_interval(self, refresh_interval: Duration) -> Self {
+        Self { refresh_interval: refresh_interval.max(Duration::from_secs(1)), ..self }
+    }
+
+    /// Returns the URL without its query, which may hold a secret.
+    pub(super) fn shown(&self) -> String {
+        format!("{}{}", self.origin(), self.uri.resource().split('?').next().unwrap_or_default())
+    }
+
+    fn origin(&self) -> String {
+        format!("{}://{}", self.scheme, self.uri.host_header())
+    }
+
+    /// Returns the body of the provider's answer. Blocks the thread.
+    pub(super) fn fetch(&self) -> Result<Bytes, String> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let fetched = runtime
+            .map_err(|error| error.to_string())?
+            .block_on(async { tokio::time::timeout(TIMEOUT, self.request()).await });
+        fetched.map_err(|_| format!("no complete answer within {TIMEOUT:?}"))?
+    }
+
+    async fn request(&self) -> Result<Bytes, String> {
+        let mut options = ConnectionOptions::default().with_dial(self.dial.clone()).with_retry(Retry::never());
+        options.max_body_bytes = MAX_BODY_BYTES;
+        let (connection, _) = Connection::open(&self.origin(), options).map_err(|error| error.to_string())?;
+        // Firewalls in front of providers refuse requests without a user agent.
+        let request = Request::get(self.uri.resource())
+            .header(ACCEPT, "application/json, application/jwk-set+json")
+            .header(USER_AGENT, concat!("wingbeat/", env!("CARGO_PKG_VERSION")));
+        let request = request.body(Bytes::new()).map_err(|error| error.to_string())?;
+        let response = connection.request(request).await.map_err(explain)?.response().await.map_err(explain)?;
+        match response.status() {
+            StatusCode::OK => Ok(response.into_body()),
+            status if status.is_redirection() => Err(format!("expected 200, found {status}; use the final address")),
+            status => Err(format!("expected 200, found {status}")),
+        }
+    }
+}
+
+fn explain(error: RequestError) -> String {
+    match error {
+        // The `Debug` form is a sentence with all sources, such as the fault of a certificate.
+        RequestError::Over(Some(error)) => format!("{error:?}"),
+        error => error.to_string(),
+    }
+}
+
+impl fmt::Debug for Jwks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut jwks = f.debug_struct("Jwks");
+        jwks.field("url", &self.shown()).field("refresh_interval", &self.refresh_interval).finish_non_exhaustive()
+    }
+}

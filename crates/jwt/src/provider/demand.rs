@@ -1,0 +1,83 @@
+//! Decides whether a token with an unknown key may cause a fetch. Anybody can send such tokens.
+
+use std::time::{Duration, Instant};
+
+/// The time between fetches for unknown keys, once the burst is used.
+pub(super) const PERIOD: Duration = Duration::from_secs(5);
+
+/// How many fetches for unknown keys may follow each other at once.
+const BURST: u32 = 3;
+
+pub(super) struct Demand {
+    /// The number of the newest fetch that has begun, counted from 1.
+    begun: u64,
+    /// Whether the next fetch was asked for, and has not begun.
+    is_asked: bool,
+    /// When the whole burst is allowed again.
+    rested_at: Instant,
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) enum Decision {
+    /// A fetch is running or about to begin.
+    Share,
+    Fetch,
+    /// Holds the time until a fetch is allowed.
+    TooSoon(Duration),
+}
+
+impl Demand {
+    /// The first fetch begins without being asked for.
+    pub(super) fn new(now: Instant) -> Self {
+        Self { begun: 0, is_asked: true, rested_at: now }
+    }
+
+    /// Returns the number of the first fetch that begins after this call.
+    pub(super) fn next(&self) -> u64 {
+        self.begun + 1
+    }
+
+    /// Returns the number of the fetch that begins.
+    pub(super) fn handle_begin(&mut self) -> u64 {
+        (self.begun, self.is_asked) = (self.next(), false);
+        self.begun
+    }
+
+    /// Asks for newer keys than those of the fetch with the number `seen`.
+    pub(super) fn ask(&mut self, seen: u64, now: Instant) -> Decision {
+        if self.is_asked || self.begun > seen {
+            return Decision::Share;
+        }
+        let wait = self.rested_at.saturating_duration_since(now).saturating_sub(PERIOD * (BURST - 1));
+        if !wait.is_zero() {
+            return Decision::TooSoon(wait);
+        }
+        (self.is_asked, self.rested_at) = (true, self.rested_at.max(now) + PERIOD);
+        Decision::Fetch
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_causes_three_fetches_and_then_one_in_each_period() {
+        let start = Instant::now();
+        let mut demand = Demand::new(start);
+        let mut seen = demand.handle_begin();
+        // A long rest earns no more than the burst.
+        let start = start + Duration::from_secs(3600);
+        let mut fetched_at = Vec::new();
+        for millis in (0..16_000).step_by(100) {
+            match demand.ask(seen, start + Duration::from_millis(millis)) {
+                Decision::Fetch => {
+                    seen = demand.handle_begin();
+                    fetched_at.push(millis);
+                }
+                refused => assert_eq!(refused, Decision::TooSoon(Duration::from_millis(5000 - millis % 5000))),
+            }
+        }
+        assert_eq!(fetched_at, [0, 100, 200, 5000, 10_000, 15_000]);
+    }
+}

@@ -1,0 +1,88 @@
+//! Reads the header of a token, and checks its signature. The header never brings a key: `jwk`, `jku`, `x5c` and `x5u`
+//! are ignored like all unknown fields, because anybody can write them.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::{Algorithm, AlgorithmFamily};
+use serde_json::{Map, Value};
+use wingbeat_channels::token::MAX_TOKEN_BYTES;
+use wingbeat_phoenix::shorten;
+
+use crate::error::Cause;
+use crate::key::{self, Key};
+use crate::parts::Parts;
+
+/// A token that is not verified yet.
+pub(crate) struct Token<'a> {
+    algorithm: Algorithm,
+    kid: Option<String>,
+    pub(crate) parts: Parts<'a>,
+}
+
+impl<'a> Token<'a> {
+    pub(crate) fn parse(token: &'a str) -> Result<Self, Cause> {
+        let malformed = |why: &str| Cause::Malformed(why.to_owned());
+        check_form(token).map_err(Cause::Malformed)?;
+        let header = token.split('.').next().and_then(|header| URL_SAFE_NO_PAD.decode(header).ok());
+        let header: Option<Map<String, Value>> = header.and_then(|header| serde_json::from_slice(&header).ok());
+        let header = header.ok_or_else(|| malformed("expected a JSON object in base64url as its header"))?;
+        // RFC 7515 §4.1.11: a recipient that does not understand a critical extension must refuse the token.
+        if header.contains_key("crit") {
+            return Err(malformed("its header has crit, and no extension is supported"));
+        }
+        let text = |name| header.get(name).and_then(Value::as_str);
+        let algorithm = match text("alg").ok_or_else(|| malformed("its header has no alg"))? {
+            "Ed25519" => Algorithm::EdDSA, // the name in RFC 9864
+            name => name.parse().map_err(|_| Cause::UnknownAlgorithm(shorten(name).to_owned()))?,
+        };
+        let parts = Parts::split(token).ok_or_else(|| malformed("expected base64url without padding in its parts"))?;
+        Ok(Self { algorithm, kid: text("kid").map(str::to_owned), parts })
+    }
+
+    /// Checks that one of `keys` has signed the token. A token without `kid` may be signed by any of them.
+    pub(crate) fn check_signature(&self, keys: &[Key]) -> Result<(), Cause> {
+        let (algorithm, kid) = (self.algorithm, self.kid.as_deref());
+        // RFC 8725 §3.1: a key is used with one algorithm.
+        let fits = |key: &&Key| key.key.family() == algorithm.family() && key.algorithm.is_none_or(|a| a == algorithm);
+        let fitting = keys.iter().filter(fits);
+        let selected: Vec<_> = match kid {
+            Some(_) => key::select(fitting, kid, algorithm.family()).collect(),
+            None => fitting.collect(),
+        };
+        if selected.iter().any(|key| self.parts.is_signed_by(key, algorithm)) {
+            return Ok(());
+        }
+        let is_named = kid.is_some() && keys.iter().any(|key| key.kid.as_deref() == kid);
+        // Only a provider's keys have names, and a provider has no secrets.
+        let may_lack_key = keys.iter().all(|key| key.kid.is_some()) && algorithm.family() != AlgorithmFamily::Hmac;
+        Err(match kid {
+            _ if !selected.is_empty() => Cause::Signature,
+            Some(kid) if may_lack_key && !is_named => Cause::UnknownKey(shorten(kid).to_owned()),
+            _ => Cause::WrongAlgorithm(algorithm),
+        })
+    }
+
+    /// Whether newer keys of a provider could verify the token that [`check_signature`](Self::check_signature) has
+    /// refused with `keys`.
+    #[cfg(feature = "jwks")]
+    pub(crate) fn may_have_new_key(&self, keys: &[Key]) -> bool {
+        self.algorithm.family() != AlgorithmFamily::Hmac
+            && !keys.iter().any(|key| key.kid.is_some() && key.kid == self.kid)
+    }
+}
+
+/// Names the mistakes that are common in a client's first attempts.
+fn check_form(token: &str) -> Result<(), String> {
+    if token.len() > MAX_TOKEN_BYTES {
+        return Err(format!("expected at most {MAX_TOKEN_BYTES} bytes, found {}", token.len()));
+    }
+    if token.get(..7).is_some_and(|start| start.eq_ignore_ascii_case("bearer ")) {
+        return Err("it begins with \"Bearer \"; remove that".to_owned());
+    }
+    match token.split('.').count() {
+        3 => Ok(()),
+        parts => Err(format!(
+            "expected 3 parts between dots, found {parts}; opaque and encrypted access tokens cannot be verified"
+        )),
+    }
+}
