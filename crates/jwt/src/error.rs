@@ -22,6 +22,7 @@ impl fmt::Debug for SetupError {
 ///
 /// `?` converts it into a [`Refusal`] that tells the client less: `token is missing`, `token has expired` or `token is
 /// invalid`, with 403. If the error [is temporary](Self::is_temporary), the client gets 503 and a time to try again.
+/// A boxed error becomes an internal error instead, so call `map_err(Refusal::from)` before you box it.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(transparent)]
 pub struct VerifyError(pub(crate) Cause);

@@ -24,8 +24,8 @@ pub fn read(body: &[u8]) -> Result<Published, String> {
         false => format!("expected a set of keys: {}", explain(error)),
     })?;
     let (mut keys, mut ignored) = (Vec::new(), None);
-    for jwk in listed.iter().filter(|jwk| is_for_signatures(jwk)) {
-        match jwks::read(&normalize(jwk)).map_err(explain).and_then(|key| key.check_public().map(|()| key)) {
+    for jwk in listed.iter().filter(|jwk| !is_for_encryption(jwk)) {
+        match read_key(jwk) {
             Ok(key) => keys.push(key),
             Err(why) => {
                 let kid = shorten(jwk["kid"].as_str().unwrap_or_default());
@@ -39,11 +39,19 @@ pub fn read(body: &[u8]) -> Result<Published, String> {
     Ok(Published { keys, ignored })
 }
 
-/// RFC 7517 §4.2 and §4.3.
-fn is_for_signatures(jwk: &Value) -> bool {
+/// Such keys are normal in a set, so they cause no warning (RFC 7517 §4.2, §4.3).
+fn is_for_encryption(jwk: &Value) -> bool {
     let is_signing = |operation: &Value| operation == "verify" || operation == "sign";
-    jwk["use"].as_str().is_none_or(|usage| usage.is_empty() || usage == "sig")
-        && jwk["key_ops"].as_array().is_none_or(|operations| operations.is_empty() || operations.iter().any(is_signing))
+    let operations = jwk["key_ops"].as_array().filter(|operations| !operations.is_empty());
+    jwk["use"] == "enc" || operations.is_some_and(|operations| !operations.iter().any(is_signing))
+}
+
+fn read_key(jwk: &Value) -> Result<Key, String> {
+    if let Some(usage) = jwk["use"].as_str().filter(|usage| !["", "sig"].contains(usage)) {
+        return Err(format!("expected the use sig, found {:?}", shorten(usage)));
+    }
+    let key = jwks::read(&normalize(jwk)).map_err(explain)?;
+    key.check_public().map(|()| key)
 }
 
 /// Keeps the fields that make a key, so that an odd form of another does no harm. Repairs the mistakes that libraries

@@ -62,8 +62,7 @@ impl<'a> Token<'a> {
         })
     }
 
-    /// Whether newer keys of a provider could verify the token that [`check_signature`](Self::check_signature) has
-    /// refused with `keys`.
+    /// Whether newer keys of a provider could verify a token that `keys` do not.
     #[cfg(feature = "jwks")]
     pub(crate) fn may_have_new_key(&self, keys: &[Key]) -> bool {
         self.algorithm.family() != AlgorithmFamily::Hmac

@@ -88,8 +88,8 @@ fn the_error_of_an_unusable_pem_names_the_cause_and_quotes_nothing() {
         (include_str!("keys/secp256k1.pem").to_owned(), "RSA, P-256, P-384 or Ed25519, found another type"),
         (RSA_PEM[..200].to_owned(), "without its END line"),
         (STANDARD.encode(RSA_PEM), "encoded in base64 once more"),
-        ("keys/public.pem".to_owned(), "the content of the file, not its name"),
-        (String::new(), "found none"),
+        ("keys/public.pem".to_owned(), "the content of a PEM file, not its name"),
+        (String::new(), "found an empty text"),
     ] {
         let error = format!("{:?}", Verifier::from_pem(&pem).unwrap_err());
         assert!(error.contains(expected), "{error}");
@@ -157,6 +157,15 @@ async fn an_unusable_key_is_logged_once() {
     let [line] = &logged(&provider.url)[..] else { panic!("{:?}", logged(&provider.url)) };
     assert!(line.contains("the key \"weak\" cannot be used: expected an RSA key of 2048"), "{line}");
     assert_eq!(provider.fetches(), 2);
+}
+
+#[test]
+fn a_key_with_an_unknown_use_is_ignored_with_a_reason() {
+    let good = Signer::new("k1", ES256).jwk;
+    let set = json!({ "keys": [with(good.clone(), json!({ "use": "SIG" })), good] });
+    let read = published::read(set.to_string().as_bytes()).unwrap();
+    assert_eq!(read.keys.len(), 1);
+    assert!(read.ignored.unwrap().ends_with("expected the use sig, found \"SIG\""));
 }
 
 proptest! {

@@ -10,7 +10,7 @@ use rustls::pki_types::PrivateKeyDer;
 use serde_json::json;
 use wingbeat_jwt::{DialOptions, Jwks, TlsOptions, Verifier};
 
-use crate::support::{Answer, ISSUER, Provider, Signer, claims, logged, now, verifier, verify};
+use crate::support::{Answer, ISSUER, Provider, Signer, base64, claims, logged, now, verifier, verify};
 
 /// Returns a provider with one key, and a verifier that has fetched it.
 async fn started() -> (Provider, Verifier, Signer) {
@@ -131,7 +131,7 @@ async fn a_flood_of_unknown_kids_causes_few_fetches_and_few_lines() {
     let begun = std::time::Instant::now();
     let mut last = None;
     for number in 0..500 {
-        let header = crate::support::base64(json!({ "alg": "ES256", "kid": format!("flood-{number}") }).to_string());
+        let header = base64(json!({ "alg": "ES256", "kid": format!("flood-{number}") }).to_string());
         last = verify(&verifier, &format!("{header}.{signature}")).await.err();
         assert!(last.is_some());
     }
@@ -185,7 +185,7 @@ async fn the_query_is_sent_but_not_logged() {
     let shown = format!("{jwks:?}");
     let error = verify(&verifier(jwks), &Signer::new("k1", ES256).token()).await.unwrap_err();
     let request = provider.requests.borrow()[0].clone();
-    assert!(request.starts_with("GET /keys?key=hidden HTTP/1.1\r\n") && request.contains("user-agent: "), "{request}");
+    assert!(request.starts_with("GET /keys?key=hidden HTTP/1.1\r\n") && request.contains("User-Agent: "), "{request}");
     assert!(error.to_string().contains("http://login.cluster/keys: "), "{error}");
     assert!(!shown.contains("hidden") && logged("key=hidden").is_empty());
 }

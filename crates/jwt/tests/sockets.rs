@@ -7,7 +7,7 @@ use wingbeat_channels::{Config, ConnectInfo, Endpoint, Params, Refusal, Routes, 
 use wingbeat_client::{ConnectError, WebSocket};
 use wingbeat_jwt::Verifier;
 
-use crate::support::{Answer, Provider, RSA_PEM, Signer, base64, claims, logged, now};
+use crate::support::{Answer, ISSUER, Provider, RSA_PEM, Signer, base64, claims, logged, now};
 
 #[derive(serde::Deserialize)]
 struct Claims {
@@ -79,7 +79,7 @@ async fn bad_tokens_are_refused_with_the_cause_in_the_log() {
         ("shape", changed(json!({ "sub": null })), "missing field `sub`"),
         ("missing", String::new(), "the token is missing"),
     ];
-    let from_pem = Verifier::from_pem(RSA_PEM).unwrap().with_issuer(crate::support::ISSUER).with_audience("chat");
+    let from_pem = Verifier::from_pem(RSA_PEM).unwrap().with_issuer(ISSUER).with_audience("chat");
     for (keys, verifier) in [("jwks", provider.verifier()), ("pem", from_pem)] {
         let server = serve(verifier);
         connect(&server, "good", &signer.token()).await.unwrap();
