@@ -44,7 +44,9 @@ impl From<VerifyError> for Refusal {
         match error.0 {
             Cause::Missing => TokenError::Missing.into(),
             Cause::Expired(_) => TokenError::Expired.into(),
-            Cause::Unavailable { retry_after, .. } => Self::rate_limited(retry_after),
+            Cause::Unavailable { retry_after, .. } => {
+                Self::unavailable("token cannot be verified yet").with_retry_after(retry_after)
+            }
             _ => TokenError::Invalid.into(),
         }
     }

@@ -127,17 +127,17 @@ async fn only_a_fetch_that_began_after_the_token_came_can_refuse_it() {
 #[tokio::test]
 async fn a_flood_of_unknown_kids_causes_few_fetches_and_few_lines() {
     let (provider, verifier, old) = started().await;
-    let signature = old.token().split_once('.').unwrap().1.to_owned();
+    let rest = old.token().split_once('.').unwrap().1.to_owned();
     let begun = std::time::Instant::now();
-    let mut last = None;
+    let mut temporary = 0;
     for number in 0..500 {
         let header = base64(json!({ "alg": "ES256", "kid": format!("flood-{number}") }).to_string());
-        last = verify(&verifier, &format!("{header}.{signature}")).await.err();
-        assert!(last.is_some());
+        let error = verify(&verifier, &format!("{header}.{rest}")).await.unwrap_err();
+        temporary += usize::from(error.is_temporary());
     }
     let seconds = begun.elapsed().as_secs() as usize;
     assert!((4..=4 + seconds / 5).contains(&provider.fetches()), "{} in {seconds} s", provider.fetches());
-    assert!(last.unwrap().is_temporary(), "the key of a client in the flood may be new");
+    assert_eq!(500 - temporary, provider.fetches() - 1, "only a fetch can refuse a token for good");
     assert!((1..=1 + seconds).contains(&logged("flood-").len()));
     verify(&verifier, &old.token()).await.unwrap();
 }

@@ -1,10 +1,12 @@
 //! Tests a server whose `connect` verifies the tokens of a provider, over real connections.
 
+use std::time::{Duration, SystemTime};
+
 use jsonwebtoken::Algorithm::{ES256, RS256};
-use serde_json::json;
+use serde_json::{Value, json};
 use tracing::Instrument as _;
 use wingbeat_channels::{Config, ConnectInfo, Endpoint, Params, Refusal, Routes, Running, Socket, not_found};
-use wingbeat_client::{ConnectError, WebSocket};
+use wingbeat_client::{ConnectError, Message, OwnedMessage, WebSocket};
 use wingbeat_jwt::Verifier;
 
 use crate::support::{Answer, ISSUER, Provider, RSA_PEM, Signer, base64, claims, logged, now};
@@ -16,6 +18,7 @@ struct Claims {
 
 struct User {
     sub: String,
+    expires_at: SystemTime,
 }
 
 impl Socket for User {
@@ -27,11 +30,15 @@ impl Socket for User {
         // All tests share the log. The span shows which lines belong to this client.
         let span = tracing::info_span!("client", case = params.get("case"));
         let verified = cx.state().verify::<Claims>(params.get("token")).instrument(span).await?;
-        Ok(Self { sub: verified.claims.sub })
+        Ok(Self { sub: verified.claims.sub, expires_at: verified.expires_at })
     }
 
     fn id(&self) -> Option<String> {
         Some(format!("users:{}", self.sub))
+    }
+
+    fn expires_at(&self) -> Option<SystemTime> {
+        Some(self.expires_at)
     }
 }
 
@@ -102,4 +109,38 @@ async fn without_any_key_the_client_is_told_to_try_again() {
     assert!(error.is_transient() && error.retry_after().is_some());
     let log = logged("client{case=\"away\"}");
     assert!(matches!(&log[..], [line] if line.contains("cannot fetch the keys from")), "{log:?}");
+}
+
+/// Sends a message on the topic `phoenix`, and returns the status of its reply.
+async fn ask(socket: &mut WebSocket, event: &str, payload: Value) -> Value {
+    socket.send(Message::Text(&json!([null, "1", "phoenix", event, payload]).to_string())).await.unwrap();
+    loop {
+        let Some(OwnedMessage::Text(text)) = socket.recv().await else { panic!("the socket has ended") };
+        let message: Value = serde_json::from_str(&text).unwrap();
+        if message[3] == "phx_reply" {
+            return message[4]["status"].clone();
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_socket_ends_at_exp_unless_it_was_renewed() {
+    let (old, new) = (Signer::new("old", ES256), Signer::new("new", ES256));
+    let provider = Provider::start(Answer::keys(&[&old])).await;
+    let server = serve(provider.verifier());
+    let exp = now() + 4;
+    let token = |exp: u64| old.sign(json!({}), &claims(json!({ "exp": exp })));
+    // The second socket ends later, so its end shows that the first has outlived its token.
+    let mut renewed = connect(&server, "renewed", &token(exp)).await.unwrap();
+    let mut ending = connect(&server, "ending", &token(exp + 1)).await.unwrap();
+
+    provider.answer(Answer::keys(&[&old, &new]));
+    let credentials = |token: String| json!({ "auth_query": format!("token={token}") });
+    assert_eq!(ask(&mut renewed, "reauth", credentials(new.token())).await, "ok");
+    assert_eq!(ask(&mut ending, "reauth", credentials(Signer::new("new", ES256).token())).await, "error");
+
+    let end = async { while ending.recv().await.is_some() {} };
+    tokio::time::timeout(Duration::from_secs(30), end).await.expect("the socket ends");
+    assert!(now() > exp, "it has ended before its token");
+    assert_eq!(ask(&mut renewed, "heartbeat", json!({})).await, "ok");
 }

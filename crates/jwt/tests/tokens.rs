@@ -7,6 +7,7 @@ use jsonwebtoken::Algorithm::ES256;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
+use wingbeat_channels::Refusal;
 use wingbeat_jwt::Verifier;
 
 use crate::support::{AUDIENCE, ISSUER, SECRET, Signer, base64, claims, now, verify};
@@ -119,6 +120,18 @@ async fn the_error_of_a_malformed_token_names_the_mistake() {
         (signer.sign(json!({}), &json!([1])), Some("expected a JSON object")),
     ] {
         assert_verdict(&strict(), &token, cause).await;
+    }
+}
+
+#[tokio::test]
+async fn the_client_is_not_told_the_cause() {
+    for (token, reason) in [
+        (None, "token is missing"),
+        (Some(token(json!({ "exp": 1 }))), "token has expired"),
+        (Some(token(json!({ "aud": "mail" }))), "token is invalid"),
+    ] {
+        let refusal = Refusal::from(strict().verify::<Value>(token.as_deref()).await.unwrap_err());
+        assert_eq!(refusal.to_string(), reason);
     }
 }
 
