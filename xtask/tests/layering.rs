@@ -104,6 +104,7 @@ const PURE_FILES: &[&str] = &[
     "crates/channels-client/src/delays.rs",
     "crates/channels-client/src/presence/state.rs",
     "crates/channels-client/src/session",
+    "crates/channels/src/api/request.rs",
     "crates/channels/src/history/authors.rs",
     "crates/channels/src/history/batch.rs",
     "crates/channels/src/history/cursor.rs",
@@ -159,7 +160,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
     &["presence"],
     &["handle"],
     &["channel", "socket"],
-    &["multiplexer"],
+    &["api", "multiplexer"],
     &["endpoint", "error.rs", "mount"],
     &["hooks.rs", "testing"],
 ];

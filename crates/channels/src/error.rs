@@ -17,6 +17,9 @@ pub enum Error {
     /// The secret is too short.
     #[error(transparent)]
     Secret(#[from] SecretError),
+    /// A key of the HTTP API is too short, or has characters that a header field cannot carry. The text says which.
+    #[error("invalid key for the HTTP API: {0}")]
+    ApiKey(String),
     /// The mounts of the endpoint use too many different serializers.
     #[error("the endpoint has more than {0} serializers; share one, by cloning its options, between mounts")]
     TooManySerializers(usize),

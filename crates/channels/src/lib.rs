@@ -25,6 +25,7 @@
 //!
 //! ```text
 //! endpoint, mount       what an application configures; from a request to a socket
+//! api                   the HTTP API for other programs
 //! multiplexer           one client: its topics, and their queues
 //! socket, channel       what an application implements; the two depend on each other
 //! handle                the endpoint, for use in any task
@@ -36,6 +37,7 @@
 #[macro_use]
 mod sentence;
 
+mod api;
 mod callback;
 mod channel;
 mod endpoint;
@@ -62,6 +64,7 @@ mod telemetry;
 pub mod testing;
 pub mod token;
 
+pub use api::ApiOptions;
 pub use channel::{
     CallError, Caller, Channel, ChannelHandle, Context, Info, Joined, Outcome, PushError, RawChannel, RawContext,
     Reply, ReplyError, SocketRef, TryChannel,

@@ -83,12 +83,12 @@ pub use wingbeat_channels as channels;
 #[cfg(feature = "testing")]
 pub use wingbeat_channels::testing;
 pub use wingbeat_channels::{
-    Broadcast, BroadcastError, BroadcastKey, CallError, Caller, Channel, ChannelHandle, Config, ConnectInfo, Context,
-    DROPPED, Delivery, Endpoint, EndpointHandle, Error, History, Info, Intercepted, Joined, KeyFn, Lagged, Limit,
-    LongPollOptions, MountOptions, Msgpack, Outcome, Param, Params, Payload, Presence, PresenceOptions, PushError,
-    Rate, RateError, RateLimits, RawChannel, RawContext, RawEvent, Reason, Refusal, Reply, ReplyError, RouteOptions,
-    Routes, Running, Socket, SocketRef, SubscribeError, Subscription, Topic, TrackError, Tracked, TryChannel, View,
-    WhenSlow, presence, pubsub, token,
+    ApiOptions, Broadcast, BroadcastError, BroadcastKey, CallError, Caller, Channel, ChannelHandle, Config,
+    ConnectInfo, Context, DROPPED, Delivery, Endpoint, EndpointHandle, Error, History, Info, Intercepted, Joined,
+    KeyFn, Lagged, Limit, LongPollOptions, MountOptions, Msgpack, Outcome, Param, Params, Payload, Presence,
+    PresenceOptions, PushError, Rate, RateError, RateLimits, RawChannel, RawContext, RawEvent, Reason, Refusal, Reply,
+    ReplyError, RouteOptions, Routes, Running, Socket, SocketRef, SubscribeError, Subscription, Topic, TrackError,
+    Tracked, TryChannel, View, WhenSlow, presence, pubsub, token,
 };
 #[cfg(feature = "client")]
 pub use wingbeat_channels_client as channels_client;
@@ -156,6 +156,8 @@ mod guide {
     struct Observing;
     #[doc = include_str!("../../../docs/guide/presence.md")]
     struct Presence;
+    #[doc = include_str!("../../../docs/guide/publishing.md")]
+    struct Publishing;
     #[cfg(all(feature = "rooms", feature = "testing"))]
     #[doc = include_str!("../../../docs/guide/rooms.md")]
     struct Rooms;

@@ -7,6 +7,7 @@ use std::str::FromStr;
 
 use wingbeat_transport as transport;
 
+use crate::api::KEY_VARIABLE;
 use crate::limits::{Rate, RateError, RateLimits};
 
 /// The configuration of an endpoint: addresses, threads, limits and the secret.
@@ -48,9 +49,10 @@ impl Config {
     /// and `WINGBEAT_SECRET`. What is unset keeps its default.
     ///
     /// Limits: `WINGBEAT_MAX_CONNECTIONS` and `WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS` are numbers;
-    /// `WINGBEAT_CONNECT_RATE`, `WINGBEAT_JOIN_RATE`, `WINGBEAT_MESSAGE_RATE` and `WINGBEAT_REFUSAL_RATE` are a
-    /// [`Rate`](crate::Rate) such as `20/s:100`, or `off`; `WINGBEAT_RATE_LIMITS` is `on`, `off` (only the limits of
-    /// routes) or `dry_run`.
+    /// `WINGBEAT_CONNECT_RATE`, `WINGBEAT_JOIN_RATE`, `WINGBEAT_MESSAGE_RATE`, `WINGBEAT_REFUSAL_RATE` and
+    /// `WINGBEAT_API_RATE` are a [`Rate`](crate::Rate) such as `20/s:100`, or `off`; `WINGBEAT_RATE_LIMITS` is `on`, `off`
+    /// (only the limits of routes) or `dry_run`. [`ApiOptions::from_env`](crate::ApiOptions::from_env) reads
+    /// `WINGBEAT_API_KEY`.
     ///
     /// # Errors
     /// A variable has an invalid value, or its name begins with `WINGBEAT_` and is no setting: a misspelt setting must
@@ -130,7 +132,7 @@ impl Config {
 }
 
 /// All settings whose names begin with `WINGBEAT_`.
-const NAMES: [&str; 10] = [
+const NAMES: [&str; 11] = [
     "WINGBEAT_LISTEN",
     "WINGBEAT_THREADS",
     "WINGBEAT_SECRET",
@@ -141,6 +143,7 @@ const NAMES: [&str; 10] = [
     "WINGBEAT_JOIN_RATE",
     "WINGBEAT_MESSAGE_RATE",
     "WINGBEAT_REFUSAL_RATE",
+    "WINGBEAT_API_RATE",
 ];
 
 /// The settings of `wingbeat serve` for its broker. The program reads them itself.
@@ -167,6 +170,7 @@ fn rate_limits(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<Ra
         ("WINGBEAT_JOIN_RATE", &mut limits.joins),
         ("WINGBEAT_MESSAGE_RATE", &mut limits.messages),
         ("WINGBEAT_REFUSAL_RATE", &mut limits.refusals),
+        ("WINGBEAT_API_RATE", &mut limits.api_calls),
     ] {
         if let Some(RateOrOff(read)) = read(&variable, name)? {
             *rate = read;
@@ -190,12 +194,12 @@ fn check_name(name: &str, value: &str) -> Result<(), ConfigError> {
     let Some(rest) = name.strip_prefix("WINGBEAT_") else { return Ok(()) };
     let is_of_kubernetes =
         rest == "PORT" && value.contains("://") || rest.starts_with("PORT_") || rest.starts_with("SERVICE_");
-    if NAMES.contains(&name) || BROKER_NAMES.contains(&name) || is_of_kubernetes {
+    if NAMES.contains(&name) || name == KEY_VARIABLE || BROKER_NAMES.contains(&name) || is_of_kubernetes {
         return Ok(());
     }
     let nearest = match rest {
         "PORT" => "PORT",
-        _ => NAMES.into_iter().min_by_key(|known| distance(known, name)).unwrap_or_default(),
+        _ => NAMES.into_iter().chain([KEY_VARIABLE]).min_by_key(|known| distance(known, name)).unwrap_or_default(),
     };
     Err(ConfigError::Unknown { name: name.to_owned(), nearest })
 }
@@ -314,11 +318,13 @@ mod tests {
             ("WINGBEAT_CONNECT_RATE", "off"),
             ("WINGBEAT_MESSAGE_RATE", " 20/s:100 "),
             ("WINGBEAT_REFUSAL_RATE", "off"),
+            ("WINGBEAT_API_RATE", "7/s"),
         ];
         let expected = RateLimits::default()
             .with_connects(None)
             .with_messages(Rate::per_second(20).with_burst(100))
-            .with_refusals(None);
+            .with_refusals(None)
+            .with_api_calls(Rate::per_second(7));
         assert_eq!(limits(all), Ok(expected));
         let per_address = |variables| {
             let transport = read(variables).unwrap().transport;
@@ -351,11 +357,14 @@ mod tests {
             ("WINGBEAT_SECRET_KEY", "WINGBEAT_SECRET"),
             ("WINGBEAT_listen", "WINGBEAT_LISTEN"),
             ("WINGBEAT_PORT", "PORT"),
+            ("WINGBEAT_API_KEYS", "WINGBEAT_API_KEY"),
         ] {
             let error = check_name(name, "8080").unwrap_err().to_string();
             assert_eq!(error, format!("{name} is not a setting, did you mean {nearest}?"));
         }
-        for name in NAMES.into_iter().chain(["PORT", "PATH", "WINGBEAT_SERVICE_HOST", "WINGBEAT_PORT_4000_TCP"]) {
+        for name in
+            NAMES.into_iter().chain([KEY_VARIABLE, "PORT", "PATH", "WINGBEAT_SERVICE_HOST", "WINGBEAT_PORT_4000_TCP"])
+        {
             assert_eq!(check_name(name, "8080"), Ok(()), "{name}");
         }
         assert_eq!(check_name("WINGBEAT_PORT", "tcp://10.0.0.1:4000"), Ok(()), "Kubernetes sets it");

@@ -17,6 +17,7 @@ use wingbeat_transport::LocalWorker;
 pub use wingbeat_transport::Running;
 use wingbeat_transport::{Accept, Drain, HttpService, Mounted, Request, Server, SocketOptions};
 
+use crate::api::{self, ApiOptions};
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::history::History;
@@ -217,6 +218,28 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         match TopicPattern::parse(pattern) {
             Ok(pattern) => self.histories.push((pattern, history)),
             Err(error) => self.faults.push(error.into()),
+        }
+        self
+    }
+
+    /// Mounts the HTTP API, with which other programs broadcast, disconnect and kick clients, and list presences: see
+    /// `docs/guide/publishing.md`. If `options` has no key, nothing is mounted. Other paths under `/api` stay the
+    /// application's.
+    ///
+    /// ```
+    /// use wingbeat_channels::{ApiOptions, Config, Endpoint};
+    ///
+    /// let endpoint = Endpoint::new(Config::new()).with_api(ApiOptions::from_env());
+    /// ```
+    ///
+    /// The endpoint does not start if a key is [invalid](ApiOptions::with_key).
+    #[must_use]
+    pub fn with_api(mut self, options: ApiOptions) -> Self {
+        match api::mounts(options, self.handle(), &self.shared.rate_limits) {
+            Ok(mounts) => {
+                self.server = mounts.into_iter().fold(self.server, |server, (path, it)| server.http(&path, it))
+            }
+            Err(why) => self.faults.push(Error::ApiKey(why)),
         }
         self
     }

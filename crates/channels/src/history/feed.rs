@@ -43,7 +43,7 @@ pub(crate) struct Moment {
     pub(crate) wall: SystemTime,
 }
 
-/// The queue of a worker is full.
+/// The queue of a worker, or the outbox, is full.
 #[derive(Debug)]
 pub(crate) struct Full;
 
@@ -100,15 +100,35 @@ impl Feed {
     /// Adds a message to the log of a single node. `publish` gets it in the order of the log. Returns its place.
     pub(crate) fn append(
         &self,
-        (history, topic, event, payload): (HistoryId, &Topic, &str, Payload),
+        message: (HistoryId, &Topic, &str, Payload),
         except: Option<SubscriberId>,
         now: Moment,
         publish: impl FnOnce(&Broadcast),
     ) -> Result<Place, Full> {
-        let mut state = self.state();
+        let state = self.state();
         if self.is_full() {
             return Err(Full);
         }
+        Ok(self.add(state, message, (except, now), publish))
+    }
+
+    /// As [`append`](Self::append), but also if a queue [is full](Self::is_full).
+    pub(crate) fn append_always(
+        &self,
+        message: (HistoryId, &Topic, &str, Payload),
+        now: Moment,
+        publish: impl FnOnce(&Broadcast),
+    ) -> Place {
+        self.add(self.state(), message, (None, now), publish)
+    }
+
+    fn add(
+        &self,
+        mut state: MutexGuard<'_, LogState>,
+        (history, topic, event, payload): (HistoryId, &Topic, &str, Payload),
+        (except, now): (Option<SubscriberId>, Moment),
+        publish: impl FnOnce(&Broadcast),
+    ) -> Place {
         let position = state.begin_entry(0);
         let logged = Logged { position, author: except.map(SubscriberId::author), sent_at: now.wall };
         let broadcast = Broadcast::logged(self.context.clone(), topic.clone(), event, payload, except, logged);
@@ -116,7 +136,7 @@ impl Feed {
         self.note_bytes(&state);
         publish(&broadcast);
         self.post(&Item::Message(broadcast));
-        Ok(position.place)
+        position.place
     }
 
     /// Drops what waits for a worker that has ended.
@@ -137,7 +157,8 @@ impl Feed {
         self.queues().get(worker).map(|queue| lock(queue).take_items(last)).unwrap_or_default()
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    /// Whether the queue of a worker is full.
+    pub(crate) fn is_full(&self) -> bool {
         self.queues().iter().any(|queue| lock(queue).is_full())
     }
 
@@ -191,7 +212,7 @@ impl Feed {
                     // The clocks of nodes differ, so they count only where the node has not seen the message arrive.
                     let age = now.wall.duration_since(message.sent_at).ok().filter(|_| publish.is_none());
                     state.add(
-                        self.patterns.find(broadcast.topic()),
+                        self.patterns.find_keeping(broadcast.topic(), broadcast.event()),
                         (broadcast.clone(), age.unwrap_or_default()),
                         position.place,
                         now.instant,

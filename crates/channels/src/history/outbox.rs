@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::batch::{Entry, Message};
-use super::feed::lock;
+use super::feed::{Full, lock};
 use super::marks::NO_MARK;
 use super::unread::Unread;
 
@@ -22,7 +22,7 @@ use super::unread::Unread;
 const MAX_MESSAGES: usize = 10_000;
 const MAX_BYTES: usize = 8 << 20;
 
-/// The largest entry with more than one message.
+/// The largest entry with more than one message, unless they were added [together](Outbox::push_together).
 const MAX_ENTRY_BYTES: usize = 256 << 10;
 
 /// The most time between the first and the last message of an entry. They can only be given up together.
@@ -78,6 +78,8 @@ struct Waiting<C> {
     message: Message,
     since: Instant,
     confirm: C,
+    /// The size of this message and of those that must share its entry. `None` for these others.
+    group_bytes: Option<usize>,
 }
 
 /// The entry that is being appended.
@@ -108,12 +110,31 @@ impl<C> Outbox<C> {
 
     /// Adds a message. Returns `confirm` if there is no room.
     pub(crate) fn push(&mut self, message: Message, confirm: C, now: Instant) -> Result<(), C> {
-        let bytes = self.bytes + message.len();
-        if self.waiting.len() >= MAX_MESSAGES || (bytes > MAX_BYTES && !self.waiting.is_empty()) {
+        let bytes = message.len();
+        if self.reserve(1, bytes).is_err() {
             return Err(confirm);
         }
+        self.waiting.push_back(Waiting { message, since: now, confirm, group_bytes: Some(bytes) });
+        Ok(())
+    }
+
+    /// Adds all of `messages` or none. They share one entry, so they are also appended or given up together.
+    pub(crate) fn push_together(&mut self, messages: Vec<(Message, C)>, now: Instant) -> Result<(), Full> {
+        let bytes = messages.iter().map(|(message, _)| message.len()).sum();
+        self.reserve(messages.len(), bytes)?;
+        let mut group_bytes = Some(bytes);
+        for (message, confirm) in messages {
+            self.waiting.push_back(Waiting { message, since: now, confirm, group_bytes: group_bytes.take() });
+        }
+        Ok(())
+    }
+
+    fn reserve(&mut self, messages: usize, bytes: usize) -> Result<(), Full> {
+        let bytes = self.bytes + bytes;
+        if self.waiting.len() + messages > MAX_MESSAGES || (bytes > MAX_BYTES && !self.waiting.is_empty()) {
+            return Err(Full);
+        }
         self.bytes = bytes;
-        self.waiting.push_back(Waiting { message, since: now, confirm });
         Ok(())
     }
 
@@ -193,9 +214,9 @@ impl<C> Outbox<C> {
         let first = self.waiting.front().map_or(now, |first| first.since);
         let (mut messages, mut confirms, mut bytes, mut last) = (Vec::new(), Vec::new(), 0, first);
         while let Some(next) = self.waiting.front()
-            && (messages.is_empty() || bytes + next.message.len() <= MAX_ENTRY_BYTES)
+            && (messages.is_empty() || next.group_bytes.is_none_or(|more| bytes + more <= MAX_ENTRY_BYTES))
             && next.since <= first + MAX_ENTRY_SPAN
-            && let Some(Waiting { message, confirm, since }) = self.waiting.pop_front()
+            && let Some(Waiting { message, confirm, since, .. }) = self.waiting.pop_front()
         {
             (bytes, last) = (bytes + message.len(), since);
             messages.push(message);
@@ -239,6 +260,34 @@ mod tests {
             outbox.handle_failure(now);
         }
         assert_eq!((given_up + outbox.unconfirmed(), given_up > 50), (100, true));
+    }
+
+    fn group(count: usize, bytes: usize) -> Vec<(Message, ())> {
+        vec![(Message { author: None, sent_at: SystemTime::UNIX_EPOCH, envelope: vec![0; bytes].into() }, ()); count]
+    }
+
+    #[test]
+    fn messages_that_are_added_together_share_an_entry() {
+        let now = Instant::now();
+        let mut outbox = Outbox::new(60 * SECOND, now);
+        for count in [1, 3, 9, 2, 1] {
+            outbox.push_together(group(count, MAX_ENTRY_BYTES / 5), now).expect("there is room");
+        }
+        let entries = [(); 3].map(|()| {
+            assert!(matches!(outbox.poll_step(now, || 1), SendStep::Append { .. }));
+            outbox.handle_confirmed(now).len()
+        });
+        assert_eq!((entries, outbox.bytes), ([4, 9, 3], 0));
+    }
+
+    #[test]
+    fn messages_that_do_not_all_fit_are_all_refused() {
+        for (waiting, bytes) in [(MAX_MESSAGES - 2, 0), (5, MAX_BYTES / 8)] {
+            let now = Instant::now();
+            let mut outbox = Outbox::new(60 * SECOND, now);
+            let fits = [waiting, 3, 2].map(|count| outbox.push_together(group(count, bytes), now).is_ok());
+            assert_eq!((fits, outbox.unconfirmed()), ([true, false, true], waiting + 2));
+        }
     }
 
     #[test]

@@ -104,6 +104,14 @@ impl Bucket {
         Ok(())
     }
 
+    /// As [`take`](Self::take), for `count` tokens. One token must be there, and the bucket owes the others, so that a
+    /// count above the burst is not refused forever.
+    pub(crate) fn take_many(&mut self, rate: Rate, count: usize, now: u64) -> Result<(), Duration> {
+        self.check(rate, now)?;
+        self.0 = self.0.max(now).saturating_add(rate.interval().saturating_mul(count as u64));
+        Ok(())
+    }
+
     /// Checks that there is a token. If there is none at `now`, returns the time until there is one.
     pub(crate) fn check(self, rate: Rate, now: u64) -> Result<(), Duration> {
         let ahead = rate.interval().saturating_mul(u64::from(rate.burst - 1));

@@ -32,6 +32,10 @@ pub struct RateLimits {
     /// 1,000. That is enough for a client that retries its joins as `phoenix.js` does, but not for one that ignores
     /// refusals. `None`: the server does not close it.
     pub refusals: Option<Rate>,
+    /// Calls of the [HTTP API](crate::Endpoint::with_api) on one node; each message of a batch counts as one, and calls
+    /// without the key do not count. Default: 10,000 a second. Beyond it the server answers 429 with `Retry-After`. Only
+    /// the value in [`Config::rate_limits`](crate::Config::rate_limits) applies.
+    pub api_calls: Option<Rate>,
     /// Whether the server only counts and logs what exceeds a limit, and refuses and closes nothing. This includes the
     /// limits of routes and [`max_connections_per_id`](crate::MountOptions::max_connections_per_id), but not the
     /// connections per address, which the transport limits. Default: no.
@@ -46,6 +50,7 @@ impl Default for RateLimits {
             joins: Some(Rate::per_second(50).with_burst(500)),
             messages: None,
             refusals: Some(Rate::per_second(10).with_burst(1_000)),
+            api_calls: Some(Rate::per_second(10_000)),
             dry_run: false,
         }
     }
@@ -61,7 +66,7 @@ impl RateLimits {
     /// No limits, except those of routes.
     #[must_use]
     pub fn none() -> Self {
-        Self { connects: None, joins: None, messages: None, ..Self::default() }
+        Self { connects: None, joins: None, messages: None, api_calls: None, ..Self::default() }
     }
 
     /// Sets how often one address may connect; `None` for no limit.
@@ -92,6 +97,12 @@ impl RateLimits {
     #[must_use]
     pub fn with_refusals(self, refusals: impl Into<Option<Rate>>) -> Self {
         Self { refusals: refusals.into(), ..self }
+    }
+
+    /// Sets how often the HTTP API may be called; `None` for no limit.
+    #[must_use]
+    pub fn with_api_calls(self, api_calls: impl Into<Option<Rate>>) -> Self {
+        Self { api_calls: api_calls.into(), ..self }
     }
 
     /// Sets whether the server only counts and logs what exceeds a limit.

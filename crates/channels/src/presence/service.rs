@@ -236,6 +236,12 @@ impl Service {
         if rule.adds_nothing() { presences } else { rule.fetch(topic, presences).await }
     }
 
+    /// The presences of `topic` that `select` returns. `fetch` is called only for these.
+    pub(crate) async fn list_part(&self, topic: &Topic, select: impl FnOnce(&Presences) -> Presences) -> Presences {
+        let all = self.lock(self.shard_of(topic)).listed(topic);
+        self.rules.of(topic).fetch(topic, select(&all)).await
+    }
+
     /// One key of `topic`, with the data that `fetch` adds.
     pub(crate) async fn find(&self, topic: &Topic, key: &str) -> Option<Listed> {
         let found = self.lock(self.shard_of(topic)).find(topic, key);

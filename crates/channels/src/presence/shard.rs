@@ -247,7 +247,7 @@ impl Shard {
         listing
     }
 
-    fn listed(&self, topic: &str) -> Presences {
+    pub(super) fn listed(&self, topic: &str) -> Presences {
         let listed = |(key, members): (&Key, &[_])| listed(key, members);
         self.state.list(topic).filter_map(listed).collect()
     }

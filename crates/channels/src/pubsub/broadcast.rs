@@ -113,7 +113,7 @@ impl Broadcast {
         &self.0.payload
     }
 
-    /// When it was sent; `None` if its topic has no [history](crate::Endpoint::with_history).
+    /// When it was sent; `None` if it did not go through the log of topics with [history](crate::Endpoint::with_history).
     pub fn sent_at(&self) -> Option<SystemTime> {
         self.0.logged.map(|logged| logged.sent_at)
     }

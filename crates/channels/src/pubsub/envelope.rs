@@ -39,6 +39,12 @@ pub struct TooLarge {
     max: usize,
 }
 
+impl TooLarge {
+    pub(crate) fn check(what: &'static str, bytes: usize, max: usize) -> Result<(), Self> {
+        if bytes > max { Err(Self { what, bytes, max }) } else { Ok(()) }
+    }
+}
+
 /// The bytes from another node are not an envelope.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -80,9 +86,7 @@ impl Envelope {
             PayloadRef::Binary(bytes) => (BINARY, bytes),
         };
         let bytes = 2 + 1 + origin.len() + 2 + topic.len() + 2 + event.len() + payload.len();
-        if bytes > max_bytes {
-            return Err(TooLarge { what: "an envelope", bytes, max: max_bytes });
-        }
+        TooLarge::check("an envelope", bytes, max_bytes)?;
         let origin_len = u8::try_from(origin.len());
         let too_large = |what, text: &str, max| TooLarge { what, bytes: text.len(), max };
         let origin_len = origin_len.map_err(|_| too_large("a node's name", origin, usize::from(u8::MAX)))?;
@@ -103,9 +107,7 @@ impl Envelope {
     /// # Errors
     /// The bytes are malformed, or more than `max_bytes`.
     pub fn decode(input: &[u8], max_bytes: usize) -> Result<Self, EnvelopeError> {
-        if input.len() > max_bytes {
-            return Err(TooLarge { what: "an envelope", bytes: input.len(), max: max_bytes }.into());
-        }
+        TooLarge::check("an envelope", input.len(), max_bytes)?;
         let (&[version], rest) = input.split_first_chunk().ok_or(EnvelopeError::Short("version"))?;
         if version != VERSION {
             return Err(EnvelopeError::Version(version));

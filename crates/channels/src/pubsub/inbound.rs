@@ -8,6 +8,7 @@ use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::SendError;
 
 use super::broadcast::Broadcast;
+use super::bundle;
 use super::envelope::{Envelope, EnvelopeError};
 use super::extension::EXTENSION_EVENT;
 use super::local::{Local, PRESENCE_EVENT, SURVEY_EVENT};
@@ -55,39 +56,43 @@ impl Inbound {
     pub fn deliver_all(&self, envelopes: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Result<(), InboundError> {
         let (mut broadcasts, mut delivered) = (Vec::new(), Ok(()));
         for envelope in envelopes {
-            match self.receive(envelope.as_ref()) {
-                Ok(broadcast) => broadcasts.extend(broadcast),
-                Err(error) => delivered = delivered.and(Err(log(error))),
-            }
+            delivered = delivered.and(self.receive(envelope.as_ref(), &mut broadcasts).map_err(log));
         }
         delivered.and(self.local.deliver_all(broadcasts).map_err(log))
     }
 
-    /// Decodes an envelope of another node. Returns the broadcast, or handles it if it is something else.
-    fn receive(&self, envelope: &[u8]) -> Result<Option<Broadcast>, InboundError> {
+    /// Decodes an envelope of another node. Adds its broadcasts to `broadcasts`, or handles it if it is something else.
+    fn receive(&self, envelope: &[u8], broadcasts: &mut Vec<Broadcast>) -> Result<(), InboundError> {
         let envelope = Envelope::decode(envelope, self.max_bytes)?;
         if envelope.origin() == &*self.node {
-            return Ok(None);
+            return Ok(());
+        }
+        if bundle::is_bundle(&envelope) {
+            let messages = bundle::decode(&envelope)?.into_iter();
+            broadcasts
+                .extend(messages.map(|it| self.local.broadcast(it.topic, &it.event, Payload::Json(it.payload), None)));
+            return Ok(());
         }
         if envelope.event() == PRESENCE_EVENT {
             self.local.deliver_presence(&envelope);
-            return Ok(None);
+            return Ok(());
         }
         if envelope.event() == SURVEY_EVENT {
             if let Some(inbox) = self.local.surveys.get() {
                 inbox(&envelope);
             }
-            return Ok(None);
+            return Ok(());
         }
         if envelope.event() == EXTENSION_EVENT {
             if let Some(extension) = self.local.extension.get().and_then(Weak::upgrade) {
                 extension.receive(envelope);
             }
-            return Ok(None);
+            return Ok(());
         }
         let payload: Payload = envelope.payload().clone();
         let topic = Topic::from(envelope.topic());
-        Ok(Some(self.local.broadcast(topic, envelope.event(), payload, None)))
+        broadcasts.push(self.local.broadcast(topic, envelope.event(), payload, None));
+        Ok(())
     }
 }
 

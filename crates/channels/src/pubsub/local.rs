@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use wingbeat_phoenix::{Payload, Topic, events};
-use wingbeat_transport::{SendError, Turn, Workers};
+use wingbeat_transport::{SendError, Turn, WorkerId, Workers};
 
 use super::broadcast::{Broadcast, BroadcastContext, SubscriberId};
 use super::envelope::Envelope;
@@ -88,6 +88,16 @@ impl Local {
         workers.ids().map(|worker| workers.run_in_order(worker, deliver.clone())).fold(Ok(()), Result::and)
     }
 
+    /// As [`deliver`](Self::deliver), but also if an inbox is full.
+    pub(super) fn deliver_always(&self, broadcast: &Broadcast) -> Result<(), SendError> {
+        self.subscribers.deliver(broadcast);
+        let job = || {
+            let broadcast = broadcast.clone();
+            move |turn: &mut Turn| fastlane::deliver(&broadcast, turn)
+        };
+        self.post(|workers, worker| workers.run_in_order(worker, job()).or_else(|_| workers.run_always(worker, job())))
+    }
+
     pub(super) fn deliver_to_workers(&self, broadcast: &Broadcast) -> Result<(), SendError> {
         self.deliver_with(broadcast, fastlane::deliver)
     }
@@ -98,12 +108,17 @@ impl Local {
         broadcast: &Broadcast,
         deliver: impl Fn(&Broadcast, &mut Turn) + Copy + Send + 'static,
     ) -> Result<(), SendError> {
-        let Some(workers) = self.workers.get() else { return Ok(()) };
-        let post = |worker| {
+        self.post(|workers, worker| {
             let broadcast = broadcast.clone();
             workers.run_in_order(worker, move |turn| deliver(&broadcast, turn))
-        };
-        let posted = workers.ids().map(post).fold(Ok(()), Result::and);
+        })
+    }
+
+    /// Calls `post` for every worker, to give it one broadcast without history.
+    #[inline]
+    fn post(&self, post: impl Fn(&Workers, WorkerId) -> Result<(), SendError>) -> Result<(), SendError> {
+        let Some(workers) = self.workers.get() else { return Ok(()) };
+        let posted = workers.ids().map(|worker| post(workers, worker)).fold(Ok(()), Result::and);
         // Only now, so that a job of the log that has the new count is behind this broadcast.
         if let Some(count) = self.plain_broadcasts.get() {
             count.fetch_add(1, Ordering::Relaxed);

@@ -20,7 +20,7 @@ use super::log_follower::LogFollower;
 use super::log_job::{Batch, Job, Jobs};
 use super::member::Member;
 use super::registry::Registry;
-use crate::history::{Excluded, Feed, HistoryId, Members, Moment, Patterns, Position, Progress, gap};
+use crate::history::{Excluded, Feed, HistoryId, Members, Moment, Patterns, Place, Position, Progress, gap};
 use crate::random::random_bytes;
 
 /// The recent messages of all topics with history, and the workers that deliver them.
@@ -75,6 +75,21 @@ impl Log {
     ) -> Result<(), SendError> {
         let publish = |broadcast: &Broadcast| local.subscribers.deliver(broadcast);
         let place = self.feed.append(message, except, now(), publish).map_err(|_| SendError::Busy)?;
+        self.post_upto(place, local)
+    }
+
+    /// As [`append`](Self::append), but also if a queue is full.
+    pub(super) fn append_always(
+        self: &Arc<Self>,
+        message: (HistoryId, &Topic, &str, Payload),
+        local: &Local,
+    ) -> Result<(), SendError> {
+        let place = self.feed.append_always(message, now(), |broadcast| local.subscribers.deliver(broadcast));
+        self.post_upto(place, local)
+    }
+
+    /// Makes all workers deliver the messages up to `place`, behind the broadcasts without history so far.
+    fn post_upto(self: &Arc<Self>, place: Place, local: &Local) -> Result<(), SendError> {
         let plain_broadcasts = local.plain_broadcasts.get_or_init(AtomicU64::default).load(Ordering::Relaxed);
         let batch = Batch { plain_broadcasts, last: Some(place) };
         local.workers.get().map_or(Ok(()), |workers| self.post(batch, workers))

@@ -120,6 +120,18 @@ impl LogFollower {
         Ok(confirmed)
     }
 
+    /// Adds all of `messages` to the outbox or none, for one entry. The returned receiver gets the result.
+    pub(super) fn push_together(&self, messages: Vec<Message>) -> Result<Confirmed, AdapterError> {
+        // All messages have the same result, so one receiver is enough.
+        let (confirm, confirmed) = oneshot::channel();
+        let confirms = std::iter::once(confirm).chain(std::iter::repeat_with(|| oneshot::channel().0));
+        let messages = messages.into_iter().zip(confirms).collect();
+        let pushed = self.with_outbox(|outbox, now| outbox.push_together(messages, now));
+        pushed.ok_or(AdapterError::Closed)?.map_err(|_| AdapterError::Full)?;
+        self.filled.notify_one();
+        Ok(confirmed)
+    }
+
     /// Waits until all messages are appended, or the engine confirms nothing any more.
     pub(super) async fn flush(&self) {
         // The caller's runtime may have no timers, so each attempt of the log's thread wakes this.

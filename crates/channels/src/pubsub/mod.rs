@@ -11,7 +11,9 @@
 //! is too large for an envelope.
 
 mod adapter;
+mod batch;
 mod broadcast;
+mod bundle;
 mod channel_subscriptions;
 mod envelope;
 mod error;
@@ -44,8 +46,10 @@ use std::sync::{Arc, OnceLock};
 pub use adapter::{
     Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, LogBounds, LogEntry, LogLimits, SharedLog,
 };
+pub(crate) use batch::BatchError;
 pub use broadcast::{Broadcast, SubscriberId};
 pub(crate) use broadcast::{BroadcastContext, Logged};
+pub(crate) use bundle::BatchMessage;
 pub(crate) use channel_subscriptions::ChannelSubscriptions;
 pub use channel_subscriptions::SubscribeError;
 pub use envelope::{Envelope, EnvelopeError, TooLarge};

@@ -1,0 +1,117 @@
+//! The errors of the API, and their responses: `{"error": code, "field": name or null, "message": text}`.
+
+use std::time::Duration;
+
+use http::header::{ALLOW, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
+use http::{HeaderName, HeaderValue, Method, Response, StatusCode};
+use serde_json::json;
+use wingbeat_transport::{BodyError, ResponseBody};
+
+use super::request::Invalid;
+use crate::pubsub::{AdapterError, BatchError, BroadcastError};
+
+/// Why a call failed.
+#[derive(Debug)]
+pub(super) struct Failure {
+    pub(super) status: StatusCode,
+    code: &'static str,
+    /// The part of the request that is at fault.
+    field: Option<String>,
+    pub(super) message: String,
+    header: Option<(HeaderName, HeaderValue)>,
+}
+
+impl Failure {
+    fn new(status: StatusCode, code: &'static str, why: impl std::fmt::Display) -> Self {
+        Self { status, code, field: None, message: why.to_string(), header: None }
+    }
+
+    fn at(self, field: &str) -> Self {
+        Self { message: format!("{field}: {}", self.message), field: Some(field.into()), ..self }
+    }
+
+    fn with_header(self, name: HeaderName, value: &str) -> Self {
+        Self { header: value.parse().ok().map(|value| (name, value)), ..self }
+    }
+
+    pub(super) fn unauthorized(why: &str) -> Self {
+        let failure = Self::new(StatusCode::UNAUTHORIZED, "unauthorized", why);
+        failure.at("Authorization").with_header(WWW_AUTHENTICATE, "Bearer")
+    }
+
+    pub(super) fn wrong_method(expected: &Method) -> Self {
+        let failure = Self::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", format!("expected {expected}"));
+        failure.at("method").with_header(ALLOW, expected.as_str())
+    }
+
+    pub(super) fn rate_limited(why: &str, wait: Duration) -> Self {
+        let seconds = wait.as_secs_f64().ceil().to_string();
+        Self::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", why).with_header(RETRY_AFTER, &seconds)
+    }
+
+    fn too_large(field: &str, why: impl std::fmt::Display) -> Self {
+        Self::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", why).at(field)
+    }
+
+    fn unavailable(why: String) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", why).with_header(RETRY_AFTER, "1")
+    }
+
+    pub(super) fn into_response(self) -> Response<ResponseBody> {
+        let body = json!({ "error": self.code, "field": self.field, "message": self.message });
+        let mut response = respond(self.status, body.to_string());
+        if let Some((name, value)) = self.header {
+            response.headers_mut().insert(name, value);
+        }
+        response
+    }
+}
+
+pub(super) fn respond(status: StatusCode, json: String) -> Response<ResponseBody> {
+    let mut response = Response::new(ResponseBody::new(json));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    response
+}
+
+impl From<Invalid> for Failure {
+    fn from(Invalid { field, why, is_too_large }: Invalid) -> Self {
+        match is_too_large {
+            true => Self::too_large(&field, why),
+            false => Self::new(StatusCode::BAD_REQUEST, "invalid", why).at(&field),
+        }
+    }
+}
+
+impl From<BodyError> for Failure {
+    fn from(error: BodyError) -> Self {
+        match error {
+            BodyError::TooLarge(max) => Self::too_large("body", format!("expected at most {max} bytes, found more")),
+            BodyError::TooSlow => Self::new(StatusCode::REQUEST_TIMEOUT, "timeout", error).at("body"),
+            _ => Invalid::new("body", error.to_string()).into(),
+        }
+    }
+}
+
+impl From<BatchError> for Failure {
+    fn from(error: BatchError) -> Self {
+        match error {
+            BatchError::TooLarge(_) | BatchError::Adapter(AdapterError::TooLarge(_)) => Self::too_large("body", error),
+            BatchError::Unconfirmed => {
+                let why = format!("{error}: clients get all of them or none, so a retry may send them twice");
+                Self::new(StatusCode::GATEWAY_TIMEOUT, "unconfirmed", why)
+            }
+            _ => Self::unavailable(format!("nothing was sent, try again: {error}")),
+        }
+    }
+}
+
+/// The error of a disconnect or a kick. Both still take effect where they can, and a retry does no harm.
+impl From<BroadcastError> for Failure {
+    fn from(error: BroadcastError) -> Self {
+        match error {
+            BroadcastError::TooLarge(_) => Self::too_large("body", error),
+            _ => Self::unavailable(format!("some clients may not have been reached, try again: {error}")),
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! The HTTP API, with which other programs broadcast, disconnect and kick clients, and list presences.
+//! `docs/openapi.yaml` describes it, and must change with it.
+//!
+//! A request passes the key, the method and the rate limit before its body is read. So a caller without the key uses
+//! neither memory nor the rate of the others.
+
+mod failure;
+mod keys;
+mod options;
+mod presence;
+mod request;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use failure::{Failure, respond};
+use http::{Method, StatusCode};
+use keys::Keys;
+pub use options::ApiOptions;
+pub(crate) use options::KEY_VARIABLE;
+use presence::PageRequest;
+use request::Message;
+use serde_json::json;
+use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody};
+
+use crate::handle::EndpointHandle;
+use crate::limits::{Bucket, LogThrottle, Rate, RateLimits, rate};
+use crate::pubsub::BatchMessage;
+
+/// How long a body may take to arrive.
+const BODY_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The time between two warnings of one kind.
+const WARN_EVERY: Duration = Duration::from_secs(10);
+
+const ROUTES: [(&str, Route); 5] = [
+    ("broadcast", Route::Broadcast),
+    ("batch", Route::Batch),
+    ("disconnect", Route::Disconnect),
+    ("kick", Route::Kick),
+    ("presence", Route::Presence),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Route {
+    Broadcast,
+    Batch,
+    Disconnect,
+    Kick,
+    Presence,
+}
+
+/// A valid request.
+enum Call {
+    Send(Vec<Message>),
+    Disconnect(String),
+    Kick(String, String),
+    Presence(PageRequest),
+}
+
+/// Answers the requests for one route.
+pub(crate) struct ApiMount(Arc<Api>, Route);
+
+struct Api {
+    handle: EndpointHandle,
+    keys: Keys,
+    max_body_bytes: usize,
+    rate: Option<Rate>,
+    is_dry_run: bool,
+    bucket: Mutex<Bucket>,
+    /// Each kind of warning has its own throttle, so that strangers cannot hide the others.
+    key_warnings: LogThrottle,
+    rate_warnings: LogThrottle,
+    server_warnings: LogThrottle,
+}
+
+/// Returns the mounts with their paths; none if there is no key. The error says why a key is invalid.
+pub(crate) fn mounts(
+    options: ApiOptions,
+    handle: EndpointHandle,
+    limits: &RateLimits,
+) -> Result<Vec<(String, ApiMount)>, String> {
+    if options.keys.is_empty() {
+        tracing::info!("the HTTP API is off because it has no key; {KEY_VARIABLE} usually holds one");
+        return Ok(Vec::new());
+    }
+    let api = Arc::new(Api {
+        handle,
+        keys: Keys::new(&options.keys)?,
+        max_body_bytes: options.max_body_bytes,
+        rate: limits.api_calls,
+        is_dry_run: limits.dry_run,
+        bucket: Mutex::default(),
+        key_warnings: LogThrottle::new(WARN_EVERY),
+        rate_warnings: LogThrottle::new(WARN_EVERY),
+        server_warnings: LogThrottle::new(WARN_EVERY),
+    });
+    Ok(ROUTES.map(|(name, route)| (format!("{}/{name}", options.path), ApiMount(api.clone(), route))).into())
+}
+
+impl HttpMount for ApiMount {
+    fn handle_request(&self, request: Request, body: RequestBody) -> HttpAnswer {
+        let (api, route) = (self.0.clone(), self.1);
+        Box::pin(async move {
+            match api.answer(route, &request, body).await {
+                Ok(json) => respond(StatusCode::OK, json),
+                Err(failure) => {
+                    api.log(&failure, &request);
+                    failure.into_response()
+                }
+            }
+        })
+    }
+}
+
+impl Api {
+    async fn answer(&self, route: Route, request: &Request, body: RequestBody) -> Result<String, Failure> {
+        self.keys.check(&request.head.headers).map_err(Failure::unauthorized)?;
+        let method = if route == Route::Presence { Method::GET } else { Method::POST };
+        if request.head.method != method {
+            return Err(Failure::wrong_method(&method));
+        }
+        self.admit(0)?;
+        let call = self.read(route, request, body).await;
+        self.admit(if let Ok(Call::Send(messages)) = &call { messages.len() } else { 1 })?;
+        self.run(call?).await
+    }
+
+    async fn read(&self, route: Route, request: &Request, body: RequestBody) -> Result<Call, Failure> {
+        let body = body.read(self.max_body_bytes, BODY_TIMEOUT).await?;
+        Ok(match route {
+            Route::Broadcast => Call::Send(vec![request::broadcast(&body)?]),
+            Route::Batch => Call::Send(request::batch(&body)?),
+            Route::Disconnect => Call::Disconnect(request::disconnect(&body)?),
+            Route::Kick => request::kick(&body).map(|(id, topic)| Call::Kick(id, topic))?,
+            Route::Presence => Call::Presence(PageRequest::parse(request.query().unwrap_or_default())?),
+        })
+    }
+
+    /// Returns the body of the response.
+    async fn run(&self, call: Call) -> Result<String, Failure> {
+        match call {
+            Call::Send(messages) => {
+                let sent = json!({ "sent": messages.len() });
+                let convert = |Message { topic, event, payload }| BatchMessage { topic: topic.into(), event, payload };
+                self.handle.pubsub().broadcast_batch(messages.into_iter().map(convert).collect()).await?;
+                return Ok(sent.to_string());
+            }
+            Call::Presence(page) => {
+                return Ok(serde_json::to_string(&page.list(&self.handle).await).expect("strings, numbers and JSON"));
+            }
+            Call::Disconnect(id) => self.handle.disconnect(&id)?,
+            Call::Kick(id, topic) => self.handle.kick(&id, topic)?,
+        }
+        Ok("{}".into())
+    }
+
+    /// Counts `calls` for the rate limit. With 0 it only checks the limit.
+    fn admit(&self, calls: usize) -> Result<(), Failure> {
+        let Some(rate) = self.rate else { return Ok(()) };
+        let taken = self.bucket.lock().unwrap_or_else(PoisonError::into_inner).take_many(rate, calls, rate::now());
+        // A dry run goes on to the second check, which counts the request.
+        let Some(wait) = taken.err().filter(|_| calls > 0 || !self.is_dry_run) else { return Ok(()) };
+        let tally = self.handle.telemetry().shared_tally();
+        if self.is_dry_run { &tally.would_limit } else { &tally.rate_limited }.increment();
+        if let Some(suppressed) = self.rate_warnings.admit(rate::now()) {
+            tracing::warn!(%rate, is_dry_run = self.is_dry_run, suppressed, "callers of the HTTP API exceed its rate limit");
+        }
+        match self.is_dry_run {
+            true => Ok(()),
+            false => Err(Failure::rate_limited(&format!("callers exceed the rate limit of {rate}"), wait)),
+        }
+    }
+
+    fn log(&self, failure: &Failure, request: &Request) {
+        let warnings = match failure.status {
+            StatusCode::UNAUTHORIZED => &self.key_warnings,
+            status if status.is_server_error() => &self.server_warnings,
+            _ => return tracing::debug!(why = ?failure.message, "the HTTP API refused a request"),
+        };
+        if let Some(suppressed) = warnings.admit(rate::now()) {
+            let (status, peer) = (failure.status.as_u16(), request.peer_addr);
+            tracing::warn!(status, ?peer, why = failure.message, suppressed, "a call of the HTTP API failed");
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! The keys, the path and the size limit of the HTTP API.
+
+/// The environment variable with the keys.
+pub(crate) const KEY_VARIABLE: &str = "WINGBEAT_API_KEY";
+
+/// The options of the [HTTP API](crate::Endpoint::with_api). Its rate limit is
+/// [`RateLimits::api_calls`](crate::RateLimits::api_calls).
+#[derive(Clone)]
+pub struct ApiOptions {
+    pub(super) keys: Vec<String>,
+    pub(super) path: String,
+    pub(super) max_body_bytes: usize,
+}
+
+impl ApiOptions {
+    /// No key, the path `/api`, bodies of up to 512 KiB.
+    #[must_use]
+    pub fn new() -> Self {
+        Self { keys: Vec::new(), path: "/api".into(), max_body_bytes: 512 << 10 }
+    }
+
+    /// The defaults, with the keys in `WINGBEAT_API_KEY`: one, or several with commas between them.
+    #[must_use]
+    pub fn from_env() -> Self {
+        // Bytes that are not UTF-8 make the key invalid, and the endpoint reports that.
+        let keys = std::env::var_os(KEY_VARIABLE).unwrap_or_default();
+        keys.to_string_lossy().split(',').fold(Self::new(), Self::with_key)
+    }
+
+    /// Adds a key: at least 16 visible ASCII characters, such as the output of `openssl rand -hex 32`. To replace a key,
+    /// accept both until all callers use the new one. White space around the key is ignored, and an empty key is no key.
+    #[must_use]
+    pub fn with_key(mut self, key: impl AsRef<str>) -> Self {
+        self.keys.extend(Some(key.as_ref().trim()).filter(|key| !key.is_empty()).map(str::to_owned));
+        self
+    }
+
+    /// Sets the path before `/broadcast` and the other routes. Default: `/api`.
+    #[must_use]
+    pub fn with_path(self, path: &str) -> Self {
+        Self { path: path.trim_end_matches('/').into(), ..self }
+    }
+
+    /// Sets the size of the largest request body. Default: 512 KiB, half of what may wait for a client. Beyond it the
+    /// server answers 413.
+    #[must_use]
+    pub fn with_max_body_bytes(self, max_body_bytes: usize) -> Self {
+        Self { max_body_bytes, ..self }
+    }
+}
+
+impl Default for ApiOptions {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+/// Shows only the number of keys.
+impl std::fmt::Debug for ApiOptions {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ApiOptions")
+            .field("keys", &self.keys.len())
+            .field("path", &self.path)
+            .field("max_body_bytes", &self.max_body_bytes)
+            .finish()
+    }
+}

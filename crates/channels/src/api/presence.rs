@@ -1,0 +1,84 @@
+//! Lists the presences of a topic in pages, ordered by key.
+
+use serde::Serialize;
+use wingbeat_phoenix::{Topic, shorten};
+
+use super::request::{Invalid, check_name};
+use crate::handle::EndpointHandle;
+use crate::params::Params;
+use crate::presence::{Listed, PresenceCount, Presences};
+
+/// The most keys of a page.
+const MAX_KEYS: usize = 1_000;
+
+/// A page takes no further key once its metas have this many bytes.
+const MAX_BYTES: usize = 1 << 20;
+
+/// The page that a caller asks for.
+pub(super) struct PageRequest {
+    topic: Topic,
+    after: Option<String>,
+    limit: usize,
+}
+
+#[derive(Serialize)]
+pub(super) struct Page {
+    /// Of the whole topic.
+    count: PresenceCount,
+    presences: Presences,
+    /// The `after` of the next page, if there are more keys.
+    next: Option<String>,
+}
+
+impl PageRequest {
+    /// Reads `topic=..&after=..&limit=..`.
+    pub(super) fn parse(query: &str) -> Result<Self, Invalid> {
+        let params = Params::parse(query).map_err(|error| Invalid::new("query", error.to_string()))?;
+        let text = |name| {
+            let text =
+                params.param(name).map(|param| param.as_str().ok_or_else(|| Invalid::new(name, "expected text")));
+            text.transpose()
+        };
+        let topic = text("topic")?.ok_or_else(|| Invalid::new("topic", "expected this parameter, found nothing"))?;
+        check_name(topic).map_err(|why| Invalid::new("topic", why))?;
+        let limit = text("limit")?.map_or(Ok(MAX_KEYS), |text| {
+            let why = || format!("expected a number from 1 to {MAX_KEYS}, found {:?}", shorten(text));
+            text.parse().ok().filter(|limit| (1..=MAX_KEYS).contains(limit)).ok_or_else(|| Invalid::new("limit", why()))
+        })?;
+        Ok(Self { topic: topic.into(), after: text("after")?.map(str::to_owned), limit })
+    }
+
+    pub(super) async fn list(&self, handle: &EndpointHandle) -> Page {
+        let (mut count, mut next) = (PresenceCount::default(), None);
+        let select = |all: &Presences| {
+            count = PresenceCount { keys: all.len(), metas: all.iter().map(|listed| listed.metas().len()).sum() };
+            let page;
+            (page, next) = self.select(all);
+            page
+        };
+        let presences = handle.presence_service().list_part(&self.topic, select).await;
+        Page { count, presences, next }
+    }
+
+    /// Returns the page, and its last key if there are more.
+    fn select(&self, all: &Presences) -> (Presences, Option<String>) {
+        let is_later = |listed: &&Listed| self.after.as_deref().is_none_or(|after| listed.key() > after);
+        let mut later: Vec<_> = all.iter().filter(is_later).collect();
+        let remaining = later.len();
+        // This runs on a worker, and a topic may have 100,000 keys. So only the page is sorted.
+        if remaining > self.limit {
+            later.select_nth_unstable_by_key(self.limit, |listed| listed.key());
+            later.truncate(self.limit);
+        }
+        later.sort_unstable_by_key(|listed| listed.key());
+        let mut bytes = 0;
+        let fits = |listed: &&Listed| {
+            let has_room = bytes < MAX_BYTES;
+            bytes += serde_json::to_vec(listed).map_or(0, |json| json.len());
+            has_room
+        };
+        let page: Presences = later.into_iter().take_while(fits).cloned().collect();
+        let next = page.keys().last().filter(|_| page.len() < remaining).map(str::to_owned);
+        (page, next)
+    }
+}

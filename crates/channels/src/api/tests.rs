@@ -1,0 +1,129 @@
+//! Tests the parser of requests. They are not in its file, because that must not import this crate.
+
+use proptest::prelude::*;
+use proptest::test_runner::{Config, RngSeed};
+use serde_json::{Value, json};
+
+use super::request::{MAX_DEPTH, MAX_MESSAGES, MAX_NAME_CHARACTERS, batch, broadcast, disconnect, kick};
+use crate::presence::{PRESENCE_COUNT, PRESENCE_DIFF, PRESENCE_STATE};
+use crate::pubsub::EXTENSION_EVENT;
+
+fn refusal(body: impl AsRef<[u8]>) -> String {
+    let invalid = broadcast(body.as_ref()).unwrap_err();
+    format!("{}: {}", invalid.field, invalid.why)
+}
+
+fn body(topic: &str, event: &str, payload: &str) -> String {
+    format!(r#"{{"topic":{},"event":{},"payload":{payload}}}"#, json!(topic), json!(event))
+}
+
+#[test]
+fn an_error_names_its_field() {
+    for (body, expected) in [
+        ("", "body: expected a JSON object: EOF while parsing a value at line 1 column 0"),
+        ("{} {}", "body: expected a JSON object: trailing characters at line 1 column 4"),
+        (r#"["t","e",{}]"#, "body: expected a JSON object, found an array"),
+        ("{}", "topic: expected a string, found nothing"),
+        (r#"{"topic":7}"#, "topic: expected a string, found a number"),
+        (r#"{"topic":"t","event":null}"#, "event: expected a string, found null"),
+        (r#"{"topic":"t","event":"e"}"#, "payload: expected an object, found nothing"),
+        (&body("t", "e", r#""{}""#), "payload: expected an object, found a string"),
+        (&body("", "e", "{}"), "topic: expected 1 to 1024 characters, found 0"),
+        (&body("t", &"é".repeat(MAX_NAME_CHARACTERS + 1), "{}"), "event: expected 1 to 1024 characters, found 1025"),
+        (r#"{"topic":"t","data":{}}"#, "data: unknown field, expected only topic, event, payload"),
+        (r#"{"event":"e","\u0065vent":"phx_close"}"#, "event: expected this field once, found it twice"),
+        (r#"{"topic":"t","event":"\u0070hx_close"}"#, r#"event: "phx_close" is reserved by the protocol"#),
+    ] {
+        assert_eq!(refusal(body), expected);
+    }
+    assert!(refusal(b"\xFF\xFE{\0}\0").starts_with("body: expected JSON in UTF-8"));
+    assert_eq!(disconnect(br#"{"id":7}"#).unwrap_err().field, "id");
+    assert_eq!(kick(br#"{"id":"7"}"#).unwrap_err().field, "topic");
+}
+
+#[test]
+fn the_names_of_the_protocol_are_refused() {
+    let ours = [PRESENCE_STATE, PRESENCE_DIFF, PRESENCE_COUNT, crate::DROPPED, EXTENSION_EVENT];
+    for event in ours.into_iter().chain(["phx_new", "disconnect", "heartbeat", "reauth", "chan_reply_4"]) {
+        assert_eq!(refusal(body("t", event, "{}")), format!("event: {event:?} is reserved by the protocol"));
+    }
+    for topic in ["phoenix", "phx_presence:3", "phx_bundle"] {
+        assert_eq!(refusal(body(topic, "e", "{}")), format!("topic: {topic:?} is reserved by the protocol"));
+    }
+    broadcast(body("phoenix:1", "disconnected", "{}").as_bytes()).unwrap();
+}
+
+#[test]
+fn an_error_in_a_batch_has_the_index() {
+    let good = body("t", "e", "{}");
+    for (messages, field, is_too_large) in [
+        ("{}".to_owned(), "messages", false),
+        ("[]".to_owned(), "messages", false),
+        (format!("[{good},7]"), "messages[1]", false),
+        (format!("[{good},{good},{}]", body("t", "phx_join", "{}")), "messages[2].event", false),
+        (format!("[{}]", vec![&*good; MAX_MESSAGES + 1].join(",")), "messages", true),
+    ] {
+        let invalid = batch(format!(r#"{{"messages":{messages}}}"#).as_bytes()).unwrap_err();
+        assert_eq!((&*invalid.field, invalid.is_too_large), (field, is_too_large));
+    }
+}
+
+#[test]
+fn a_payload_keeps_its_text_and_names_lose_only_half_surrogates() {
+    let payload = r#"{ "n":10000000000000000000000.10, "n":1e999, "cut":"\ud83d", "\ude00":"[[\"[" }"#;
+    let message = format!(r#"{{"topic":"a\ud83d","event":"e","payload": {payload} }}"#);
+    let single = broadcast(format!("\u{FEFF}{message}\r\n").as_bytes()).unwrap();
+    let in_batch = batch(format!(r#"{{"messages":[{message}]}}"#).as_bytes()).unwrap().remove(0);
+    for message in [single, in_batch] {
+        assert_eq!((&*message.topic, message.payload.get()), ("a\u{FFFD}", payload));
+    }
+    assert_eq!(refusal(r#"{"\ud83d":1}"#), "\u{FFFD}: unknown field, expected only topic, event, payload");
+}
+
+#[test]
+fn nesting_has_a_limit() {
+    let nested = |depth: usize| format!(r#"{{"[\"[":{}{}}}"#, "[".repeat(depth - 1), "]".repeat(depth - 1));
+    broadcast(body("t", "e", &nested(MAX_DEPTH)).as_bytes()).unwrap();
+    for depth in [MAX_DEPTH + 1, 200_000] {
+        let expected = format!("payload: expected at most 100 levels of nesting, found {depth}");
+        assert_eq!(refusal(body("t", "e", &nested(depth))), expected);
+    }
+    assert!(refusal("[".repeat(200_000)).starts_with("body: "));
+}
+
+fn values() -> impl Strategy<Value = Value> {
+    let leaf = prop_oneof![Just(Value::Null), any::<i64>().prop_map(Value::from), ".{0,8}".prop_map(Value::from)];
+    leaf.prop_recursive(4, 16, 3, |inner| {
+        prop_oneof![
+            prop::collection::vec(inner.clone(), 0..3).prop_map(Value::from),
+            prop::collection::vec((".{0,4}", inner), 0..3).prop_map(|members| members.into_iter().collect()),
+        ]
+    })
+}
+
+proptest! {
+    #![proptest_config(Config { rng_seed: RngSeed::Fixed(1), ..Config::default() })]
+
+    #[test]
+    fn a_batch_is_read_as_it_was_written_and_damage_never_panics(
+        messages in prop::collection::vec(("t.{0,8}", "e.{0,8}", values()), 1..4),
+        at: prop::sample::Index,
+        to: u8,
+    ) {
+        let messages = messages.iter().map(|(topic, event, v)| json!({ "topic": topic, "event": event, "payload": { "v": v } }));
+        let written = json!({ "messages": messages.collect::<Vec<_>>() });
+        let mut bytes = serde_json::to_vec_pretty(&written).unwrap();
+        let again = |bytes: &[u8]| {
+            let messages = batch(bytes).ok()?.into_iter();
+            let messages = messages.map(|it| json!({ "topic": it.topic, "event": it.event, "payload": it.payload }));
+            Some(json!({ "messages": messages.collect::<Vec<_>>() }))
+        };
+        prop_assert_eq!(again(&bytes), Some(written));
+        let at = at.index(bytes.len());
+        prop_assert!(batch(&bytes[..at]).is_err());
+        bytes[at] = to;
+        if let (Ok(expected), true) = (serde_json::from_slice::<Value>(&bytes), batch(&bytes).is_ok()) {
+            prop_assert_eq!(again(&bytes), Some(expected));
+        }
+    }
+}
