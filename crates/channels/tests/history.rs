@@ -1,7 +1,6 @@
 //! Tests topics with history: clients that reconnect get each missed message once and in order, or are told of a gap.
 //! Clients depend on the form of these messages (protocol.md, "Missed messages").
 
-mod broker;
 mod outages;
 mod slow;
 

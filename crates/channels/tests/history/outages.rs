@@ -1,26 +1,10 @@
 //! Tests nodes whose broker is away, refuses entries or loses the log.
 
-use std::time::Instant;
-
 use wingbeat_websocket::CloseCode;
 
-use super::broker::Broker;
 use super::*;
-
-pub(super) fn block_on<T>(future: impl Future<Output = T>) -> T {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");
-    runtime.block_on(async { tokio::time::timeout(Duration::from_secs(20), future).await }).expect("it ends in time")
-}
-
-/// Waits for a state that no event announces.
-#[track_caller]
-pub(super) fn until(what: &str, holds: impl Fn() -> bool) {
-    let end = Instant::now() + Duration::from_secs(20);
-    while !holds() {
-        assert!(Instant::now() < end, "expected that {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
+use crate::support::broker::Broker;
+use crate::support::waiting::{block_on, until};
 
 pub(super) fn ready_node(broker: &Broker) -> TestServer {
     let server = node(broker.clone());

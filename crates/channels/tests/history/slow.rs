@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, Barrier};
 
-use super::broker::Broker;
-use super::outages::{block_on, until};
 use super::*;
+use crate::support::broker::Broker;
+use crate::support::waiting::{block_on, until};
 
 const COUNT: usize = 3000;
 

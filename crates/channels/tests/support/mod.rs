@@ -3,10 +3,12 @@
 //! the next message.
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its own part")]
 
+pub mod broker;
 pub mod client;
 pub mod poller;
 pub mod room;
 pub mod stay;
+pub mod waiting;
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;

@@ -11,25 +11,25 @@ use wingbeat_channels::pubsub::{Adapter, AdapterError, BoxFuture, Inbound, LogBo
 const READ_TIMEOUT: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Default)]
-pub(super) struct Broker(Arc<watch::Sender<State>>);
+pub struct Broker(Arc<watch::Sender<State>>);
 
 #[derive(Default)]
-pub(super) struct State {
-    pub(super) entries: Vec<Bytes>,
-    pub(super) is_away: bool,
-    pub(super) is_full: bool,
+pub struct State {
+    pub entries: Vec<Bytes>,
+    pub is_away: bool,
+    pub is_full: bool,
     /// It confirms the next entry, and does not keep it.
-    pub(super) loses_next: bool,
+    pub loses_next: bool,
     is_closed: bool,
 }
 
 impl Broker {
-    pub(super) fn change(&self, change: impl FnOnce(&mut State)) {
+    pub fn change(&self, change: impl FnOnce(&mut State)) {
         self.0.send_modify(change);
     }
 
     /// Whether no node refers to it any more.
-    pub(super) fn is_unused(&self) -> bool {
+    pub fn is_unused(&self) -> bool {
         Arc::strong_count(&self.0) == 1
     }
 
