@@ -4,6 +4,7 @@
 //! `seeds`. If a function reads its input in another form, convert its seeds: they still run, but no longer test what
 //! their names say.
 
+mod api;
 mod decoder;
 mod differential;
 mod envelope;
@@ -35,7 +36,11 @@ mod network;
 #[path = "../../crates/transport/src/mount/proxy_protocol.rs"]
 mod proxy_protocol;
 
-// The same for the envelopes between nodes, and the terms in tokens of the channels crate.
+// The same for the envelopes between nodes, the requests of the HTTP API, and the terms in tokens of the channels crate.
+#[rustfmt::skip]
+#[allow(dead_code, unreachable_pub)]
+#[path = "../../crates/channels/src/api/request.rs"]
+mod api_request;
 #[rustfmt::skip]
 #[allow(dead_code, unreachable_pub)]
 #[path = "../../crates/channels/src/pubsub/envelope.rs"]
@@ -51,6 +56,7 @@ mod etf;
 #[path = "../../crates/engine/src/packet.rs"]
 mod engine_packet;
 
+pub use api::api;
 pub use decoder::decoder;
 pub use differential::differential;
 pub use envelope::envelope;
@@ -71,6 +77,7 @@ pub type Target = fn(&[u8]);
 
 /// All targets, with their names.
 pub const TARGETS: &[(&str, Target)] = &[
+    ("api", api),
     ("decoder", decoder),
     ("differential", differential),
     ("envelope", envelope),

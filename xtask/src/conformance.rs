@@ -28,6 +28,8 @@ pub(crate) enum Suite {
     Nodes,
     /// Tests our Supabase server with npm's realtime-js, the latest and one from two years ago.
     Supabase,
+    /// Fuzzes the HTTP API from its OpenAPI file, and runs the examples of its guide.
+    Api,
     /// Runs the Autobahn test suite against our server and client. Default: the short set.
     Autobahn(autobahn::Selection),
     /// Exchanges compressed messages with ws and Python's websockets, as server and client, and with Chromium.
@@ -53,6 +55,7 @@ impl Suite {
             Self::Phoenix => phoenix(workspace),
             Self::Nodes => nodes(workspace),
             Self::Supabase => supabase(workspace),
+            Self::Api => api(workspace),
             Self::Autobahn(selection) => selection.run(workspace),
             Self::Peers => peers(workspace),
             Self::Proxies => proxies(workspace),
@@ -127,6 +130,19 @@ pub(crate) fn supabase(workspace: &Workspace) -> Result<Tally, Failure> {
     let npm = run(workspace.command("npm").args(["test", "--silent"]).env("WINGBEAT_BINARY", binary))?;
     let python = run(workspace.command(folder.join(".venv/bin/python")).arg("python_client.py"))?;
     together([npm, python])
+}
+
+/// Tests the HTTP API of `wingbeat serve` with Schemathesis, curl and Python. `--all` fuzzes for longer.
+pub(crate) fn api(workspace: &Workspace) -> Result<Tally, Failure> {
+    let folder = workspace.root.join("conformance/api");
+    install::python_packages(workspace, &folder)?;
+    install::programs(workspace, &[("curl", "curl")])?;
+    let mut python = workspace.command(folder.join(".venv/bin/python"));
+    python.arg(folder.join("api.py")).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
+    if workspace.is_thorough {
+        python.env("WINGBEAT_ALL", "1");
+    }
+    Ok(Tally::of(&workspace.run(&mut python)?))
 }
 
 /// Combines the results of two test runners. Both have already run, even if the first one failed.

@@ -15,7 +15,7 @@ pub(crate) fn all(workspace: &Workspace) -> Result<Tally, Failure> {
     proxies(workspace)?;
     engines(workspace)?;
     autobahn(workspace)?;
-    for folder in ["conformance/peers", "conformance/phoenix", "xtask/lints"] {
+    for folder in ["conformance/api", "conformance/peers", "conformance/phoenix", "xtask/lints"] {
         python_packages(workspace, &workspace.root.join(folder))?;
     }
     Ok(Tally::PASSED)

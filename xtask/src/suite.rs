@@ -129,6 +129,11 @@ const TESTS: Lane = lane(&[
         about: "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime",
         run: conformance::supabase,
     },
+    Step {
+        name: "api",
+        about: "the HTTP API, fuzzed from its OpenAPI file (--all: for longer); curl and Python",
+        run: conformance::api,
+    },
     Step { name: "peers", about: "ws, Python's websockets and Chromium, compressed", run: conformance::peers },
     Step {
         name: "proxies",

@@ -3,6 +3,8 @@
 
 mod support;
 
+#[cfg(feature = "axum")]
+mod api;
 mod assigns;
 mod callbacks;
 mod calling;

@@ -1,5 +1,6 @@
 //! The program `wingbeat`. Each command has a file or folder; `serve` is the default command.
 
+mod api;
 mod bench;
 mod chat;
 mod connect;

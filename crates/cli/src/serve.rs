@@ -1,5 +1,5 @@
-//! `wingbeat serve`: runs the chat server until a signal stops it. Options add metrics, the inspector, other nodes and
-//! a server for Supabase's clients.
+//! `wingbeat serve`: runs the chat server until a signal stops it. Options add metrics, the inspector, other nodes, the
+//! HTTP API and a server for Supabase's clients.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use wingbeat::prelude::*;
 use wingbeat::transport::{Drain, Signal, Signals};
 use wingbeat::websocket::CloseCode;
 
+use crate::api::Api;
 use crate::chat::{self, CharacterSocket};
 use crate::inspect;
 use crate::listen::{self, Listen};
@@ -45,7 +46,7 @@ const HISTORY: History = History::new().with_max_messages(500).with_max_age(Dura
   WINGBEAT_MAX_CONNECTIONS, WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS
                     maximum numbers of open connections
   WINGBEAT_CONNECT_RATE, WINGBEAT_JOIN_RATE, WINGBEAT_MESSAGE_RATE,
-  WINGBEAT_REFUSAL_RATE
+  WINGBEAT_REFUSAL_RATE, WINGBEAT_API_RATE
                     rate limits: off, or a rate such as 20/s:100, which is 20
                     a second and bursts of up to 100
   WINGBEAT_RATE_LIMITS
@@ -64,6 +65,8 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "TOKEN", num_args = 0..=1, default_missing_value = "", require_equals = true)]
     inspect: Option<Secret>,
     #[command(flatten)]
+    api: Api,
+    #[command(flatten)]
     nodes: Nodes,
     #[command(flatten)]
     supabase: Supabase,
@@ -77,9 +80,10 @@ impl Serve {
         let realtime = self.supabase.realtime()?;
         let inspect = self.inspect.as_ref().map(|Secret(token)| inspect::access(token)).transpose()?;
         let nodes = std::mem::take(&mut self.nodes);
+        let api = std::mem::take(&mut self.api);
         let config = self.config()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(serve(config, nodes, metrics, realtime, inspect))
+        runtime.block_on(serve(config, nodes, api, metrics, realtime, inspect))
     }
 
     fn config(self) -> Result<Config, Box<dyn std::error::Error>> {
@@ -97,6 +101,7 @@ impl Serve {
 async fn serve(
     config: Config,
     nodes: Nodes,
+    api: Api,
     metrics: Option<SocketAddr>,
     realtime: Option<Realtime>,
     inspect: Option<Access>,
@@ -124,8 +129,10 @@ async fn serve(
     };
     let handle = endpoint.handle();
     let app = page::router().merge(chat::router(handle.clone())).merge(nodes::router(handle.clone()));
+    let (endpoint, app) = api.mount(endpoint, app);
     let mut running = endpoint.start(app).map_err(|error| match error {
         Error::Secret(error) => format!("WINGBEAT_SECRET: {error}"),
+        Error::ApiKey(why) => format!("--api-key or WINGBEAT_API_KEY: {why}"),
         error => error.to_string(),
     })?;
     tokio::spawn(chat::relay(handle.clone()));

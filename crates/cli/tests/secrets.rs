@@ -45,6 +45,7 @@ fn no_error_repeats_a_secret_of_the_command_line_or_a_file() {
         ("serve --tls-cert cut --tls-key cut", "no certificate"),
         ("serve --tls-cert cert --tls-key=PEM", "in place of a file name"),
         ("serve --tls-cert cert --tls-key PEM", "unexpected argument '***'"),
+        ("serve --api-key $~$", "WINGBEAT_API_KEY: expected only visible ASCII"),
         ("serve --inspect $", "unexpected argument '***'"),
         ("serve --supabase=$", "unexpected value '***'"),
         ("serve --supabase-secret=$", "unexpected argument '--supabase-secret'"),

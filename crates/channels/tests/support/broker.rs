@@ -20,6 +20,8 @@ pub struct State {
     pub is_full: bool,
     /// It confirms the next entry, and does not keep it.
     pub loses_next: bool,
+    /// How many more envelopes it takes outside of the log; `None` for any number.
+    pub room: Option<usize>,
     is_closed: bool,
 }
 
@@ -51,8 +53,16 @@ impl Adapter for Broker {
         Ok(())
     }
 
-    fn broadcast(&self, _: &str, _: Bytes) -> Result<(), AdapterError> {
-        self.check()
+    fn broadcast(&self, topic: &str, _: Bytes) -> Result<(), AdapterError> {
+        self.check()?;
+        let mut is_full = false;
+        // Presence sends envelopes at times of its own.
+        if !topic.starts_with("phx_presence") {
+            self.change(|state| {
+                (is_full, state.room) = (state.room == Some(0), state.room.map(|it| it.saturating_sub(1)))
+            });
+        }
+        if is_full { Err(AdapterError::Full) } else { Ok(()) }
     }
 
     fn direct_broadcast(&self, _: &str, _: &str, _: Bytes) -> Result<(), AdapterError> {

@@ -1,0 +1,275 @@
+openapi: 3.1.0
+info:
+  title: Wingbeat HTTP API
+  version: "1"
+  description: Broadcasts, disconnects and kicks clients, and lists presences, on all nodes. Bodies are JSON in UTF-8.
+  license:
+    name: MIT or Apache 2.0
+    identifier: MIT OR Apache-2.0
+servers:
+  - url: http://127.0.0.1:4000
+security:
+  - key: []
+paths:
+  /api/broadcast:
+    post:
+      operationId: broadcast
+      summary: Sends a message to all members of a topic
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: "#/components/schemas/Message" }
+            example: { topic: "chat:lobby", event: news, payload: { text: hello } }
+      responses:
+        "200": { $ref: "#/components/responses/Sent" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "408": { $ref: "#/components/responses/Timeout" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "429": { $ref: "#/components/responses/RateLimited" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/Unconfirmed" }
+  /api/batch:
+    post:
+      operationId: batch
+      summary: Sends several messages in order, all or none
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [messages]
+              additionalProperties: false
+              properties:
+                messages:
+                  type: array
+                  minItems: 1
+                  maxItems: 1000
+                  items: { $ref: "#/components/schemas/Message" }
+            example:
+              messages:
+                - { topic: "chat:lobby", event: news, payload: { text: hello } }
+                - { topic: "user:7", event: mail, payload: { unread: 3 } }
+      responses:
+        "200": { $ref: "#/components/responses/Sent" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "408": { $ref: "#/components/responses/Timeout" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "429": { $ref: "#/components/responses/RateLimited" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/Unconfirmed" }
+  /api/disconnect:
+    post:
+      operationId: disconnect
+      summary: Closes all connections with this Socket::id; the clients reconnect
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [id]
+              additionalProperties: false
+              properties:
+                id: { $ref: "#/components/schemas/Name" }
+            example: { id: "users:7" }
+      responses:
+        "200": { $ref: "#/components/responses/Done" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "408": { $ref: "#/components/responses/Timeout" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "429": { $ref: "#/components/responses/RateLimited" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+  /api/kick:
+    post:
+      operationId: kick
+      summary: Removes all sockets with this Socket::id from a topic
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [id, topic]
+              additionalProperties: false
+              properties:
+                id: { $ref: "#/components/schemas/Name" }
+                topic: { $ref: "#/components/schemas/Name" }
+            example: { id: "users:7", topic: "chat:lobby" }
+      responses:
+        "200": { $ref: "#/components/responses/Done" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "408": { $ref: "#/components/responses/Timeout" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "429": { $ref: "#/components/responses/RateLimited" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+  /api/presence:
+    get:
+      operationId: presence
+      summary: Lists a page of the presences in a topic
+      parameters:
+        - name: topic
+          in: query
+          required: true
+          schema: { $ref: "#/components/schemas/Name" }
+          example: "chat:lobby"
+        - name: after
+          in: query
+          description: The `next` of the page before. Pages follow the order of the keys' bytes.
+          schema: { type: string }
+        - name: limit
+          in: query
+          description: The most keys. A page also ends once its metas have 1 MiB.
+          schema: { type: integer, minimum: 1, maximum: 1000, default: 1000 }
+      responses:
+        "200":
+          description: A page.
+          content:
+            application/json:
+              schema: { $ref: "#/components/schemas/Page" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "429": { $ref: "#/components/responses/RateLimited" }
+components:
+  securitySchemes:
+    key:
+      type: http
+      scheme: bearer
+  schemas:
+    Name:
+      type: string
+      minLength: 1
+      maxLength: 1024
+    Message:
+      type: object
+      required: [topic, event, payload]
+      additionalProperties: false
+      properties:
+        topic:
+          type: string
+          minLength: 1
+          maxLength: 1024
+          not:
+            anyOf:
+              - { type: string, pattern: ^phx_ }
+              - const: phoenix
+        event:
+          type: string
+          minLength: 1
+          maxLength: 1024
+          not:
+            anyOf:
+              - { type: string, pattern: ^(phx_|chan_reply_) }
+              - enum: [disconnect, heartbeat, reauth, presence_state, presence_diff, presence_count, wingbeat_dropped]
+        payload:
+          type: object
+          additionalProperties: true
+          description: Clients get its text unchanged. At most 100 levels of nesting.
+    Page:
+      type: object
+      required: [count, presences, next]
+      properties:
+        count:
+          description: Of the whole topic.
+          type: object
+          required: [keys, metas]
+          properties:
+            keys: { type: integer, minimum: 0 }
+            metas: { type: integer, minimum: 0 }
+        presences:
+          description: By key, as in `presence_state`.
+          type: object
+          additionalProperties:
+            type: object
+            required: [metas]
+            properties:
+              metas:
+                type: array
+                minItems: 1
+                items:
+                  type: object
+                  required: [phx_ref]
+                  properties:
+                    phx_ref: { type: string }
+        next:
+          description: The `after` of the next page; null on the last one.
+          type: [string, "null"]
+    Error:
+      type: object
+      required: [error, field, message]
+      properties:
+        error:
+          type: string
+          enum: [invalid, unauthorized, not_found, method_not_allowed, timeout, too_large, rate_limited, unavailable, unconfirmed]
+        field:
+          description: The part of the request that is at fault, such as `messages[2].event` or `body`; null if none is.
+          type: [string, "null"]
+        message: { type: string }
+  headers:
+    RetryAfter:
+      description: Seconds to wait.
+      required: true
+      schema: { type: integer, minimum: 1 }
+  responses:
+    Sent:
+      description: All messages were sent. Those for topics with a history are in it.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [sent]
+            properties:
+              sent: { type: integer, minimum: 1 }
+    Done:
+      description: The command was sent to all nodes. There may be no such client.
+      content:
+        application/json:
+          schema: { type: object }
+    Invalid:
+      description: A field is missing, unknown, there twice or wrong.
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Error" }
+    Unauthorized:
+      description: The key is missing or wrong.
+      headers:
+        WWW-Authenticate:
+          required: true
+          schema: { type: string }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Error" }
+    Timeout:
+      description: The body did not arrive within 15 s.
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Error" }
+    TooLarge:
+      description: The body or the batch is too large for the server or its broker.
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Error" }
+    RateLimited:
+      description: Callers exceed the rate limit.
+      headers:
+        Retry-After: { $ref: "#/components/headers/RetryAfter" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Error" }
+    Unavailable:
+      description: The node is busy, drains or has no broker. No message was sent; a disconnect or kick may have reached some clients. A retry is safe.
+      headers:
+        Retry-After: { $ref: "#/components/headers/RetryAfter" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Error" }
+    Unconfirmed:
+      description: The broker did not confirm the messages. Clients get all of them or none, so a retry may send them twice.
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Error" }

@@ -1,0 +1,27 @@
+//! Checks the request bodies of the HTTP API: an accepted message may be sent, and is read in the same way in a batch.
+
+use serde_json::json;
+
+use crate::api_request::{Invalid, Message, batch, broadcast, disconnect, kick};
+
+/// The input: a body.
+pub fn api(data: &[u8]) {
+    let single = broadcast(data).map(|message| vec![message]);
+    let others = [disconnect(data).map(|_| Vec::new()), kick(data).map(|_| Vec::new())];
+    let results: Vec<_> = [single, batch(data)].into_iter().chain(others).collect();
+    assert!(results.iter().flatten().count() <= 1, "a body fits one route");
+    for result in results {
+        match result {
+            Ok(messages) => messages.iter().for_each(check),
+            Err(Invalid { field, why, .. }) => assert!(field.len() + why.len() < 1_000, "an error repeats little"),
+        }
+    }
+}
+
+fn check(Message { topic, event, payload }: &Message) {
+    assert!(!topic.is_empty() && !event.is_empty() && !event.starts_with("phx_") && event != "disconnect");
+    assert!(payload.get().starts_with('{'));
+    let body = format!(r#"{{"messages":[{{"payload":{payload},"event":{},"topic":{}}}]}}"#, json!(event), json!(topic));
+    let again = batch(body.as_bytes()).expect("we read what we write").remove(0);
+    assert_eq!((&again.topic, &again.event, again.payload.get()), (topic, event, payload.get()));
+}
