@@ -262,12 +262,14 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Error" }
     Unavailable:
-      description: The node is busy, drains or has no broker. No message was sent; a disconnect or kick may have reached some clients. A retry is safe.
+      description: The node is busy, has no broker or shuts down. No message was sent; a disconnect or kick may have reached some clients. A retry is safe.
       headers:
         Retry-After: { $ref: "#/components/headers/RetryAfter" }
       content:
         application/json:
           schema: { $ref: "#/components/schemas/Error" }
+        text/plain:
+          schema: { type: string, description: From a server that shuts down or has no file descriptors left. }
     Unconfirmed:
       description: The broker did not confirm the messages. Clients get all of them or none, so a retry may send them twice.
       content:

@@ -17,7 +17,8 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
+HERE = Path(__file__).resolve().parent
+DOCS = HERE.parents[1] / "docs"
 KEY = "the-key-of-the-conformance-tests"
 AUTHORIZATION = f"Authorization: Bearer {KEY}"
 MESSAGE = {"topic": "chat:lobby", "event": "news", "payload": {}}
@@ -45,7 +46,8 @@ def serve(*arguments, **variables):
 def run(arguments, **options):
     """Returns the output of a program that must succeed."""
     ended = subprocess.run(arguments, env=ENVIRONMENT, capture_output=True, timeout=900, check=False, **options)
-    assert ended.returncode == 0, (ended.stdout + ended.stderr).decode()
+    # The fuzzer repeats whole requests in its report.
+    assert ended.returncode == 0, re.sub(r"(.{500}).+", r"\1..", (ended.stdout + ended.stderr).decode())
     return ended.stdout.decode()
 
 
@@ -134,7 +136,8 @@ def test_schemathesis_finds_no_5xx_and_no_response_that_differs_from_the_file():
     with serve() as url, tempfile.TemporaryDirectory() as folder:
         # The example of the file then lists somebody.
         next_of(join_lobby(url), "presence_state")
-        fuzzer = [Path(sys.executable).with_name("schemathesis"), "run", DOCS / "openapi.yaml", "--url", url]
+        fuzzer = [Path(sys.executable).with_name("schemathesis"), "--config-file", HERE / "schemathesis.toml"]
+        fuzzer += ["run", DOCS / "openapi.yaml", "--url", url]
         options = ["--header", AUTHORIZATION, "--checks", "all", "--phases", "examples,coverage,fuzzing", "--no-color"]
         run([*fuzzer, *options, *effort, "--report-har-path", "calls.har"], cwd=folder)
         calls = json.loads(Path(folder, "calls.har").read_text())["log"]["entries"]

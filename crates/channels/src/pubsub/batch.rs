@@ -27,7 +27,7 @@ pub(crate) enum BatchError {
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
     /// Nobody got the batch.
-    #[error(transparent)]
+    #[error("a worker is busy or has ended")]
     Workers(#[from] SendError),
     /// Nobody got the batch.
     #[error(transparent)]
@@ -35,9 +35,6 @@ pub(crate) enum BatchError {
     /// Nobody got the batch.
     #[error("the broker is not available")]
     BrokerAway,
-    /// Nobody got the batch.
-    #[error("the node is shutting down")]
-    Draining,
     /// All members get the whole batch, or nobody gets any of it.
     #[error("the broker did not confirm the messages")]
     Unconfirmed,
@@ -47,10 +44,6 @@ impl PubSub {
     /// Sends `messages` to all nodes. Waits for the log of the cluster if a history keeps one of them. The caller has
     /// checked that each payload is an object, and that no event has a meaning in the protocol.
     pub(crate) async fn broadcast_batch(&self, messages: Vec<BatchMessage>) -> Result<(), BatchError> {
-        // The process may end before its queues reach the broker.
-        if self.telemetry().is_draining() {
-            return Err(BatchError::Draining);
-        }
         let log = messages.iter().find_map(|message| self.history_keeping(message)).map(|(log, _)| log);
         if let (Some(adapter), Some(follower)) = (self.adapter.get(), log.and_then(|log| log.follower())) {
             let confirmed = self.push_entry(messages, adapter.as_ref(), follower)?;

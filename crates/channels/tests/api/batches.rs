@@ -94,6 +94,26 @@ fn a_history_keeps_only_its_own_part_of_a_batch() {
 }
 
 #[test]
+fn a_client_with_positions_comes_back_to_the_kept_part_of_a_batch() {
+    let hub = Hub::new();
+    let (one, two) = (node_of(hub.node("one")), node_of(hub.node("two")));
+    let join = |history: Value| {
+        let mut client = two.join(&["room:a"]);
+        client.send(&json!(["2", "2", "room:kept", "phx_join", { "phx_history": history }]).to_string());
+        client.recv();
+        let answer: Value = serde_json::from_str(&client.recv()).expect("JSON");
+        (client, answer[4].clone())
+    };
+    let (mut client, _) = join(json!({}));
+    assert_eq!(outcome(&one.post("/api/batch", &batch(&["room:a", "room:kept"], 6))), ok());
+    expect_batch(&mut client, PLAIN, 1);
+    let kept: Value = serde_json::from_str(&client.recv()).expect("JSON");
+    let (mut client, answer) = join(json!({ "at": kept[1] }));
+    assert_eq!((&answer["state"], &answer["missed"]), (&json!("recovered"), &json!(2)));
+    assert!(client.recv().ends_with(r#"{"n":3}]"#) && client.recv().ends_with(r#"{"n":5}]"#));
+}
+
+#[test]
 fn one_invalid_message_stops_all() {
     let node = Node::start(with_history(config()));
     let client = node.join(MIXED);
@@ -226,18 +246,18 @@ fn without_a_confirmation_the_answer_says_that_the_outcome_is_unknown() {
 }
 
 #[test]
-fn a_node_that_drains_sends_nothing() {
-    let Node { address, handle, mut running } = Node::start(with_history(config()));
-    // The drain waits for this task, so the workers stay.
-    let (release, released) = tokio::sync::oneshot::channel::<()>();
-    handle.spawn(async { drop(released.await) });
-    let draining = std::thread::spawn(move || block_on(running.drain(Drain::default())));
-    until("the node drains", || !handle.is_ready());
-    let answer = http(address, &request("/api/batch", AUTHORIZATION, &batch(MIXED, 3).to_string()));
-    assert!(answer.starts_with("HTTP/1.1 503"), "{answer}");
-    assert_eq!(handle.stats().broadcasts, 0);
-    drop(release);
-    draining.join().expect("the drain ends");
+fn a_node_that_has_shut_down_sends_nothing_to_the_others() {
+    let hub = Hub::new();
+    let (mut one, two) = (node_of(hub.node("one")), node_of(hub.node("two")));
+    let (client, body) = (two.join(MIXED), batch(PLAIN, 3).to_string());
+    let headers = format!("{AUTHORIZATION}connection: close\r\nexpect: 100-continue\r\n");
+    let mut begun = one.begin(&request("/api/batch", &headers, &body).replace(&body, ""));
+    begun.read_exact(&mut [0; 25]).expect("100 Continue");
+    block_on(one.running.drain(Drain::default()));
+    begun.write_all(body.as_bytes()).expect("it reads");
+    expect_unavailable(&rest(begun));
+    assert!(one.post("/api/batch", &batch(MIXED, 3)).head.starts_with("http/1.1 503"));
+    expect_nothing_more(&two, &mut [client]);
 }
 
 #[test]
