@@ -237,7 +237,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     pub fn with_api(mut self, options: ApiOptions) -> Self {
         match api::mounts(options, self.handle(), &self.shared.rate_limits) {
             Ok(mounts) => {
-                self.server = mounts.into_iter().fold(self.server, |server, (path, it)| server.http(&path, it))
+                self.server = mounts.into_iter().fold(self.server, |server, (path, it)| server.http(&path, it));
             }
             Err(why) => self.faults.push(Error::ApiKey(why)),
         }

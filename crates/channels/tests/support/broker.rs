@@ -59,7 +59,7 @@ impl Adapter for Broker {
         // Presence sends envelopes at times of its own.
         if !topic.starts_with("phx_presence") {
             self.change(|state| {
-                (is_full, state.room) = (state.room == Some(0), state.room.map(|it| it.saturating_sub(1)))
+                (is_full, state.room) = (state.room == Some(0), state.room.map(|it| it.saturating_sub(1)));
             });
         }
         if is_full { Err(AdapterError::Full) } else { Ok(()) }
