@@ -25,6 +25,7 @@
 //!
 //! ```text
 //! endpoint, mount       what an application configures; from a request to a socket
+//! api                   the HTTP API for other programs
 //! multiplexer           one client: its topics, and their queues
 //! socket, channel       what an application implements; the two depend on each other
 //! typescript            the types of their messages
@@ -37,6 +38,7 @@
 #[macro_use]
 mod sentence;
 
+mod api;
 mod callback;
 mod channel;
 mod endpoint;
@@ -65,6 +67,7 @@ pub mod token;
 #[cfg(feature = "typescript")]
 pub mod typescript;
 
+pub use api::ApiOptions;
 pub use channel::{
     CallError, Caller, Channel, ChannelHandle, Context, Info, Joined, Outcome, PushError, RawChannel, RawContext,
     Reply, ReplyError, SocketRef, TryChannel,
