@@ -1,22 +1,20 @@
-// Tests the packed client as npm installs it: its behaviour, its types and its size. The client can replace the npm
+// Tests the client as npm installs it: its behaviour, its types and its size. The client can replace the npm
 // package `phoenix`, so it must have the same exports, methods and options.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { cp, readFile, rm, writeFile } from "node:fs/promises";
 import { createRequire } from "node:module";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { brotliCompressSync, gzipSync } from "node:zlib";
 
-const LIMIT_BYTES = 7.5 * 1024;
+import { installFolder, installTarball } from "./application.js";
 
-const tarball = process.env.WINGBEAT_PACKAGE;
-if (!tarball) throw new Error("WINGBEAT_PACKAGE must name the tarball; `cargo xtask conformance client` does");
+const LIMIT_BYTES = 7.5 * 1024;
 
 const beside = (path) => fileURLToPath(new URL(path, import.meta.url));
 const run = promisify(execFile);
@@ -27,13 +25,11 @@ let home;
 let entry;
 
 before(async () => {
-  home = await mkdtemp(join(tmpdir(), "wingbeat-package-"));
-  await writeFile(join(home, "package.json"), '{ "type": "module" }');
-  await run("npm", ["install", "--offline", "--no-audit", "--no-fund", tarball], { cwd: home });
+  home = await installFolder();
   entry = createRequire(join(home, "app.js")).resolve("wingbeat");
 });
 
-after(() => rm(home, { recursive: true }));
+after(() => rm(dirname(home), { recursive: true }));
 
 /** Internal methods of phoenix.js, which are not part of its documented interface. */
 const INNER = {
@@ -87,7 +83,7 @@ for (const name of ["phoenix", "phoenix17"]) {
   });
 }
 
-test("does in one file what it does in its modules", async () => {
+test("passes the tests of its sources", async () => {
   await cp(beside("../../crates/channels/js/tests"), join(home, "tests"), { recursive: true });
   // This test imports internal modules, which the package does not export.
   await rm(join(home, "tests/serializer.test.js"));
@@ -103,13 +99,24 @@ test("types what a topic declares, and nothing else", async () => {
   const guide = await readFile(beside("../../docs/guide/browser-client.md"), "utf8");
   await writeFile(join(home, "guide.ts"), /^```ts\n(.*?)^```/ms.exec(guide)[1]);
   const tsc = beside("../browser/node_modules/.bin/tsc");
-  const options = ["--noEmit", "--strict", "--target", "es2022", "--module", "nodenext", "--types", ""];
-  const failed = await run(tsc, [...options, "app.ts", "guide.ts"], { cwd: home }).catch(({ stdout }) => stdout);
-  assert.equal(typeof failed, "object", `${failed}`);
+  const options = ["--noEmit", "--strict", "--target", "es2022", "--skipLibCheck", "false", "--types", ""];
+  for (const [module, resolution] of [["nodenext", "nodenext"], ["esnext", "bundler"]]) {
+    const modules = ["--module", module, "--moduleResolution", resolution];
+    const failed = await run(tsc, [...options, ...modules, "app.ts", "guide.ts"], { cwd: home }).catch(({ stdout }) => stdout);
+    assert.equal(typeof failed, "object", `${resolution}: ${failed}`);
+  }
+});
+
+test("has the same files in its tarball", async (t) => {
+  const other = await installTarball();
+  t.after(() => rm(dirname(other), { recursive: true }));
+  await run("diff", ["--recursive", dirname(entry), join(other, "node_modules/wingbeat")]);
 });
 
 test("is small, and needs nothing", async (t) => {
-  const bundle = await readFile(entry);
+  const file = join(home, "bundle.js");
+  await run(beside("../browser/node_modules/.bin/rolldown"), [entry, "--format", "esm", "--minify", "--no-comments", "--file", file]);
+  const bundle = await readFile(file);
   const [brotli, gzip] = [brotliCompressSync(bundle).length, gzipSync(bundle).length];
   t.diagnostic(`${bundle.length} bytes, ${brotli} by brotli, ${gzip} by gzip`);
   assert.ok(brotli < LIMIT_BYTES, `${brotli} bytes by brotli, fewer than ${LIMIT_BYTES} are wanted`);

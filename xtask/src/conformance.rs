@@ -10,7 +10,7 @@ use crate::platforms::wasm;
 use crate::server::Server;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
-use crate::{autobahn, install, pack};
+use crate::{autobahn, client_types, install, pack};
 
 #[derive(Subcommand)]
 pub(crate) enum Suite {
@@ -141,17 +141,20 @@ pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
     let browser = workspace.root.join("conformance/browser");
     install::npm_packages(workspace, &browser)?;
     workspace.run(workspace.command("npm").args(["run", "--silent", "types"]).current_dir(browser))?;
+    client_types::check(workspace)?;
     let node = |folder: &str| {
         let mut node = workspace.command("node");
         node.arg("--test").current_dir(workspace.root.join(folder));
         node
     };
     let modules = workspace.try_run(&mut node("crates/channels/js"))?;
-    // The package is compared with npm's phoenix, which is installed there.
+    // The tests of the package use npm's phoenix, React and Vue, which are installed there.
     install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
     let tarball = pack::run(workspace)?;
-    let package = workspace.try_run(node("conformance/package").env("WINGBEAT_PACKAGE", tarball))?;
-    together([modules, package])
+    let mut package = node("conformance/package");
+    package.env("WINGBEAT_PACKAGE", tarball).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
+    package.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
+    together([modules, workspace.try_run(&mut package)?])
 }
 
 pub(crate) fn browser(workspace: &Workspace) -> Result<Tally, Failure> {

@@ -1,9 +1,10 @@
-//! Tests, checks and measures the project: `cargo xtask test | spec | fuzz | conformance | bench | pack`.
+//! Tests, checks and measures the project: `cargo xtask test | spec | fuzz | conformance | bench | pack | client-types`.
 
 mod autobahn;
 mod bench;
 mod brokers;
 mod citations;
+mod client_types;
 mod conformance;
 mod dependencies;
 mod documents;
@@ -76,6 +77,8 @@ enum Command {
     },
     /// Packs the browser client for npm, and prints the path of the package.
     Pack,
+    /// Renews the types of the npm package from the JSDoc of the browser client.
+    ClientTypes,
 }
 
 fn main() -> ExitCode {
@@ -118,5 +121,6 @@ fn run(command: Command) -> Result<bool, Failure> {
             println!("{}", pack::run(&workspace)?.display());
             Ok(true)
         }
+        Command::ClientTypes => client_types::renew(&workspace).map(|()| true),
     }
 }

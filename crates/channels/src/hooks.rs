@@ -1,4 +1,5 @@
-//! The hooks for the crate `wingbeat-rooms`. Applications must not use them: they may change in any release.
+//! The hooks for the crates `wingbeat-rooms` and `wingbeat-cli`. Applications must not use them: they may change in any
+//! release.
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -10,6 +11,7 @@ use wingbeat_transport::SendError;
 
 use crate::channel::{Channel, Context, Reply};
 use crate::endpoint::Endpoint;
+pub use crate::endpoint::assets::MODULES as CLIENT_MODULES;
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::{LogThrottle, rate};

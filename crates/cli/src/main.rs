@@ -2,6 +2,7 @@
 
 mod bench;
 mod chat;
+mod client;
 mod connect;
 mod connection_args;
 mod console;
@@ -55,6 +56,8 @@ enum Command {
     Bench(bench::Bench),
     /// Creates a project with a socket, a channel, a page and tests.
     New(new::New),
+    /// Writes the browser client as an npm package, with its types.
+    Client(client::Client),
     /// Signs, encrypts, verifies and decrypts tokens.
     Token(token::Token),
 }
@@ -70,6 +73,7 @@ fn main() -> ExitCode {
         Command::Inspect(inspect) => inspect.run(),
         Command::Bench(bench) => bench.run(),
         Command::New(new) => new.run().map(|()| ExitCode::SUCCESS),
+        Command::Client(client) => client.run().map(|()| ExitCode::SUCCESS),
         Command::Token(token) => token.run(),
     };
     outcome.unwrap_or_else(|error| {

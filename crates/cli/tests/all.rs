@@ -3,6 +3,7 @@
 #![cfg(unix)]
 
 mod bench;
+mod client;
 mod connect;
 mod connect_terminal;
 mod inspect;

@@ -1,38 +1,10 @@
 //! `wingbeat new`. `cargo xtask test projects` builds the created projects and runs their tests.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::path::Path;
+use std::process::Command;
 
-/// A temporary folder for projects. It is empty at first, and deleted at the end of the test.
-struct Place(PathBuf);
-
-impl Place {
-    fn new(place: PathBuf) -> Self {
-        let _ = fs::remove_dir_all(&place);
-        fs::create_dir_all(&place).unwrap();
-        Self(place)
-    }
-
-    /// Creates a folder that is not inside another cargo project.
-    fn outside(name: &str) -> Self {
-        Self::new(std::env::temp_dir().join(format!("wingbeat-{name}-{}", std::process::id())))
-    }
-
-    fn wingbeat(&self, args: &[&str]) -> Output {
-        Command::new(env!("CARGO_BIN_EXE_wingbeat")).args(args).current_dir(&self.0).env_clear().output().unwrap()
-    }
-
-    fn entries(&self) -> Vec<String> {
-        fs::read_dir(&self.0).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
+use crate::support::place::Place;
 
 #[test]
 fn ch_x7_a_new_project_is_complete() {

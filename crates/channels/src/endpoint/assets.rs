@@ -6,8 +6,8 @@ use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderValue, Method, StatusCode};
 use wingbeat_transport::{Answer, Mount, Request, Server};
 
-/// Path and text of every module.
-const MODULES: &[(&str, &str)] = &[
+/// Path and text of every module of the browser client.
+pub const MODULES: &[(&str, &str)] = &[
     ("/wingbeat.js", include_str!("../../js/wingbeat.js")),
     ("/wingbeat/backoff.js", include_str!("../../js/wingbeat/backoff.js")),
     ("/wingbeat/base64.js", include_str!("../../js/wingbeat/base64.js")),

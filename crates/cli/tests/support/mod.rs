@@ -1,6 +1,7 @@
 //! Helpers for the tests of commands: run the binary with pipes, and play a server step by step.
 
 pub(crate) mod picture;
+pub(crate) mod place;
 pub(crate) mod reference;
 pub(crate) mod screen;
 

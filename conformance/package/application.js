@@ -1,0 +1,42 @@
+// Creates an empty application outside the checkout, and installs the client in it with npm.
+
+import { execFile } from "node:child_process";
+import { mkdir, mkdtemp, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+
+const run = promisify(execFile);
+
+/** Installs the folder that `wingbeat client` writes, which is outside the application. Returns the application's folder. */
+export async function installFolder() {
+  const home = await create();
+  await run(variable("WINGBEAT_BINARY"), ["client", "--out", "../client"], { cwd: home, env: {} });
+  return install(home, "../client");
+}
+
+/** Installs the tarball of `cargo xtask pack`. Returns the application's folder. */
+export async function installTarball() {
+  return install(await create(), variable("WINGBEAT_PACKAGE"));
+}
+
+/** Creates the application in a temporary folder of its own, which the test has to remove. */
+async function create() {
+  const home = join(await mkdtemp(join(tmpdir(), "wingbeat-package-")), "app");
+  await mkdir(home);
+  await writeFile(join(home, "package.json"), '{ "type": "module" }');
+  return home;
+}
+
+/** @param {string} home @param {string} source */
+async function install(home, source) {
+  await run("npm", ["install", "--offline", "--no-audit", "--no-fund", source], { cwd: home });
+  return home;
+}
+
+/** @param {string} name */
+function variable(name) {
+  const path = process.env[name];
+  if (!path) throw new Error(`${name} is not set; \`cargo xtask conformance client\` sets it`);
+  return path;
+}

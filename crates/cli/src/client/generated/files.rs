@@ -1,0 +1,23 @@
+// `cargo xtask client-types` writes this folder.
+&[
+    ("LICENSE-APACHE", include_str!("LICENSE-APACHE")),
+    ("LICENSE-MIT", include_str!("LICENSE-MIT")),
+    ("wingbeat.d.ts", include_str!("wingbeat.d.ts")),
+    ("wingbeat/backoff.d.ts", include_str!("wingbeat/backoff.d.ts")),
+    ("wingbeat/base64.d.ts", include_str!("wingbeat/base64.d.ts")),
+    ("wingbeat/callbacks.d.ts", include_str!("wingbeat/callbacks.d.ts")),
+    ("wingbeat/channel.d.ts", include_str!("wingbeat/channel.d.ts")),
+    ("wingbeat/deadline.d.ts", include_str!("wingbeat/deadline.d.ts")),
+    ("wingbeat/fallback.d.ts", include_str!("wingbeat/fallback.d.ts")),
+    ("wingbeat/heartbeat.d.ts", include_str!("wingbeat/heartbeat.d.ts")),
+    ("wingbeat/log.d.ts", include_str!("wingbeat/log.d.ts")),
+    ("wingbeat/longpoll.d.ts", include_str!("wingbeat/longpoll.d.ts")),
+    ("wingbeat/page.d.ts", include_str!("wingbeat/page.d.ts")),
+    ("wingbeat/params.d.ts", include_str!("wingbeat/params.d.ts")),
+    ("wingbeat/presence.d.ts", include_str!("wingbeat/presence.d.ts")),
+    ("wingbeat/push.d.ts", include_str!("wingbeat/push.d.ts")),
+    ("wingbeat/serializer.d.ts", include_str!("wingbeat/serializer.d.ts")),
+    ("wingbeat/socket.d.ts", include_str!("wingbeat/socket.d.ts")),
+    ("wingbeat/timer.d.ts", include_str!("wingbeat/timer.d.ts")),
+    ("wingbeat/transport.d.ts", include_str!("wingbeat/transport.d.ts")),
+]

@@ -1,0 +1,14 @@
+export { REJOIN_DELAYS, RECONNECT_DELAYS, backoff } from "./wingbeat/backoff.js";
+export { Presence } from "./wingbeat/presence.js";
+export { Timer } from "./wingbeat/timer.js";
+export { Push } from "./wingbeat/push.js";
+export { Serializer, SerializerV1 } from "./wingbeat/serializer.js";
+export { LongPoll } from "./wingbeat/longpoll.js";
+export { Channel } from "./wingbeat/channel.js";
+export { Socket } from "./wingbeat/socket.js";
+export type Topic = import("./wingbeat/channel.js").Topic;
+export type ClientError = import("./wingbeat/push.js").ClientError;
+export type SocketOptions = import("./wingbeat/socket.js").SocketOptions;
+/** @typedef {import("./wingbeat/channel.js").Topic} Topic */
+/** @typedef {import("./wingbeat/push.js").ClientError} ClientError */
+/** @typedef {import("./wingbeat/socket.js").SocketOptions} SocketOptions */

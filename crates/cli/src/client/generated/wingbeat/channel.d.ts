@@ -1,0 +1,176 @@
+import { Push } from "./push.js";
+export type State = "closed" | "joining" | "joined" | "errored" | "leaving";
+export type Message = import("./serializer.js").Message;
+export type Socket = import("./socket.js").Socket;
+export type Topic = {
+    /**
+     * `{payload, ok, error}`: the payload of the join, and the payload of each possible reply, by
+     * status
+     */
+    join?: any;
+    /**
+     * the same for each event of the client: `{say: {payload: {text: string}, ok: {id: number}}}`
+     */
+    push?: any;
+    /**
+     * the payload of each event from the server: `{said: {text: string}}`
+     */
+    on?: any;
+};
+export type History = {
+    /**
+     * how many of the latest messages come with the first join, and with a join after a gap;
+     * default: none
+     */
+    last?: number;
+    /**
+     * the newest position that the server has sent
+     */
+    at?: string;
+    /**
+     * the server's id for this client
+     */
+    self?: string;
+};
+export type HistoryEvents = {
+    phx_history: {
+        state?: "new" | "recovered" | "gap";
+        missed?: number;
+        at: string;
+    };
+};
+export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [payload: P, timeout?: number];
+/** @typedef {"closed" | "joining" | "joined" | "errored" | "leaving"} State */
+/** @typedef {import("./serializer.js").Message} Message */
+/** @typedef {import("./socket.js").Socket} Socket */
+/**
+ * The messages of a topic, for TypeScript. With this type, the channel's methods accept only the declared messages.
+ * Without it, everything is `any`.
+ * @typedef {object} Topic
+ * @property {any} [join] `{payload, ok, error}`: the payload of the join, and the payload of each possible reply, by
+ *   status
+ * @property {any} [push] the same for each event of the client: `{say: {payload: {text: string}, ok: {id: number}}}`
+ * @property {any} [on] the payload of each event from the server: `{said: {text: string}}`
+ */
+/**
+ * What a channel requests from its topic's history, if the server keeps one.
+ * @typedef {object} History
+ * @property {number} [last] how many of the latest messages come with the first join, and with a join after a gap;
+ *   default: none
+ * @property {string} [at] the newest position that the server has sent
+ * @property {string} [self] the server's id for this client
+ */
+/**
+ * The event that a channel with `history` gets after each join, before the messages that it has missed. `gap` means
+ * that it has missed more than the server keeps, so the application has to load its data again.
+ * @typedef {{phx_history: {state?: "new" | "recovered" | "gap", missed?: number, at: string}}} HistoryEvents
+ */
+/**
+ * The arguments of `push` after the event: a payload, which may be optional, and how many milliseconds to wait for the
+ * reply.
+ * @template P
+ * @typedef {undefined extends P ? [payload?: P, timeout?: number] : [payload: P, timeout?: number]} Rest
+ */
+/** @template {Topic} [T=any] */
+export declare class Channel<T extends Topic = any> {
+    topic: string;
+    /** `params()` returns the payload of the join. */
+    params: any;
+    socket: import("./socket.js").Socket;
+    /** How many milliseconds a push of this channel waits for its reply by default. */
+    timeout: number;
+    /** @type {State} */
+    state: State;
+    /**
+     * What the next join requests from the topic's history, if anything: `{last, at, self}`. The last two have the latest
+     * values from the server.
+     * @type {History | true | undefined}
+     */
+    history: History | true | undefined;
+    /**
+     * Call `socket.channel(topic, params)` instead.
+     * @param {string} topic
+     * @param {import("./params.js").Given<any>} params the payload of the join
+     * @param {Socket} socket
+     */
+    constructor(topic: string, params: import("./params.js").Given<any>, socket: Socket);
+    /**
+     * Joins the topic. Call this once per instance: from then on the channel rejoins by itself, also after a refusal,
+     * until `leave`. The callbacks of the returned push run for the reply to each join.
+     * @param {number} [timeout] milliseconds
+     */
+    join(timeout?: number): Push<T["join"]>;
+    /**
+     * Leaves the topic for good. From now on, only replies are delivered. The status is "ok" when the server has
+     * confirmed the leave or the connection has ended, or at once if the server does not know the channel.
+     * @param {number} [timeout] milliseconds
+     */
+    leave(timeout?: number): Push<any>;
+    /**
+     * Sends an event. Before the channel has joined, and while the connection is down, the event is buffered, until its
+     * timeout at most. An event that has timed out is not sent any more; for one that is sent, the timeout starts again.
+     * If the buffer is full, the push gets "error" at once, with the reason `buffer_full`.
+     * @template {keyof T["push"] & string} E
+     * @param {E} event
+     * @param {Rest<T["push"][E]["payload"]>} rest the payload, and how many milliseconds to wait for the reply
+     * @returns {Push<T["push"][E]>}
+     */
+    push<E extends keyof T["push"] & string>(event: E, ...[payload, timeout]: Rest<T["push"][E]["payload"]>): Push<T["push"][E]>;
+    /**
+     * @template {keyof (T["on"] & HistoryEvents) & string} E
+     * @param {E} event
+     * @param {(payload: (T["on"] & HistoryEvents)[E], ref?: string | null, joinRef?: string | null) => void} callback
+     * @returns {number} the ref for `off`
+     */
+    on<E extends keyof (T["on"] & HistoryEvents) & string>(event: E, callback: (payload: (T["on"] & HistoryEvents)[E], ref?: string | null, joinRef?: string | null) => void): number;
+    /**
+     * @param {string} event
+     * @param {number} [ref] as `on` returned it; without it, all callbacks of the event are removed
+     */
+    off(event: string, ref?: number): void;
+    /**
+     * @param {(payload: any, ref?: string | null, joinRef?: string | null) => void} callback called after `leave`, or
+     *   when the server closes the channel
+     */
+    onClose(callback: (payload: any, ref?: string | null, joinRef?: string | null) => void): number;
+    /**
+     * @param {(reason: any) => void} callback gets the payload from the server, or `{source: "transport", reason}` with
+     *   one of "heartbeat_timeout", "connection_closed", "connection_error"
+     */
+    onError(callback: (reason: any) => void): number;
+    /**
+     * You can replace this method. It gets every message before the callbacks, and returns the payload, changed or not.
+     * @param {string} _event
+     * @param {any} payload
+     * @param {string | null} _ref
+     * @param {string | null} [_joinRef]
+     * @returns {any}
+     */
+    onMessage(_event: string, payload: any, _ref: string | null, _joinRef?: string | null): any;
+    /**
+     * Whether a message is for this channel and its latest join. You can replace this method to drop more messages.
+     * @param {string} topic
+     * @param {string} _event
+     * @param {any} _payload
+     * @param {string | null} [joinRef]
+     */
+    isMember(topic: string, _event: string, _payload: any, joinRef?: string | null): boolean;
+    /**
+     * Acts as if this event had come from the server.
+     * @param {string} event
+     * @param {any} [payload]
+     * @param {any} [ref]
+     * @param {string | null} [joinRef]
+     * @returns {void}
+     */
+    trigger(event: string, payload?: any, ref?: any, joinRef?: string | null): void;
+    isClosed(): boolean;
+    isJoining(): boolean;
+    isJoined(): boolean;
+    isErrored(): boolean;
+    isLeaving(): boolean;
+    /** Whether a push is sent at once. */
+    canPush(): boolean;
+    /** The ref of the latest join that was sent. It is part of every message of this instance. */
+    joinRef(): string | null;
+}

@@ -1,0 +1,22 @@
+export type Socket = import("./socket.js").Socket;
+/** @typedef {import("./socket.js").Socket} Socket */
+export declare class Heartbeat {
+    /**
+     * @param {Socket} socket
+     * @param {() => void} handleTimeout called when no message has followed a heartbeat
+     */
+    constructor(socket: Socket, handleTimeout: () => void);
+    /** Sends a heartbeat after one interval, and again one interval after each reply. */
+    start(): void;
+    /** Also drops the callbacks of pings without a reply. */
+    stop(): void;
+    /** @param {(rttMs: number) => void} callback gets the round-trip time in milliseconds */
+    ping(callback: (rttMs: number) => void): void;
+    /** A message has come. */
+    handleFrame(): void;
+    /**
+     * @param {string | null} ref of any received message
+     * @returns the callback of the ping that the message answers, if any
+     */
+    handleReply(ref: string | null): (() => void) | undefined;
+}

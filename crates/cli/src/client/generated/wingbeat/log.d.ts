@@ -1,0 +1,17 @@
+/**
+ * A copy of a payload, with "[FILTERED]" for each secret. Undefined if the payload has no JSON form.
+ * @param {string} event all values of a join are hidden, because it carries credentials under any name
+ * @param {unknown} payload
+ */
+export declare function filtered(event: string, payload: unknown): any;
+/**
+ * An address without its user, password and query.
+ * @param {string} address
+ */
+export declare function publicAddress(address: string): string;
+/**
+ * The kind of an error, or the status of a long-poll request. An event refers to the URL of its connection, and the
+ * message of an error may quote it.
+ * @param {any} cause
+ */
+export declare function kindOf(cause: any): any;

@@ -1,0 +1,67 @@
+export type Line = {
+    text: string;
+    alone: boolean;
+};
+export type Polled = string | {
+    binary: string;
+};
+export type Answer = {
+    /**
+     * 0 if there was no response
+     */
+    status: number;
+    /**
+     * identifies the session
+     */
+    token?: string;
+    messages?: Polled[];
+    /**
+     * the number of messages in the session so far; Phoenix does not send it
+     */
+    cursor?: number;
+    /**
+     * set if binary messages are marked, so that every string is a text message
+     */
+    binary?: string;
+};
+export declare class LongPoll {
+    /** No heartbeats are needed, because a poll fails if the server is gone. */
+    skipHeartbeat: boolean;
+    readyState: number;
+    /** The number of characters that wait to be sent or are being sent. */
+    bufferedAmount: number;
+    /** @type {BinaryType} binary messages are always an ArrayBuffer */
+    binaryType: BinaryType;
+    /** How many milliseconds a request may take. A server answers a poll after ten seconds at the latest. */
+    timeout: number;
+    /** @type {((event: any) => void) | null} */
+    onopen: ((event: any) => void) | null;
+    /** @type {((event: {data: string | ArrayBuffer}) => void) | null} */
+    onmessage: ((event: {
+        data: string | ArrayBuffer;
+    }) => void) | null;
+    /** @type {((cause: any) => void) | null} */
+    onerror: ((cause: any) => void) | null;
+    /** @type {((closed: {code: number, reason: string, wasClean: boolean}) => void) | null} */
+    onclose: ((closed: {
+        code: number;
+        reason: string;
+        wasClean: boolean;
+    }) => void) | null;
+    /**
+     * @param {string} address of the WebSocket that this replaces
+     * @param {string[]} [protocols] ignored, except for a token
+     */
+    constructor(address: string, protocols?: string[]);
+    /**
+     * Sends a message. All messages of one turn of the event loop are sent in one request.
+     * @param {string | ArrayBuffer | ArrayBufferView} frame
+     */
+    send(frame: string | ArrayBuffer | ArrayBufferView): void;
+    /**
+     * Sends the remaining messages, and closes. The server ends the session when there are no more polls.
+     * @param {number} [code] 1005 stands for a Close without a code
+     * @param {string} [reason]
+     */
+    close(code?: number, reason?: string): void;
+}

@@ -1,0 +1,30 @@
+export type Params = Record<string, unknown>;
+export type Given<T> = T | (() => T | Promise<T>);
+/** @typedef {Record<string, unknown>} Params */
+/**
+ * A value, or a function that is called for a new value each time. The function may return a promise.
+ * @template T
+ * @typedef {T | (() => T | Promise<T>)} Given
+ */
+/**
+ * Returns params as a function, as phoenix.js keeps them. The function for an object also has that object's
+ * properties, so both `params().token` and `params.token` read and write the object.
+ * @param {any} params
+ * @returns {any}
+ */
+export declare function callable(params: any): any;
+/**
+ * Passes the value to `then`: synchronously, unless it is a promise.
+ * @template T
+ * @param {Given<T>} given
+ * @param {(value: T) => void} then
+ * @param {(error: unknown) => void} fail called if the function or `then` throws, or the promise is rejected
+ */
+export declare function whenGiven<T>(given: Given<T>, then: (value: T) => void, fail: (error: unknown) => void): void;
+/**
+ * The URL of a connection.
+ * @param {string} endPoint a path on this page's host, or a complete ws, wss, http or https URL; `/websocket` is
+ *   added if it is missing
+ * @param {Params} params
+ */
+export declare function endPointURL(endPoint: string, params: Params): string;

@@ -1,0 +1,222 @@
+import { Channel } from "./channel.js";
+import { LongPoll } from "./longpoll.js";
+export type Params = import("./params.js").Params;
+export type Frame = import("./serializer.js").Frame;
+export type Message = import("./serializer.js").Message;
+export type Encode = (message: Message, callback: (frame: Frame) => void) => void;
+export type Decode = (frame: Frame, callback: (message: Message) => void) => void;
+export type Store = import("./fallback.js").Store;
+export type Closed = import("./transport.js").Closed;
+export type Connection = import("./transport.js").Connection;
+export type Transport = import("./transport.js").Transport;
+export type SocketOptions = {
+    /**
+     * default: the browser's WebSocket; without one, `LongPoll`
+     */
+    transport?: Transport;
+    /**
+     * switches to long polling if the transport fails, or takes longer than this
+     * many milliseconds to open, or again for the first message; default: never
+     */
+    longPollFallbackMs?: number;
+    /**
+     * stores that long polling is needed; default: that of the page
+     */
+    sessionStorage?: Store;
+    /**
+     * how many milliseconds a long-poll request may take; default 20,000
+     */
+    longpollerTimeout?: number;
+    /**
+     * for `connect` on the server; a function is called for each
+     * connection
+     */
+    params?: import("./params.js").Given<Params>;
+    /**
+     * sent as a subprotocol, or as a header field with long
+     * polling; a function is called for each connection
+     */
+    authToken?: import("./params.js").Given<string>;
+    /**
+     * how many milliseconds a push waits for its reply; default 10,000
+     */
+    timeout?: number;
+    /**
+     * how long an attempt to connect waits for its params, and again for the
+     * connection to open; then it fails and is repeated; default 20,000
+     */
+    connectTimeoutMs?: number;
+    /**
+     * default 30,000
+     */
+    heartbeatIntervalMs?: number;
+    /**
+     * how long the server may be silent after a heartbeat; default: the interval
+     */
+    heartbeatTimeoutMs?: number;
+    /**
+     * default: `RECONNECT_DELAYS` with jitter
+     */
+    reconnectAfterMs?: (tries: number) => number;
+    /**
+     * whether to reconnect after a Close with code 1000, which proxies
+     * send; default true
+     */
+    reconnectAfterNormalClose?: boolean;
+    /**
+     * whether to reconnect while the page is hidden; default false: it reconnects
+     * when the page is visible again
+     */
+    reconnectWhenHidden?: boolean;
+    /**
+     * default: `REJOIN_DELAYS` with jitter
+     */
+    rejoinAfterMs?: (tries: number) => number;
+    /**
+     * how many pushes each channel buffers while it is not joined; default 100
+     */
+    maxBufferedPushes?: number;
+    /**
+     * how many messages `socket.push` buffers while not connected; default 100
+     */
+    maxBufferedMessages?: number;
+    /**
+     * how many bytes the browser may buffer before pushes are refused; default 8 MiB
+     */
+    maxBufferedBytes?: number;
+    /**
+     * the protocol version: "2.0.0" by default, or "1.0.0"; others need `encode` and `decode`
+     */
+    vsn?: string;
+    /**
+     * default "arraybuffer"
+     */
+    binaryType?: BinaryType;
+    /**
+     * replaces that of the serializer; ignored if the transport is `LongPoll`, as in phoenix.js
+     */
+    encode?: Encode;
+    /**
+     * the same for received frames
+     */
+    decode?: Decode;
+    /**
+     * gets no credentials
+     */
+    logger?: (kind: string, message: string, data?: any) => void;
+    /**
+     * whether to log to the console if there is no logger
+     */
+    debug?: boolean;
+};
+export declare class Socket {
+    endPoint: string;
+    /** @type {Transport} */
+    transport: Transport;
+    longPollFallbackMs: number | undefined;
+    /** `params()` returns the params of the next connection. */
+    params: any;
+    authToken: import("./params.js").Given<string> | undefined;
+    longpollerTimeout: number;
+    timeout: number;
+    connectTimeoutMs: number;
+    heartbeatIntervalMs: number;
+    heartbeatTimeoutMs: number;
+    reconnectAfterMs: (tries: number) => number;
+    rejoinAfterMs: (tries: number) => number;
+    reconnectWhenHidden: boolean;
+    maxBufferedPushes: number;
+    maxBufferedMessages: number;
+    maxBufferedBytes: number;
+    vsn: string;
+    binaryType: BinaryType;
+    encode: Encode;
+    decode: Decode;
+    logger: ((...data: any[]) => void) | null;
+    /** @type {Channel[]} */
+    channels: Channel[];
+    /** @type {Connection | null} the current connection; messages from older ones are ignored */
+    conn: Connection | null;
+    /**
+     * @param {string} endPoint a path on this page's host such as `/socket`, or a complete URL; `/websocket` is added
+     * @param {SocketOptions} [options]
+     */
+    constructor(endPoint: string, options?: SocketOptions);
+    /**
+     * Connects and stays connected until `disconnect`.
+     * @param {import("./params.js").Given<Params>} [params] replace those of the options
+     */
+    connect(params?: import("./params.js").Given<Params>): void;
+    /**
+     * Disconnects, and does not reconnect until `connect` is called. The channels are kept and rejoin then.
+     * @param {(() => void) | null} [callback] called when the connection is closed
+     * @param {number} [code] of the close frame
+     * @param {string} [reason] of the close frame
+     */
+    disconnect(callback?: (() => void) | null, code?: number, reason?: string): void;
+    /**
+     * @template {import("./channel.js").Topic} [T=any]
+     * @param {string} topic
+     * @param {import("./params.js").Given<T["join"]["payload"]>} [params] the payload of the join; a function is called
+     *   for each join
+     * @param {{history?: true | import("./channel.js").History}} [options] with `history`, the channel gets missed
+     *   messages, if the server keeps them
+     * @returns {Channel<T>}
+     */
+    channel<T extends import("./channel.js").Topic = any>(topic: string, params?: import("./params.js").Given<T["join"]["payload"]>, options?: {
+        history?: true | import("./channel.js").History;
+    }): Channel<T>;
+    /**
+     * Sends a message, or buffers it until the connection opens.
+     * @param {Message} message
+     * @param {Channel} [_channel] the sender, for a function that wraps this one
+     * @returns {boolean} false if the buffer is full
+     */
+    push(message: Message, _channel?: Channel): boolean;
+    /** @param {() => void} callback @returns {number} the ref for `off` */
+    onOpen(callback: () => void): number;
+    /** @param {(closed: Closed) => void} callback @returns {number} the ref for `off` */
+    onClose(callback: (closed: Closed) => void): number;
+    /**
+     * @param {(error: {source: "transport", reason: string, cause?: any}, transport: any, established: number) => void}
+     *   callback the last argument is the number of connections that have opened so far
+     * @returns {number} the ref for `off`
+     */
+    onError(callback: (error: {
+        source: "transport";
+        reason: string;
+        cause?: any;
+    }, transport: any, established: number) => void): number;
+    /** @param {(message: Message) => void} callback @returns {number} the ref for `off` */
+    onMessage(callback: (message: Message) => void): number;
+    /** @param {number[]} refs of callbacks to remove */
+    off(refs: number[]): void;
+    /**
+     * Measures a round trip to the server.
+     * @param {(rttMs: number) => void} callback
+     * @returns {boolean} false if not connected
+     */
+    ping(callback: (rttMs: number) => void): boolean;
+    isConnected(): boolean;
+    /** @returns {"connecting" | "open" | "closing" | "closed"} */
+    connectionState(): "connecting" | "open" | "closing" | "closed";
+    /** The URL of the latest connection. Before the first one, params from a function are missing. */
+    endPointURL(): string;
+    /** "ws" or "wss" */
+    protocol(): string | undefined;
+    /** Creates a unique ref for a message. */
+    makeRef(): string;
+    /** The transport that long poll falls back to. */
+    getLongPollTransport(): typeof LongPoll;
+    /** Uses another transport from now on, and reconnects. @param {Transport} transport */
+    replaceTransport(transport: Transport): void;
+    hasLogger(): boolean;
+    /**
+     * @param {string} kind
+     * @param {string} message
+     * @param {any} [data]
+     */
+    log(kind: string, message: string, data?: any): void;
+    /** @param {Channel} channel is removed from the socket; `channel.leave` does this by itself */
+    remove(channel: Channel): void;
+}

@@ -1,0 +1,139 @@
+//! Replaces a set of files in a folder, completely or not at all, and leaves all other files alone.
+//!
+//! The folder itself stays in place, because it may be the current folder, a link, or watched by a development server.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+/// Makes `folder` have the `wanted` files, and removes the `own` files that are not wanted. Only `own` files may be
+/// replaced. Files that have the wanted text are not touched.
+pub(super) fn apply(folder: &Path, own: &BTreeSet<String>, wanted: &BTreeMap<&str, String>) -> io::Result<()> {
+    let mut outdated = Vec::new();
+    let mut missing = Vec::new();
+    for path in own.iter().map(String::as_str).chain(wanted.keys().copied()).collect::<BTreeSet<_>>() {
+        let (present, text) = (read(folder, path)?, wanted.get(path).map(String::as_bytes));
+        if present.as_deref() == text {
+            continue;
+        }
+        if present.is_some() && !own.contains(path) {
+            return Err(io::Error::other(format!("{path} is not a file of the package: please move it")));
+        }
+        outdated.extend(present.map(|_| path));
+        missing.extend(text.map(|text| (path, text)));
+    }
+
+    let staging = folder.join(format!(".unfinished-{}", std::process::id()));
+    let mut journal = Journal::default();
+    let outcome = journal.create_folder(&staging).and_then(|()| {
+        // All writes come first, so that a full disk fails before anything has changed.
+        let staged = |kind: &str, index: usize| staging.join(format!("{kind}-{index}"));
+        for (index, (_, text)) in missing.iter().enumerate() {
+            journal.write(staged("new", index), text)?;
+        }
+        for (index, path) in outdated.iter().enumerate() {
+            journal.rename(folder.join(path), staged("old", index))?;
+        }
+        for (index, (path, _)) in missing.iter().enumerate() {
+            journal.rename(staged("new", index), folder.join(path))?;
+        }
+        Ok(())
+    });
+    outcome.inspect_err(|_| journal.undo())?;
+    for above in outdated.iter().flat_map(|path| folders_of(path)) {
+        // This fails for a folder that still has files.
+        let _ = fs::remove_dir(folder.join(above));
+    }
+    fs::remove_dir_all(staging)
+}
+
+/// The folders in a relative path, the innermost first.
+fn folders_of(path: &str) -> impl Iterator<Item = &Path> {
+    Path::new(path).ancestors().skip(1).filter(|above| !above.as_os_str().is_empty())
+}
+
+/// Reads a file of `folder`, if it exists. Refuses links, because they can lead out of the folder.
+fn read(folder: &Path, path: &str) -> io::Result<Option<Vec<u8>>> {
+    if let Some(link) = folders_of(path).chain([Path::new(path)]).find(|part| folder.join(part).is_symlink()) {
+        return Err(io::Error::other(format!("expected a file or folder at {}, found a link", link.display())));
+    }
+    match fs::read(folder.join(path)) {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(io::Error::new(error.kind(), format!("{path}: {error}"))),
+    }
+}
+
+/// Changes the file system, and remembers how to undo each change.
+#[derive(Default)]
+struct Journal(Vec<Change>);
+
+enum Change {
+    Folder(PathBuf),
+    File(PathBuf),
+    Rename { from: PathBuf, to: PathBuf },
+}
+
+impl Journal {
+    /// Creates a folder and those above it, unless they exist.
+    fn create_folder(&mut self, folder: &Path) -> io::Result<()> {
+        if let Some(above) = folder.parent().filter(|_| !folder.is_dir()) {
+            self.create_folder(above)?;
+            // Unlike `create_dir_all`, this fails for `missing/..`, whose files were not checked.
+            fs::create_dir(folder)?;
+            self.0.push(Change::Folder(folder.to_owned()));
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, file: PathBuf, bytes: &[u8]) -> io::Result<()> {
+        // A write that fails can leave a part of the file.
+        self.0.push(Change::File(file.clone()));
+        fs::write(file, bytes)
+    }
+
+    fn rename(&mut self, from: PathBuf, to: PathBuf) -> io::Result<()> {
+        to.parent().map_or(Ok(()), |above| self.create_folder(above))?;
+        fs::rename(&from, &to)?;
+        self.0.push(Change::Rename { from, to });
+        Ok(())
+    }
+
+    /// Undoes as much as it can. The caller reports the error that made this necessary.
+    fn undo(self) {
+        for change in self.0.into_iter().rev() {
+            let _ = match change {
+                Change::Folder(folder) => fs::remove_dir(folder),
+                Change::File(file) => fs::remove_file(file),
+                Change::Rename { from, to } => fs::rename(to, from),
+            };
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entries(folder: &Path) -> BTreeSet<String> {
+        fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+    }
+
+    #[test]
+    fn an_error_in_the_last_step_undoes_all_steps() {
+        let place = std::env::temp_dir().join(format!("wingbeat-update-{}", std::process::id()));
+        fs::create_dir_all(&place).unwrap();
+        let own = BTreeSet::from(["a", "outdated"].map(String::from));
+        own.iter().for_each(|path| fs::write(place.join(path), "old").unwrap());
+        // `z` cannot be both a file and a folder.
+        let wanted = ["a", "b/c", "z", "z/z"].map(|path| (path, "new".to_owned())).into();
+
+        apply(&place, &own, &wanted).unwrap_err();
+        apply(&place.join("new/folder"), &BTreeSet::new(), &wanted).unwrap_err();
+
+        assert_eq!(entries(&place), own);
+        assert_eq!(fs::read_to_string(place.join("a")).unwrap(), "old");
+        fs::remove_dir_all(place).unwrap();
+    }
+}

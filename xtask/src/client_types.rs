@@ -1,0 +1,93 @@
+//! `cargo xtask client-types`: renews the generated files of the npm package: the types, which `tsc` makes from the
+//! JSDoc of the browser client, and copies of the licences.
+//!
+//! They are committed in the crate of the program, because `wingbeat client` must build from this crate's package, and
+//! without Node.js.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use crate::install;
+use crate::workspace::{Failure, Workspace};
+
+const FOLDER: &str = "crates/cli/src/client/generated";
+
+/// The text of files, by their path in a folder.
+type Files = BTreeMap<String, String>;
+
+/// Replaces the committed files.
+pub(crate) fn renew(workspace: &Workspace) -> Result<(), Failure> {
+    let (files, folder) = (generate(workspace)?, workspace.root.join(FOLDER));
+    for path in differences(&files, &read(&folder)?) {
+        let file = folder.join(&path);
+        fs::create_dir_all(file.parent().unwrap_or(&folder))?;
+        files.get(&path).map_or_else(|| fs::remove_file(&file), |text| fs::write(&file, text))?;
+    }
+    Ok(())
+}
+
+/// Fails if the committed files are stale.
+pub(crate) fn check(workspace: &Workspace) -> Result<(), Failure> {
+    let stale = differences(&generate(workspace)?, &read(&workspace.root.join(FOLDER))?);
+    if stale.is_empty() {
+        return Ok(());
+    }
+    Err(Failure(format!("{FOLDER} is stale ({}): run `cargo xtask client-types`", stale.join(", "))))
+}
+
+fn generate(workspace: &Workspace) -> Result<Files, Failure> {
+    let tools = workspace.root.join("conformance/browser");
+    install::npm_packages(workspace, &tools)?;
+    let output = workspace.target.join("npm/types");
+    if output.exists() {
+        fs::remove_dir_all(&output)?;
+    }
+    let mut tsc = workspace.command(tools.join("node_modules/.bin/tsc"));
+    workspace.run(tsc.args(["--project", "crates/channels/js/tsconfig.package.json", "--outDir"]).arg(&output))?;
+    let mut files = read(&output)?;
+    for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
+        files.insert(licence.to_owned(), fs::read_to_string(workspace.root.join(licence))?);
+    }
+    let list: String = files.keys().map(|path| format!("    ({path:?}, include_str!({path:?})),\n")).collect();
+    files.insert("files.rs".to_owned(), format!("// `cargo xtask client-types` writes this folder.\n&[\n{list}]\n"));
+    Ok(files)
+}
+
+/// Reads all files in a folder and below it. A missing folder has none.
+fn read(folder: &Path) -> io::Result<Files> {
+    let mut files = Files::new();
+    if !folder.exists() {
+        return Ok(files);
+    }
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if entry.file_type()?.is_dir() {
+            files.extend(read(&entry.path())?.into_iter().map(|(path, text)| (format!("{name}/{path}"), text)));
+        } else {
+            files.insert(name, fs::read_to_string(entry.path())?);
+        }
+    }
+    Ok(files)
+}
+
+/// The paths of the files that are changed, missing or left over.
+fn differences(wanted: &Files, present: &Files) -> Vec<String> {
+    let changed = wanted.keys().filter(|path| wanted.get(*path) != present.get(*path));
+    changed.chain(present.keys().filter(|path| !wanted.contains_key(*path))).cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changed_missing_and_left_over_files_are_stale() {
+        let files = |files: [(&str, &str); 3]| files.map(|(path, text)| (path.to_owned(), text.to_owned())).into();
+        let wanted = files([("same", "1"), ("changed", "1"), ("missing", "1")]);
+        let present = files([("same", "1"), ("changed", "2"), ("left over", "1")]);
+        assert_eq!(differences(&wanted, &present), ["changed", "missing", "left over"]);
+    }
+}
