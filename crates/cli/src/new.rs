@@ -18,17 +18,17 @@ type Failure = Box<dyn std::error::Error>;
 /// The files of a project and their templates. The manifest's template is not called `Cargo.toml`, because cargo would
 /// treat its folder as a package.
 const FILES: &[(&str, &str)] = &[
-    ("Cargo.toml", include_str!("new/project/manifest.toml")),
-    (".cargo/config.toml", include_str!("new/project/config.toml")),
-    (".gitignore", include_str!("new/project/gitignore")),
-    ("README.md", include_str!("new/project/README.md")),
-    ("src/main.rs", include_str!("new/project/main.rs")),
-    ("src/page.rs", include_str!("new/project/page.rs")),
-    ("src/page/app.css", include_str!("new/project/page/app.css")),
-    ("src/page/app.js", include_str!("new/project/page/app.js")),
-    ("src/page/index.html", include_str!("new/project/page/index.html")),
-    ("src/room_channel.rs", include_str!("new/project/room_channel.rs")),
-    ("src/user_socket.rs", include_str!("new/project/user_socket.rs")),
+    ("Cargo.toml", include_str!("new/shared/manifest.toml")),
+    (".cargo/config.toml", include_str!("new/shared/config.toml")),
+    (".gitignore", include_str!("new/shared/gitignore")),
+    ("README.md", include_str!("new/plain/README.md")),
+    ("src/main.rs", include_str!("new/shared/main.rs")),
+    ("src/page.rs", include_str!("new/plain/page.rs")),
+    ("src/page/app.css", include_str!("new/shared/page/app.css")),
+    ("src/page/app.js", include_str!("new/plain/page/app.js")),
+    ("src/page/index.html", include_str!("new/shared/page/index.html")),
+    ("src/room_channel.rs", include_str!("new/plain/room_channel.rs")),
+    ("src/user_socket.rs", include_str!("new/shared/user_socket.rs")),
 ];
 
 /// Maximum length of a name, as on crates.io.
