@@ -2,10 +2,12 @@
 // names its folder in NEW_PROJECT.
 
 import assert from "node:assert/strict";
+import { basename } from "node:path";
 import { after, test } from "node:test";
 import axe from "../browser/node_modules/axe-core/axe.js";
 import { launch, NARROW, WIDE } from "../browser/character.js";
 import { Program } from "./program.js";
+import { enter, reads, say, shows } from "./user.js";
 
 const FOLDER = process.env.NEW_PROJECT;
 const browser = await launch();
@@ -22,24 +24,6 @@ async function open(program, options) {
   await page.goto(program.url);
   return page;
 }
-
-/** @param {import("playwright-core").Page} page @param {string} name */
-async function enter(page, name) {
-  await page.getByRole("textbox").fill(name);
-  await page.getByRole("button", { name: "Enter" }).click();
-}
-
-/** @param {import("playwright-core").Page} page @param {string} message */
-async function say(page, message) {
-  await page.getByRole("textbox", { name: "Message" }).fill(message);
-  await page.getByRole("button", { name: "Send" }).click();
-}
-
-/** Waits until the page shows this status. @param {import("playwright-core").Page} page @param {string} status */
-const shows = (page, status) => page.getByRole("status").getByText(status, { exact: true }).waitFor();
-
-/** Waits until the page shows this message. @param {import("playwright-core").Page} page @param {string} message */
-const reads = (page, message) => page.getByRole("log").getByText(message, { exact: true }).waitFor();
 
 test("ch_x7_a_new_project runs: two people talk, and a restart of the server keeps them logged in", async (t) => {
   const program = await Program.start(t, FOLDER);
@@ -137,7 +121,7 @@ if (process.env.ONLY !== "talk") {
  * @param {string} name
  */
 async function checkLook(page, name) {
-  await page.screenshot({ path: new URL(`screenshots/${name}.png`, import.meta.url).pathname });
+  await page.screenshot({ path: new URL(`screenshots/${basename(FOLDER ?? "")}/${name}.png`, import.meta.url).pathname });
   await page.evaluate(axe.source);
   const violations = await page.evaluate(async () => {
     const { violations } = await /** @type {any} */ (window).axe.run(document, { resultTypes: ["violations"] });

@@ -1,9 +1,11 @@
 //! Tests new projects outside the checkout, as a new user creates them: the one of `wingbeat new`, with Wingbeat from a
-//! git repository and from packages, and the one of the tutorial. Each is built and tested, and its page is opened in a
-//! browser.
+//! git repository and from packages, the one with TypeScript, and the one of the tutorial. Each is built and tested,
+//! and its page is opened in a browser.
 
 mod tutorial;
+mod typescript;
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,6 +21,9 @@ use tutorial::Tutorial;
 /// The version of all crates in the workspace.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The crates that a plain project may depend on, one per line.
+const DEPENDENCIES: &str = "conformance/projects/dependencies.txt";
+
 /// Builds and tests all projects.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let tools = workspace.root.join("conformance/browser");
@@ -29,11 +34,14 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let projects = ProjectsFolder::new(workspace)?;
     let url = projects.make_repository()?;
 
-    projects.run(&projects.folder, workspace.command(binary).args(["new", "demo", "--git", &url]))?;
+    projects.run(&projects.folder, workspace.command(&binary).args(["new", "demo", "--git", &url]))?;
     let demo = projects.folder.join("demo");
+    projects.check_dependencies(&demo)?;
     projects.share_build_settings(&demo)?;
     let mut tally = projects.test(&demo)?;
     tally += projects.test_in_browser("new.test.js", &[("NEW_PROJECT", demo.as_os_str())])?;
+
+    tally += typescript::check(&projects, &binary, &url)?;
 
     let tutorial = Tutorial::read(&workspace.root)?;
     projects.run(&projects.folder, &mut workspace.cargo(["new", "--quiet", tutorial::NAME]))?;
@@ -46,6 +54,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     tally += projects.test_in_browser("tutorial.test.js", &variables)?;
 
     projects.depend_on_packages(&demo, &url)?;
+    projects.check_packaged_program()?;
     tally += projects.test(&demo)?;
     tally +=
         projects.test_in_browser("new.test.js", &[("NEW_PROJECT", demo.as_os_str()), ("ONLY", OsStr::new("talk"))])?;
@@ -86,9 +95,28 @@ impl<'w> ProjectsFolder<'w> {
         Ok(fs::write(manifest, content)?)
     }
 
+    /// Fails if the project or its tests need a crate that [`DEPENDENCIES`] does not list.
+    fn check_dependencies(&self, project: &Path) -> Result<(), Failure> {
+        fs::copy(self.workspace.root.join("Cargo.lock"), project.join("Cargo.lock"))?;
+        let mut tree = self.workspace.cargo(["tree", "--prefix", "none", "--edges", "normal,build,dev"]);
+        let tree = self.workspace.output(tree.current_dir(project))?;
+        let (tree, allowed) =
+            (String::from_utf8_lossy(&tree), fs::read_to_string(self.workspace.root.join(DEPENDENCIES))?);
+        // The first line is the project itself.
+        let names = tree.lines().skip(1).filter_map(|line| line.split_whitespace().next());
+        let added: BTreeSet<&str> = names.filter(|name| allowed.lines().all(|line| line != *name)).collect();
+        if added.is_empty() {
+            return Ok(());
+        }
+        Err(Failure(format!("expected only the crates of {DEPENDENCIES} in a new project, found also {added:?}")))
+    }
+
+    /// Checks formatting and lints, and runs the tests.
     fn test(&self, project: &Path) -> Result<Tally, Failure> {
         self.run(project, &mut self.workspace.cargo(["fmt", "--check"]))?;
-        let output = self.run(project, &mut self.workspace.cargo(["test", "--color", "never"]))?;
+        let mut test = self.workspace.cargo(["test", "--color", "never"]);
+        // Unlike `cargo clippy`, this reuses the compiled dependencies.
+        let output = self.run(project, test.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"))?;
         match Tally::of(&output) {
             Tally { passed: 0, .. } => Err(Failure(format!("{} has no tests: {output}", project.display()))),
             _ if output.contains("warning: ") => Err(Failure(output)),
@@ -140,22 +168,43 @@ impl<'w> ProjectsFolder<'w> {
         package.args(published.flat_map(|package| ["--package".to_owned(), package.name.to_string()]));
         self.workspace.run(&mut package)?;
 
-        let packages = self.sources.join("packages");
-        fs::create_dir_all(&packages)?;
         let mut patches = String::from("[patch.crates-io]\n");
         for name in names {
-            let folder = format!("{name}-{VERSION}");
-            // All files in a package have the same time, so cargo would not notice changes.
-            let unpack = ["--extract", "--gzip", "--touch", "--file"];
-            let archive = self.workspace.target.join(format!("package/{folder}.crate"));
-            self.run(&packages, self.workspace.command("tar").args(unpack).arg(archive))?;
-            patches += &format!("{name} = {{ path = {:?} }}\n", packages.join(folder));
+            patches += &format!("{name} = {{ path = {:?} }}\n", self.unpack(name)?);
         }
         configure(project, &patches)?;
         let manifest = project.join("Cargo.toml");
         let published = format!("version = \"{VERSION}\"");
         let content = fs::read_to_string(&manifest)?.replace(&format!("git = \"{url}\""), &published);
         Ok(fs::write(manifest, content)?)
+    }
+
+    /// Unpacks the package of a crate, and returns its folder.
+    fn unpack(&self, name: &str) -> Result<PathBuf, Failure> {
+        let (packages, folder) = (self.sources.join("packages"), format!("{name}-{VERSION}"));
+        if packages.join(&folder).exists() {
+            fs::remove_dir_all(packages.join(&folder))?;
+        }
+        fs::create_dir_all(&packages)?;
+        // All files in a package have the same time, so cargo would not notice changes.
+        let unpack = ["--extract", "--gzip", "--touch", "--file"];
+        let archive = self.workspace.target.join(format!("package/{folder}.crate"));
+        self.run(&packages, self.workspace.command("tar").args(unpack).arg(archive))?;
+        Ok(packages.join(folder))
+    }
+
+    /// Checks that the package of the program has the templates and types that the program includes. Building this
+    /// package would take minutes.
+    fn check_packaged_program(&self) -> Result<(), Failure> {
+        let sources = self.unpack("wingbeat-cli")?.join("src");
+        for list in ["client/mod.rs", "client/generated/files.rs", "new/templates.rs"].map(|list| sources.join(list)) {
+            let code = fs::read_to_string(&list)?;
+            let mut included = code.split("include_str!(\"").skip(1).filter_map(|rest| rest.split('"').next());
+            if let Some(path) = included.find(|path| !list.with_file_name(path).is_file()) {
+                return Err(Failure(format!("{} includes {path}, which is not in its package", list.display())));
+            }
+        }
+        Ok(())
     }
 }
 

@@ -1,7 +1,8 @@
-//! `wingbeat new`: creates a project that compiles and whose tests pass, from the templates in `new/project`.
+//! `wingbeat new`: creates a project that compiles and whose tests pass, from the templates in the folder `new`.
 //! `cargo xtask test projects` checks that.
 
 mod source;
+mod templates;
 
 use std::fs;
 use std::io;
@@ -10,26 +11,15 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use source::Source;
+use templates::Kind;
 
+use crate::client;
 use crate::serve::random_secret;
 
 type Failure = Box<dyn std::error::Error>;
 
-/// The files of a project and their templates. The manifest's template is not called `Cargo.toml`, because cargo would
-/// treat its folder as a package.
-const FILES: &[(&str, &str)] = &[
-    ("Cargo.toml", include_str!("new/shared/manifest.toml")),
-    (".cargo/config.toml", include_str!("new/shared/config.toml")),
-    (".gitignore", include_str!("new/shared/gitignore")),
-    ("README.md", include_str!("new/plain/README.md")),
-    ("src/main.rs", include_str!("new/shared/main.rs")),
-    ("src/page.rs", include_str!("new/plain/page.rs")),
-    ("src/page/app.css", include_str!("new/shared/page/app.css")),
-    ("src/page/app.js", include_str!("new/plain/page/app.js")),
-    ("src/page/index.html", include_str!("new/shared/page/index.html")),
-    ("src/room_channel.rs", include_str!("new/plain/room_channel.rs")),
-    ("src/user_socket.rs", include_str!("new/shared/user_socket.rs")),
-];
+/// The folder of the browser client in a project with TypeScript.
+const CLIENT: &str = "vendor/wingbeat";
 
 /// Maximum length of a name, as on crates.io.
 const MAX_NAME_CHARS: usize = 64;
@@ -112,6 +102,9 @@ it was built in.")]
 pub(crate) struct New {
     /// Name of the project and of its folder: letters, digits, `-` and `_`
     name: String,
+    /// Writes the page in TypeScript, with Vite, presence and types from the Rust code
+    #[arg(long)]
+    typescript: bool,
     /// Uses Wingbeat from this git repository, at the head of its default branch
     #[arg(long, value_name = "URL", conflicts_with = "path")]
     git: Option<String>,
@@ -135,16 +128,24 @@ impl New {
         }
         let is_nested = folder.ancestors().skip(1).any(|above| above.join("Cargo.toml").exists());
         let secret = random_secret()?;
-        write(&folder, |path, content| {
-            let content = content.replace("{{name}}", &self.name).replace("{{secret}}", &secret);
-            match path {
-                "Cargo.toml" => manifest(&content, &source, is_nested),
-                _ => content,
-            }
-        })
-        .map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+        let kind = if self.typescript { Kind::TypeScript } else { Kind::Plain };
+        let files = kind.templates().map(|(path, template)| {
+            let content = template.replace("{{name}}", &self.name).replace("{{secret}}", &secret);
+            let content = if path == "Cargo.toml" { manifest(&content, kind, &source, is_nested) } else { content };
+            (path.to_owned(), content)
+        });
+        let package = self.typescript.then(client::package).into_iter().flatten();
+        let package = package.map(|(path, content)| (format!("{CLIENT}/{path}"), content));
+        write(&folder, files.chain(package)).map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
         let name = &self.name;
-        println!("Created {name}. To start it and to run its tests:\n\n    cd {name}\n    cargo run\n    cargo test");
+        let steps = match kind {
+            Kind::Plain => "To start it and to run its tests:\n\n    cd {name}\n    cargo run\n    cargo test",
+            Kind::TypeScript => {
+                "To start the server:\n\n    cd {name}\n    npm install\n    cargo run\n\n\
+                 Then start the page in a second terminal, in the same folder:\n\n    npm run dev"
+            }
+        };
+        println!("Created {name}. {}", steps.replace("{name}", name));
         Ok(())
     }
 }
@@ -168,9 +169,10 @@ fn check_name(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn manifest(content: &str, source: &Source, is_nested: bool) -> String {
+fn manifest(content: &str, kind: Kind, source: &Source, is_nested: bool) -> String {
+    let features = if kind == Kind::TypeScript { ", features = [\"typescript\"]" } else { "" };
     let mut manifest = content
-        .replace("{{wingbeat}}", &source.to_toml(""))
+        .replace("{{wingbeat}}", &source.to_toml(features))
         .replace("{{wingbeat with testing}}", &source.to_toml(", features = [\"testing\"]"));
     if is_nested {
         manifest.push_str("\n# A workspace of its own, though its folder lies in another's.\n[workspace]\n");
@@ -180,14 +182,14 @@ fn manifest(content: &str, source: &Source, is_nested: bool) -> String {
 
 /// Writes all files or none: it writes them to a temporary folder beside the target, and renames this folder at the
 /// end.
-fn write(folder: &Path, content: impl Fn(&str, &str) -> String) -> io::Result<()> {
+fn write(folder: &Path, files: impl IntoIterator<Item = (String, String)>) -> io::Result<()> {
     let name = folder.file_name().unwrap_or_default().to_string_lossy();
     let unfinished = folder.with_file_name(format!(".{name}.{}", std::process::id()));
     fs::create_dir(&unfinished)?;
-    let written = FILES.iter().try_for_each(|(path, template)| {
+    let written = files.into_iter().try_for_each(|(path, content)| {
         let file = unfinished.join(path);
         fs::create_dir_all(file.parent().unwrap_or(&unfinished))?;
-        fs::write(file, content(path, template))
+        fs::write(file, content)
     });
     written.and_then(|()| fs::rename(&unfinished, folder)).inspect_err(|_| {
         let _ = fs::remove_dir_all(&unfinished);
@@ -220,8 +222,8 @@ mod tests {
 
     #[test]
     fn what_a_project_depends_on() {
-        let template = FILES[0].1;
-        let manifest = |is_nested| manifest(template, &Source::Published, is_nested);
+        let (_, template) = Kind::Plain.templates().find(|(path, _)| *path == "Cargo.toml").unwrap();
+        let manifest = |is_nested| manifest(&template, Kind::Plain, &Source::Published, is_nested);
         let line = format!("wingbeat = {{ version = {:?} }}", env!("CARGO_PKG_VERSION"));
         assert!(manifest(false).lines().any(|other| other == line), "{}", manifest(false));
         assert!(!manifest(false).contains("[workspace]") && !manifest(false).contains("{{wingbeat"));
@@ -233,7 +235,7 @@ mod tests {
         let place = std::env::temp_dir().join(format!("wingbeat-new-{}", std::process::id()));
         fs::create_dir_all(place.join("chat/full")).unwrap();
         // The target folder exists already, so the rename fails.
-        write(&place.join("chat"), |_, content| content.to_owned()).unwrap_err();
+        write(&place.join("chat"), [("src/main.rs".to_owned(), String::new())]).unwrap_err();
         let left: Vec<_> = fs::read_dir(&place).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         assert_eq!(left, ["chat"]);
         fs::remove_dir_all(place).unwrap();

@@ -22,24 +22,29 @@ fn ch_x7_a_new_project_is_complete() {
     assert!(secret.len() == 64 && secret.bytes().all(|byte| byte.is_ascii_hexdigit()), "{secret}");
     let readme = fs::read_to_string(place.0.join("chat/README.md")).unwrap();
     assert!(readme.starts_with("# chat\n") && readme.lines().count() <= 30, "{readme}");
-    let formatted = Command::new("rustfmt")
-        .args(["--check", "--edition", "2024", "src/main.rs"])
-        .current_dir(place.0.join("chat"))
-        .output()
-        .unwrap();
-    assert!(formatted.status.success(), "{formatted:?}");
-    let mut folders = vec![place.0.join("chat")];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                folders.push(path);
-            } else {
-                let content = fs::read_to_string(&path).unwrap();
-                assert!(!content.contains("{{") || path.extension().is_some_and(|e| e == "rs"), "{}", path.display());
-                assert!(!content.contains("{{name") && !content.contains("{{wingbeat"), "{}", path.display());
-            }
-        }
+    assert_is_finished(&place);
+}
+
+#[test]
+fn a_project_with_typescript_has_a_client_that_can_be_updated() {
+    let place = Place::outside("typescript");
+    let made = place.wingbeat(&["new", "chat", "--typescript", "--git", "https://a.test/wingbeat"]);
+    assert!(String::from_utf8_lossy(&made.stdout).contains("cd chat\n    npm install\n"), "{made:?}");
+    assert_is_finished(&place);
+    let files = place.files();
+    assert!(place.wingbeat(&["client", "--out", "chat/vendor/wingbeat"]).status.success());
+    assert!(place.files() == files);
+}
+
+/// Checks that the project `chat` is formatted, and that no placeholder is left in it.
+fn assert_is_finished(place: &Place) {
+    let mut rustfmt = Command::new("rustfmt");
+    rustfmt.args(["--check", "--edition", "2024", "src/main.rs"]).current_dir(place.0.join("chat"));
+    let formatted = rustfmt.output().unwrap();
+    assert!(formatted.status.success(), "{}", String::from_utf8_lossy(&formatted.stdout));
+    // The JSDoc of the client has double braces.
+    for (path, content) in place.files().iter().filter(|(path, _)| !path.starts_with("chat/vendor/")) {
+        assert!(!content.contains("{{"), "{path}");
     }
 }
 

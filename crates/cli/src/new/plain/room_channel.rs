@@ -1,6 +1,6 @@
 //! A room: a message that one user shouts goes to everybody in it.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wingbeat::prelude::*;
 
@@ -15,6 +15,13 @@ pub struct RoomChannel;
 pub enum RoomEvent {
     Ping(Value),
     Shout { message: String },
+}
+
+/// The events that the server sends, with their payloads.
+#[derive(Serialize)]
+#[serde(tag = "event", content = "payload", rename_all = "snake_case")]
+enum Heard {
+    Shout { from: String, message: String },
 }
 
 impl Channel for RoomChannel {
@@ -40,7 +47,7 @@ impl Channel for RoomChannel {
             // Broadcasts to everybody in the room.
             RoomEvent::Shout { message } => {
                 let from = cx.socket().user.name.clone();
-                cx.broadcast("shout", json!({ "from": from, "message": message }));
+                cx.broadcast_event(Heard::Shout { from, message });
                 Outcome::NoReply
             }
         }
@@ -62,7 +69,7 @@ mod tests {
     use crate::user_socket::{self, User, UserSocket};
 
     fn endpoint() -> TestEndpoint {
-        TestEndpoint::start(Endpoint::new(Config::new()).socket::<UserSocket>("/socket"))
+        TestEndpoint::start(crate::endpoint(Config::new()))
     }
 
     async fn connect(endpoint: &TestEndpoint, name: &str) -> TestSocket {
@@ -112,5 +119,15 @@ mod tests {
         assert_broadcast!(adas, "shout", { "from": "ada", "message": "good evening" });
         assert_push!(adas, "shout", { "from": "ada" });
         assert_push!(bobs, "shout", { "from": "ada", "message": "good evening" });
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wrong_payload_is_answered_with_an_error() {
+        let ada = connect(&endpoint(), "ada").await;
+        let (_, room) = ada.join("room:lobby", json!({})).await.unwrap();
+        let shout = room.push("shout", json!({ "message": 5 }));
+        assert_reply!(room, shout, "error", { "reason": "invalid payload", "field": "message" });
+        room.push("shout", json!({ "message": "still here" }));
+        assert_push!(room, "shout", { "message": "still here" });
     }
 }

@@ -1,9 +1,13 @@
 //! Serves a web page and the socket that it connects to.
 
+mod login;
 mod page;
 mod room_channel;
+{{typescript}}#[cfg(test)]
+{{typescript}}mod types;
 mod user_socket;
 
+{{typescript}}use wingbeat::LongPollOptions;
 use wingbeat::prelude::*;
 
 use user_socket::UserSocket;
@@ -13,12 +17,22 @@ async fn main() -> Result<(), Error> {
     wingbeat::log::init();
     // Each client takes a file descriptor. If this fails, the log warns near the old limit.
     let _ = wingbeat::transport::raise_open_files_limit();
-    // Browsers hide the HTTP status of a refused WebSocket. This option sends the reason in a close code instead.
-    let options = MountOptions::new().with_told_refusals(true);
-    let endpoint = Endpoint::new(Config::from_env()?).socket_with::<UserSocket>("/socket", options);
+    let endpoint = endpoint(Config::from_env()?);
     // To connect several servers, enable the feature "nats" of `wingbeat` in Cargo.toml and add:
     // let endpoint = endpoint.with_adapter(wingbeat::nats::Nats::connect("nats://127.0.0.1:4222"));
-    let app = page::router(endpoint.handle());
+    let app = page::router().merge(login::router(endpoint.handle()));
     // At Ctrl-C or SIGTERM, this tells clients to reconnect, and lets callbacks finish.
     endpoint.serve_until_signal(app).await
+}
+
+/// The socket with its options. The tests use it too.
+fn endpoint(config: Config) -> Endpoint {
+    let options = MountOptions::new()
+{{typescript}}        // Serves browsers whose network blocks WebSockets.
+{{typescript}}        .with_longpoll(LongPollOptions::new())
+        // Browsers hide the HTTP status of a refused WebSocket. This sends the reason in a close code instead.
+        .with_told_refusals(true)
+        // Answers a payload of the wrong shape with an error, instead of ending the channel.
+        .with_payload_errors(true);
+    Endpoint::new(config).socket_with::<UserSocket>("/socket", options)
 }

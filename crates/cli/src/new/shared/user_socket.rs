@@ -28,7 +28,10 @@ impl Socket for UserSocket {
     type State = ();
 
     fn channels(routes: &mut Routes<Self>) {
-        routes.channel::<RoomChannel>("room:*");
+{{plain}}        routes.channel::<RoomChannel>("room:*");
+{{typescript}}        routes
+{{typescript}}            .channel::<RoomChannel>("room:*")
+{{typescript}}            .with_types(RoomChannel::types());
     }
 
     /// Refuses clients without a valid token.
