@@ -13,10 +13,11 @@ function enter(token: string) {
   view.showRoom();
   view.showStatus("Connecting");
   const opened = new Socket<Routes>("/socket", { params: { token }, longPollFallbackMs: 2500 });
-  opened.onClose(({ code }) => {
+  opened.onClose(({ code, reason }) => {
     if (socket !== opened) return; // logged out
     // The server does not accept the token: it has expired, or the server has another secret now.
-    if (code === 4403) logout("Your login has expired. Please enter your name again.");
+    // A WebSocket tells this by its code, long poll by its reason.
+    if (code === 4403 || reason === "forbidden") logout("Your login has expired. Please enter your name again.");
     // After any other close the socket connects again by itself, and the channel joins again.
     else view.showStatus("Reconnecting");
   });
