@@ -67,7 +67,8 @@ function valuesOf([, ref, , event, payload], sent) {
 
 /** @param {Record<string, {metas: unknown[]}>} presences */
 function metasOf(presences) {
-  return Object.values(presences).flatMap(({ metas }) => metas.map((meta) => at(["meta"], meta)));
+  const type = 'RoomTopic["meta"] & { phx_ref: string }';
+  return Object.values(presences).flatMap(({ metas }) => metas.map((value) => ({ kind: "meta", type, value })));
 }
 
 /**
