@@ -100,8 +100,8 @@ impl<'w> ProjectsFolder<'w> {
         fs::copy(self.workspace.root.join("Cargo.lock"), project.join("Cargo.lock"))?;
         let mut tree = self.workspace.cargo(["tree", "--prefix", "none", "--edges", "normal,build,dev"]);
         let tree = self.workspace.output(tree.current_dir(project))?;
-        let (tree, allowed) =
-            (String::from_utf8_lossy(&tree), fs::read_to_string(self.workspace.root.join(DEPENDENCIES))?);
+        let tree = String::from_utf8_lossy(&tree);
+        let allowed = fs::read_to_string(self.workspace.root.join(DEPENDENCIES))?;
         // The first line is the project itself.
         let names = tree.lines().skip(1).filter_map(|line| line.split_whitespace().next());
         let added: BTreeSet<&str> = names.filter(|name| allowed.lines().all(|line| line != *name)).collect();
