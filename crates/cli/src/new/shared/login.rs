@@ -1,32 +1,18 @@
-//! The web page, and the login that returns a token. The endpoint itself serves the client library, `/wingbeat.js`.
+//! The login, which returns a token for the socket.
 
 use axum::extract::State;
-use axum::http::{StatusCode, header::CONTENT_TYPE};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get, post};
+use axum::routing::post;
 use axum::{Json, Router};
-use serde_json::json;
 use wingbeat::prelude::*;
 
 use crate::user_socket::{self, User};
 
-const HTML: &str = "text/html; charset=utf-8";
-const CSS: &str = "text/css; charset=utf-8";
-const JS: &str = "text/javascript; charset=utf-8";
-
 const MAX_NAME_CHARS: usize = 24;
 
 pub fn router(endpoint: EndpointHandle) -> Router {
-    Router::new()
-        .route("/", file(HTML, include_str!("page/index.html")))
-        .route("/app.css", file(CSS, include_str!("page/app.css")))
-        .route("/app.js", file(JS, include_str!("page/app.js")))
-        .route("/login", post(login))
-        .with_state(endpoint)
-}
-
-fn file(media_type: &'static str, content: &'static str) -> MethodRouter<EndpointHandle> {
-    get(async move || ([(CONTENT_TYPE, media_type)], content))
+    Router::new().route("/login", post(login).with_state(endpoint))
 }
 
 /// Accepts `{"name"}` and returns `{"token"}`. Your application checks a password here: this example accepts any name.
