@@ -669,3 +669,49 @@ async fn metrics_go_to_the_installed_recorder() {
     endpoint.run(sleep(Duration::from_millis(200))).await;
     assert!(figures.render().lines().any(|line| line == "wingbeat_channels_joined 0"));
 }
+
+#[cfg(feature = "metrics")]
+#[tokio::test(start_paused = true)]
+async fn durations_are_recorded_by_route() {
+    let endpoint = TestEndpoint::start(endpoint());
+    connect(&endpoint).await;
+    // A recorder may come after the first client.
+    let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
+    let _installed = metrics::set_default_local_recorder(&recorder);
+    let socket = connect(&endpoint).await;
+    for topic in ["room:1", "room:2"] {
+        let (_, room) = socket.join(topic, json!({})).await.expect("admitted");
+        room.push("wait", json!({}));
+    }
+    socket.join("room:endless", json!({})).await.expect_err("timed out");
+    socket.join("quiet:1", json!({})).await.expect("admitted");
+    let text = recorder.handle().render();
+    let labels = |route| format!("{{socket=\"telemetry::UserSocket\",route=\"{route}\"}}");
+    for line in [
+        "wingbeat_channels_connect_duration_seconds_sum{socket=\"telemetry::UserSocket\"} 0.05".to_owned(),
+        format!("wingbeat_channels_join_duration_seconds_count{} 3", labels("room:*")),
+        format!("wingbeat_channels_join_duration_seconds_sum{} 34", labels("room:*")),
+        format!("wingbeat_channels_join_duration_seconds_count{} 1", labels("quiet:*")),
+        format!("wingbeat_channels_handle_in_duration_seconds_sum{} 6", labels("room:*")),
+    ] {
+        assert!(text.lines().any(|other| other == line), "{line} in\n{text}");
+    }
+    assert!(!text.contains("room:1"), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn wrong_payloads_that_end_no_channel_are_logged_once_a_second() {
+    let options = MountOptions::new().with_payload_errors(true);
+    let endpoint = TestEndpoint::start(Endpoint::new(Config::new()).socket_with::<UserSocket>("/socket", options));
+    let (_, desk) = connect(&endpoint).await.join("desk", json!({})).await.expect("admitted");
+    let (log, _listening) = Log::listen(Level::WARN);
+    for _ in 0..3 {
+        let login = desk.push("login", json!({ "pin": "hunter2" }));
+        assert_reply!(desk, login, "error", { "field": "pin" });
+    }
+    let lines = log.take();
+    assert!(
+        matches!(&lines[..], [line] if line.contains("pin: invalid type") && !line.contains("hunter2")),
+        "{lines:?}"
+    );
+}

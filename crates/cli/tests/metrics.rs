@@ -6,6 +6,7 @@ use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+const SOCKET: &str = "wingbeat::chat::character::CharacterSocket";
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A running server with its addresses. It is killed at the end of the test.
@@ -107,6 +108,7 @@ fn the_metrics_match_a_session() {
         ("wingbeat_messages_sent_total", 2.0),
         ("wingbeat_received_bytes_total", session.len() as f64),
         ("wingbeat_output_bytes", 0.0),
+        (&format!("wingbeat_channels_connect_duration_seconds_bucket{{socket=\"{SOCKET}\",le=\"+Inf\"}}"), 1.0),
     ]);
     let goodbye = frame(8, &4321_u16.to_be_bytes());
     stream.write_all(&goodbye).unwrap();

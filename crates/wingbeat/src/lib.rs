@@ -176,4 +176,7 @@ mod guide {
     struct Testing;
     #[doc = include_str!("../../../docs/guide/tokens.md")]
     struct Tokens;
+    #[cfg(feature = "typescript")]
+    #[doc = include_str!("../../../docs/guide/types.md")]
+    struct Types;
 }

@@ -17,3 +17,5 @@ mod process;
 #[cfg(all(feature = "client", feature = "inspector", feature = "nats", feature = "redis"))]
 #[cfg(all(feature = "supabase", feature = "testing"))]
 mod secrets;
+#[cfg(all(feature = "client", feature = "rooms", feature = "testing", feature = "typescript"))]
+mod shared_types;

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 pub enum RoomEvent {
     Shout(Shout),

@@ -45,7 +45,7 @@ fn send_input(room: Channel, document: &Document) -> Result<(), JsValue> {
     let input: HtmlInputElement = find(document, "text")?.dyn_into()?;
     let submit = Closure::<dyn FnMut(Event)>::new(move |event: Event| {
         event.prevent_default();
-        room.push("shout", Shout { text: input.value() });
+        room.push_event(RoomEvent::Shout(Shout { text: input.value() }));
         input.set_value("");
     });
     find(document, "form")?.add_event_listener_with_callback("submit", submit.into_js_value().unchecked_ref())

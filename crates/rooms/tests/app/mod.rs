@@ -56,6 +56,13 @@ pub(crate) struct List {
     store: Store,
 }
 
+#[derive(Serialize)]
+#[serde(tag = "event", content = "payload", rename_all = "snake_case")]
+enum Heard {
+    Pointed { text: String },
+    Said { part: u8 },
+}
+
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 pub(crate) enum Edit {
@@ -122,9 +129,9 @@ impl Room for List {
                 return self.add(n, cx);
             }
             Edit::Fill { count } => self.items.extend(0..count),
-            Edit::Point { text } => cx.broadcast_from(from.unwrap(), "pointed", json!({ "text": text })),
+            Edit::Point { text } => cx.broadcast_event_from(from.unwrap(), Heard::Pointed { text }),
             Edit::Whisper { to } => {
-                cx.broadcast("said", json!({ "part": 1 }));
+                cx.broadcast_event(Heard::Said { part: 1 });
                 cx.push(to, "said", Payload::Binary("secret".into()));
                 cx.broadcast("said", json!({ "part": 3 }));
             }

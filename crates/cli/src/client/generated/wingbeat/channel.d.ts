@@ -1,4 +1,5 @@
 import { Push } from "./push.js";
+import type { Given } from "./params.js";
 export type State = "closed" | "joining" | "joined" | "errored" | "leaving";
 export type Message = import("./serializer.js").Message;
 export type Socket = import("./socket.js").Socket;
@@ -16,7 +17,18 @@ export type Topic = {
      * the payload of each event from the server: `{said: {text: string}}`
      */
     on?: any;
+    /**
+     * the metas of its presences
+     */
+    meta?: any;
 };
+export type Route = [topics: string, messages: Topic];
+export type Topics<R extends Route[]> = 0 extends 1 & R ? string : R[number][0];
+export type Messages<R, N, T extends Topic> = 0 extends 1 & R ? T : R extends [infer First extends Route, ...infer Others] ? (N extends First[0] ? First[1] : Messages<Others, N, T>) : never;
+export type ChannelOptions = {
+    history?: true | History;
+};
+export type ChannelArguments<R, P> = 0 extends 1 & R ? [params?: Given<P>, options?: ChannelOptions] : {} extends P ? [params?: Given<P>, options?: ChannelOptions] : [params: Given<P>, options?: ChannelOptions];
 export type History = {
     /**
      * how many of the latest messages come with the first join, and with a join after a gap;
@@ -39,7 +51,18 @@ export type HistoryEvents = {
         at: string;
     };
 };
+export type OwnEvents = HistoryEvents & {
+    presence_count: {
+        keys: number;
+        metas: number;
+    };
+    wingbeat_dropped: {
+        count: number;
+    };
+};
+export type Events<T extends Topic> = T["on"] & Omit<OwnEvents, keyof T["on"]>;
 export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [payload: P, timeout?: number];
+/** @import { Given } from "./params.js" */
 /** @typedef {"closed" | "joining" | "joined" | "errored" | "leaving"} State */
 /** @typedef {import("./serializer.js").Message} Message */
 /** @typedef {import("./socket.js").Socket} Socket */
@@ -51,6 +74,29 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  *   status
  * @property {any} [push] the same for each event of the client: `{say: {payload: {text: string}, ok: {id: number}}}`
  * @property {any} [on] the payload of each event from the server: `{said: {text: string}}`
+ * @property {any} [meta] the metas of its presences
+ */
+/** @typedef {[topics: string, messages: Topic]} Route as the server generates it for each of its channels */
+/**
+ * The topics that a socket can join. `0 extends 1 & R` is true only for `any`, which is a socket without routes.
+ * @template {Route[]} R
+ * @typedef {0 extends 1 & R ? string : R[number][0]} Topics
+ */
+/**
+ * The messages of the topic `N`: those of the first route that matches it, or `T` for a socket without routes.
+ * @template R, N
+ * @template {Topic} T
+ * @typedef {0 extends 1 & R ? T
+ *   : R extends [infer First extends Route, ...infer Others] ? (N extends First[0] ? First[1] : Messages<Others, N, T>)
+ *   : never} Messages
+ */
+/** @typedef {{history?: true | History}} ChannelOptions */
+/**
+ * The arguments of `socket.channel` after the topic. A route whose payload `P` has required fields needs one.
+ * @template R, P
+ * @typedef {0 extends 1 & R ? [params?: Given<P>, options?: ChannelOptions]
+ *   : {} extends P ? [params?: Given<P>, options?: ChannelOptions]
+ *   : [params: Given<P>, options?: ChannelOptions]} ChannelArguments
  */
 /**
  * What a channel requests from its topic's history, if the server keeps one.
@@ -66,6 +112,15 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  * @typedef {{phx_history: {state?: "new" | "recovered" | "gap", missed?: number, at: string}}} HistoryEvents
  */
 /**
+ * The events that the server itself sends on any topic.
+ * @typedef {HistoryEvents & {presence_count: {keys: number, metas: number}, wingbeat_dropped: {count: number}}} OwnEvents
+ */
+/**
+ * The payloads of all events of a topic. If the topic declares one of the server's own, its declaration counts.
+ * @template {Topic} T
+ * @typedef {T["on"] & Omit<OwnEvents, keyof T["on"]>} Events
+ */
+/**
  * The arguments of `push` after the event: a payload, which may be optional, and how many milliseconds to wait for the
  * reply.
  * @template P
@@ -76,7 +131,7 @@ export declare class Channel<T extends Topic = any> {
     topic: string;
     /** `params()` returns the payload of the join. */
     params: any;
-    socket: import("./socket.js").Socket;
+    socket: import("./socket.js").Socket<any>;
     /** How many milliseconds a push of this channel waits for its reply by default. */
     timeout: number;
     /** @type {State} */
@@ -90,10 +145,10 @@ export declare class Channel<T extends Topic = any> {
     /**
      * Call `socket.channel(topic, params)` instead.
      * @param {string} topic
-     * @param {import("./params.js").Given<any>} params the payload of the join
+     * @param {Given<any>} params the payload of the join
      * @param {Socket} socket
      */
-    constructor(topic: string, params: import("./params.js").Given<any>, socket: Socket);
+    constructor(topic: string, params: Given<any>, socket: Socket);
     /**
      * Joins the topic. Call this once per instance: from then on the channel rejoins by itself, also after a refusal,
      * until `leave`. The callbacks of the returned push run for the reply to each join.
@@ -117,12 +172,12 @@ export declare class Channel<T extends Topic = any> {
      */
     push<E extends keyof T["push"] & string>(event: E, ...[payload, timeout]: Rest<T["push"][E]["payload"]>): Push<T["push"][E]>;
     /**
-     * @template {keyof (T["on"] & HistoryEvents) & string} E
+     * @template {keyof Events<T> & string} E
      * @param {E} event
-     * @param {(payload: (T["on"] & HistoryEvents)[E], ref?: string | null, joinRef?: string | null) => void} callback
+     * @param {(payload: Events<T>[E], ref?: string | null, joinRef?: string | null) => void} callback
      * @returns {number} the ref for `off`
      */
-    on<E extends keyof (T["on"] & HistoryEvents) & string>(event: E, callback: (payload: (T["on"] & HistoryEvents)[E], ref?: string | null, joinRef?: string | null) => void): number;
+    on<E extends keyof Events<T> & string>(event: E, callback: (payload: Events<T>[E], ref?: string | null, joinRef?: string | null) => void): number;
     /**
      * @param {string} event
      * @param {number} [ref] as `on` returned it; without it, all callbacks of the event are removed

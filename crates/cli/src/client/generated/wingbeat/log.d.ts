@@ -1,6 +1,6 @@
 /**
  * A copy of a payload, with "[FILTERED]" for each secret. Undefined if the payload has no JSON form.
- * @param {string} event all values of a join are hidden, because it carries credentials under any name
+ * @param {string} event all values of a join or a `reauth` are hidden, because they carry credentials under any name
  * @param {unknown} payload
  */
 export declare function filtered(event: string, payload: unknown): any;

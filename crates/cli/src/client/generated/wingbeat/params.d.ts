@@ -21,6 +21,8 @@ export declare function callable(params: any): any;
  * @param {(error: unknown) => void} fail called if the function or `then` throws, or the promise is rejected
  */
 export declare function whenGiven<T>(given: Given<T>, then: (value: T) => void, fail: (error: unknown) => void): void;
+/** @param {Params} params */
+export declare function queryOf(params: Params): string;
 /**
  * The URL of a connection.
  * @param {string} endPoint a path on this page's host, or a complete ws, wss, http or https URL; `/websocket` is

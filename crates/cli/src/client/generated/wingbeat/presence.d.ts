@@ -1,48 +1,54 @@
-export type Channel = import("./channel.js").Channel;
-export type Meta = {
+import type { Channel, Topic } from "./channel.js";
+export type Meta<T extends Topic = any> = (unknown extends T["meta"] ? {
+    [name: string]: any;
+} : T["meta"]) & {
     phx_ref: string;
+};
+export type Entry<T extends Topic = any> = {
+    metas: Meta<T>[];
     [name: string]: any;
 };
-export type Entry = {
-    metas: Meta[];
-    [name: string]: any;
-};
+export type OnJoin<T extends Topic = any> = (key: string, before: Entry<T> | undefined, joined: Entry<T>) => void;
+export type OnLeave<T extends Topic = any> = (key: string, left: Entry<T>, gone: Entry<T>) => void;
 export type Presences = Record<string, Entry>;
 export type Diff = {
     joins: Presences;
     leaves: Presences;
 };
-export type OnJoin = (key: string, before: Entry | undefined, joined: Entry) => void;
-export type OnLeave = (key: string, left: Entry, gone: Entry) => void;
-/** Callbacks get the same objects that `state` has. A changed entry is replaced, never modified. */
-export declare class Presence {
-    channel: import("./channel.js").Channel<any>;
-    /** The current presences by key; an object without a prototype. */
-    state: Presences;
+/**
+ * Callbacks get the same objects that `state` has. A changed entry is replaced, never modified.
+ * @template {Topic} [T=any]
+ */
+export declare class Presence<T extends Topic = any> {
+    /** @type {Channel} */
+    channel: Channel;
+    /** @type {Record<string, Entry<T>>} the current presences by key; an object without a prototype */
+    state: Record<string, Entry<T>>;
     /** @type {string | null} the ref of the join to which the latest state belongs */
     joinRef: string | null;
     /**
      * Create this before the channel joins.
-     * @param {Channel} channel
+     * @param {Channel<T>} channel
      * @param {{events?: {state: string, diff: string}}} [options] other names of the two events
      */
-    constructor(channel: Channel, { events }?: {
+    constructor(channel: Channel<T>, { events }?: {
         events?: {
             state: string;
             diff: string;
         };
     });
-    /** @param {OnJoin} callback replaces the previous one */
-    onJoin(callback: OnJoin): void;
-    /** @param {OnLeave} callback replaces the previous one */
-    onLeave(callback: OnLeave): void;
+    /** @param {OnJoin<T>} callback replaces the previous one */
+    onJoin(callback: OnJoin<T>): void;
+    /** @param {OnLeave<T>} callback replaces the previous one */
+    onLeave(callback: OnLeave<T>): void;
     /** @param {() => void} callback called once after each state and diff; replaces the previous one */
     onSync(callback: () => void): void;
     /**
-     * @template [T=Entry]
-     * @param {(key: string, entry: Entry) => T} [by]
+     * @template [Item=Entry<T>]
+     * @param {(key: string, entry: Entry<T>) => Item} [by]
+     * @returns {Item[]}
      */
-    list<T = Entry>(by?: (key: string, entry: Entry) => T): T[];
+    list<Item = Entry<T>>(by?: (key: string, entry: Entry<T>) => Item): Item[];
     /** Whether the state of the current join has not come yet. */
     inPendingSyncState(): boolean;
     /**
@@ -52,7 +58,7 @@ export declare class Presence {
      * @param {OnJoin} [onJoin]
      * @param {OnLeave} [onLeave]
      */
-    static syncState(state: Presences, newState: Presences, onJoin?: OnJoin, onLeave?: OnLeave): Presences;
+    static syncState(state: Presences, newState: Presences, onJoin?: OnJoin, onLeave?: OnLeave): Record<string, any>;
     /**
      * Applies a diff to `state` and returns it. If `state` has a prototype, changes and returns a copy instead.
      * @param {Presences} state
@@ -60,7 +66,7 @@ export declare class Presence {
      * @param {OnJoin} [onJoin]
      * @param {OnLeave} [onLeave]
      */
-    static syncDiff(state: Presences, { joins, leaves }: Diff, onJoin?: OnJoin, onLeave?: OnLeave): Presences;
+    static syncDiff(state: Presences, { joins, leaves }: Diff, onJoin?: OnJoin, onLeave?: OnLeave): Record<string, any>;
     /**
      * @template [T=Entry]
      * @param {Presences} presences

@@ -1,5 +1,6 @@
 import { Channel } from "./channel.js";
 import { LongPoll } from "./longpoll.js";
+import type { ChannelArguments, Messages, Route, Topics } from "./channel.js";
 export type Params = import("./params.js").Params;
 export type Frame = import("./serializer.js").Frame;
 export type Message = import("./serializer.js").Message;
@@ -29,12 +30,12 @@ export type SocketOptions = {
     longpollerTimeout?: number;
     /**
      * for `connect` on the server; a function is called for each
-     * connection
+     * connection, and to renew one that expires
      */
     params?: import("./params.js").Given<Params>;
     /**
      * sent as a subprotocol, or as a header field with long
-     * polling; a function is called for each connection
+     * polling; a function is called as for `params`
      */
     authToken?: import("./params.js").Given<string>;
     /**
@@ -109,7 +110,8 @@ export type SocketOptions = {
      */
     debug?: boolean;
 };
-export declare class Socket {
+/** @template {Route[]} [R=any] the server's routes, if their types are generated */
+export declare class Socket<R extends Route[] = any> {
     endPoint: string;
     /** @type {Transport} */
     transport: Transport;
@@ -155,17 +157,14 @@ export declare class Socket {
      */
     disconnect(callback?: (() => void) | null, code?: number, reason?: string): void;
     /**
-     * @template {import("./channel.js").Topic} [T=any]
-     * @param {string} topic
-     * @param {import("./params.js").Given<T["join"]["payload"]>} [params] the payload of the join; a function is called
-     *   for each join
-     * @param {{history?: true | import("./channel.js").History}} [options] with `history`, the channel gets missed
-     *   messages, if the server keeps them
-     * @returns {Channel<T>}
+     * @template {import("./channel.js").Topic} [T=any] the messages of the topic, if the socket has no routes
+     * @template {Topics<R>} [N=Topics<R>]
+     * @param {N} topic
+     * @param {ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>} rest the payload of the join, or a function that
+     *   is called for each join; and `{history}`, with which the channel gets missed messages if the server keeps them
+     * @returns {Channel<Messages<R, N, T>>}
      */
-    channel<T extends import("./channel.js").Topic = any>(topic: string, params?: import("./params.js").Given<T["join"]["payload"]>, options?: {
-        history?: true | import("./channel.js").History;
-    }): Channel<T>;
+    channel<T extends import("./channel.js").Topic = any, N extends Topics<R> = Topics<R>>(topic: N, ...[params, options]: ChannelArguments<R, Messages<R, N, T>["join"]["payload"]>): Channel<Messages<R, N, T>>;
     /**
      * Sends a message, or buffers it until the connection opens.
      * @param {Message} message
