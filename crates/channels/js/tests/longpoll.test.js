@@ -180,7 +180,7 @@ test("cl_text_that_is_no_array_has_a_request_to_itself", async (t) => {
 test("cl_ends_of_a_long_poll", async (t) => {
   for (const [answer, code, reason] of /** @type {[any, number, string][]} */ ([
     [{ status: 410, token: "T", messages: [] }, 3410, "session_gone"],
-    [{ status: 403 }, 1008, "forbidden"],
+    [{ status: 403 }, 3410, "session_gone"],
     [{ status: 500 }, 1011, "internal server error"],
     [null, 1011, "internal server error"],
     [7, 1011, "internal server error"],
@@ -195,6 +195,28 @@ test("cl_ends_of_a_long_poll", async (t) => {
     assert.deepEqual([server.count("GET"), server.count("POST")], [2, 0], "nothing is asked any more");
     t.mock.restoreAll();
   }
+});
+
+test("a 403 is a refused login only for the request that opens a session", async (t) => {
+  const server = fakeFetch(t);
+  let calls = 0;
+  const params = () => ({ token: `login${++calls}` });
+  const socket = new Socket("ws://server/socket", { transport: LongPoll, params, reconnectAfterMs: () => 10 });
+  /** @type {unknown[]} */
+  const heard = [];
+  socket.onError(({ cause }) => heard.push(cause));
+  socket.onClose(({ code, reason }) => heard.push(code, reason));
+  socket.connect();
+  await settle();
+  await server.poll.answer({ status: 410, token: "S", messages: [] });
+  await server.poll.answer({ status: 403 });
+  assert.deepEqual(heard.splice(0), [410, 3410, "session_gone"]);
+  mock.timers.tick(10);
+  await settle();
+  assert.equal(server.poll.url.searchParams.get("token"), "login2");
+  await server.poll.answer({ status: 403 });
+  assert.deepEqual(heard, [403, 1008, "forbidden"]);
+  socket.disconnect();
 });
 
 test("cl_a_request_that_fails_ends_a_long_poll", async (t) => {

@@ -131,7 +131,8 @@ export class LongPoll {
 
   /** @param {Answer} answer to a poll @internal */
   _handleAnswer({ status, token, messages, cursor, binary }) {
-    if (status === 410 && this._token !== null) return this._fail(status, 3410, "session_gone");
+    // A server that does not know the session passes its token to `connect`, so that 403 says nothing about the login.
+    if ((status === 410 || status === 403) && this._token !== null) return this._fail(410, 3410, "session_gone");
     if (status === 403) return this._fail(status, 1008, "forbidden");
     if (status !== 200 && status !== 204 && status !== 410) return this._fail(status);
     this._token = token ?? null;
