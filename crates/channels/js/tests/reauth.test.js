@@ -34,6 +34,19 @@ test("the socket sends fresh credentials each time the server asks, and only the
   assert.doesNotMatch(log, /hush/);
 });
 
+test("a refused renewal is reported, and an accepted one is not", () => {
+  const socket = connected();
+  /** @type {unknown[]} */
+  const errors = [];
+  socket.onError(({ reason, cause }) => errors.push([reason, cause]));
+  ask();
+  latest().reply("ok", { expires_in_ms: 5000 });
+  ask();
+  latest().say(null, "99", "phoenix", "phx_reply", { status: "error", response: {} });
+  latest().reply("error", { reason: "banned" });
+  assert.deepEqual([errors, socket.isConnected()], [[["reauth_error", { reason: "banned" }]], true]);
+});
+
 test("params that are no function are sent as they are now", () => {
   const params = { token: "old" };
   connected({ params });

@@ -86,6 +86,8 @@ export class Socket {
   _isDown = false;
   /** @type {Params | undefined} of the latest connection @internal */
   _lastParams;
+  /** The ref of the latest `reauth`. @internal */
+  _reauthRef = "";
   /** For the params, for the connection to open, or for it to close. @internal */
   _deadline = new Deadline();
   /** @type {(() => void) | undefined} @internal */
@@ -354,7 +356,8 @@ export class Socket {
     this._withCredentials(
       (params, auth_token) => {
         const payload = { auth_query: queryOf({ ...params, vsn: this.vsn }), auth_token };
-        if (this.isConnected()) this.push({ join_ref: null, ref: this.makeRef(), topic: "phoenix", event: "reauth", payload });
+        const ref = (this._reauthRef = this.makeRef());
+        if (this.isConnected()) this.push({ join_ref: null, ref, topic: "phoenix", event: "reauth", payload });
       },
       (cause) => this._report("reauth_error", cause),
     );
@@ -493,7 +496,10 @@ export class Socket {
     }
     this._callbacks.call("message", message);
     if (finishPing) callSafely(finishPing);
-    if (message.topic === "phoenix" && message.event === "phx_expiring") this._reauth();
+    const { topic, event, ref, payload } = message;
+    if (topic !== "phoenix") return;
+    if (event === "phx_expiring") this._reauth();
+    else if (ref === this._reauthRef && payload?.status === "error") this._report("reauth_error", payload.response);
   }
 
   /**
