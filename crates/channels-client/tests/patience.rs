@@ -199,6 +199,19 @@ async fn a_refused_poll_or_batch_and_a_close_can_name_a_time() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_poll_that_gets_403_has_lost_its_session() {
+    let (mut server, options) = Server::start();
+    let socket = connect(options.with_transport(Transport::LongPoll));
+    let (tell, mut ends) = mpsc::unbounded_channel();
+    socket.on_close(move |end| _ = tell.send((end.code.value(), end.reason.clone())));
+    let mut stream = server.next_stream().await;
+    respond(&mut stream, "200 OK", NEW_SESSION).await;
+    respond(&mut stream, "200 OK", r#"{"status":403}"#).await;
+    assert_eq!(ends.recv().await.unwrap(), (3410, "session_gone".to_owned()));
+    assert_eq!(absence(&mut server).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_long_poll_survives_a_pause_and_a_slow_response() {
     let (mut server, options) = Server::start();
     let socket = connect(options.with_transport(Transport::LongPoll));

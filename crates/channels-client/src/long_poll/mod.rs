@@ -172,8 +172,9 @@ impl LongPoll {
                 let marks_bytes = answer.marks_bytes;
                 self.received.extend(answer.messages.into_iter().map(|message| frame(message, marks_bytes)));
             }
-            410 => self.end(SESSION_GONE, "session_gone"),
-            403 => self.end(CloseCode::POLICY, "forbidden"),
+            // A server that does not know the session passes its token to `connect`, so a 403 says nothing about the
+            // login.
+            403 | 410 => self.end(SESSION_GONE, "session_gone"),
             _ => self.end(CloseCode::INTERNAL_ERROR, "internal server error"),
         }
     }
