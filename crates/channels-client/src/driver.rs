@@ -30,6 +30,8 @@ use crate::system::{BoxFuture, Instant, Timer, now, random_seed};
 
 /// How many replaced connections may still deliver their output in the background. Further ones are dropped at once.
 const MAX_RELEASED: usize = 4;
+/// How many renewals may wait for the application's functions. The client ignores further requests of the server.
+const MAX_RENEWING: usize = 4;
 
 pub(crate) struct Driver {
     address: Arc<Address>,
@@ -40,8 +42,9 @@ pub(crate) struct Driver {
     dispatcher: Dispatcher,
     /// Calls to the application's functions for join payloads.
     join_payloads: FuturesUnordered<BoxFuture<'static, Option<JoinPayload>>>,
-    /// The call to the application's functions for a renewal of the current connection.
-    renewing: Option<Renewing>,
+    /// Calls to the application's functions for a renewal of the current connection. They run side by side, because a
+    /// call that hangs cannot be told from one that is slow.
+    renewing: FuturesUnordered<Renewing>,
     /// Connections that were closed and replaced but still send their remaining output.
     released: FuturesUnordered<BoxFuture<'static, ()>>,
     /// Calls to `disconnect` that wait until no connection is left.
@@ -95,7 +98,7 @@ impl Driver {
             connection: ConnectionState::Down,
             dispatcher,
             join_payloads: FuturesUnordered::new(),
-            renewing: None,
+            renewing: FuturesUnordered::new(),
             released: FuturesUnordered::new(),
             disconnect_waiters: Vec::new(),
             output: Vec::new(),
@@ -128,7 +131,7 @@ impl Driver {
                 Some(resolved) = self.join_payloads.next() => if let Some((channel, join, payload)) = resolved {
                     self.dispatcher.session.handle_join_payload(channel, join, payload, now());
                 },
-                Some(payload) = OptionFuture::from(self.renewing.as_mut()) => self.handle_renewal(payload),
+                Some(payload) = self.renewing.next() => self.handle_renewal(payload),
                 Some(()) = self.released.next() => {}
                 Some(()) = OptionFuture::from(due) => self.dispatcher.session.handle_due(now()),
             }
@@ -178,7 +181,6 @@ impl Driver {
 
     /// After an error the connection stays, and the server asks again.
     fn handle_renewal(&mut self, payload: Result<Payload, SocketError>) {
-        self.renewing = None;
         match payload {
             Ok(payload) => self.dispatcher.session.reauth(payload),
             Err(error) => {
@@ -201,7 +203,7 @@ impl Driver {
                 Action::Connect { by_long_poll } => {
                     let connecting = Connection::open(self.address.clone(), self.options.clone(), by_long_poll);
                     self.connection = ConnectionState::Opening(connecting);
-                    self.renewing = None;
+                    self.renewing.clear();
                 }
                 Action::Close(code, reason) => {
                     if let ConnectionState::Open(connection) = &mut self.connection {
@@ -234,7 +236,9 @@ impl Driver {
                 }
                 Action::RequestPayload { channel, join } => self.request_payload(channel, join),
                 Action::RequestCredentials => {
-                    self.renewing.get_or_insert_with(|| Credentials::renew(self.address.clone(), self.options.clone()));
+                    if self.renewing.len() < MAX_RENEWING {
+                        self.renewing.push(Credentials::renew(self.address.clone(), self.options.clone()));
+                    }
                 }
                 action => self.dispatcher.notify(action),
             }

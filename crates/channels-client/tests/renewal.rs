@@ -49,16 +49,38 @@ async fn a_function_that_fails_or_hangs_ends_neither_the_connection_nor_later_re
     let (report, mut errors) = unbounded_channel();
     socket.on_error(move |error| report.send(matches!(error, SocketError::Params(_))).unwrap());
     let mut client = server.accept().await;
-    // The call that hangs is not repeated while it runs.
-    for notices in [1, 1, 3] {
-        for _ in 0..notices {
-            ask(&mut client, "phoenix").await;
-            sleep(Duration::from_secs(1)).await;
-        }
+    for _ in 1..=3 {
+        ask(&mut client, "phoenix").await;
         assert_eq!(errors.recv().await, Some(true));
     }
     ask(&mut client, "phoenix").await;
     assert_eq!(client.expect("reauth").await[4]["auth_query"], "call=4&vsn=2.0.0");
+}
+
+#[tokio::test(start_paused = true)]
+async fn up_to_four_calls_run_side_by_side() {
+    let ((mut server, options), calls) = (Server::start(), AtomicU32::new(0));
+    let _socket = connect(options.with_auth_token_from(move || {
+        let call = calls.fetch_add(1, Ordering::Relaxed);
+        async move {
+            match call {
+                0 => {}
+                1 => std::future::pending().await,
+                _ => sleep(Duration::from_secs(8)).await,
+            }
+            Ok::<_, String>(format!("t{call}"))
+        }
+    }));
+    let mut client = server.accept().await;
+    for _ in 0..6 {
+        ask(&mut client, "phoenix").await;
+        sleep(Duration::from_secs(1)).await;
+    }
+    // The call that hangs delays no later one, and no later one cancels a slow one.
+    for token in ["t2", "t3", "t4"] {
+        assert_eq!(client.expect("reauth").await[4]["auth_token"], token);
+    }
+    client.expect("heartbeat").await;
 }
 
 #[tokio::test(start_paused = true)]
