@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use wingbeat_phoenix::{ClientSerializer, Incoming, Payload, RawPayload};
 use wingbeat_websocket::Received;
 
+use crate::error::SocketError;
 use crate::inbox::Responder;
 use crate::listeners::{ChannelListeners, SocketListeners};
 use crate::param_source::ParamSource;
@@ -190,6 +191,7 @@ impl Dispatcher {
                 self.with(channel, ChannelListeners::handle_close);
                 self.channels.remove(&channel);
             }
+            Action::ReauthFailed(error) => self.listeners.handle_error(&SocketError::Reauth(error)),
             Action::Connect { .. }
             | Action::Close(..)
             | Action::HangUp(..)

@@ -114,6 +114,9 @@ pub enum SocketError {
     /// The application's function for the params or the auth token failed. The socket tries again.
     #[error("cannot get the params or the token for the connection: {0}")]
     Params(#[source] BoxError),
+    /// The server refused to renew the socket, or the credentials could not be sent. The old expiry holds.
+    #[error("cannot renew the socket: {0}")]
+    Reauth(#[source] PushError),
     /// The server sent a malformed message, which the client skipped.
     #[error(transparent)]
     Message(#[from] wingbeat_phoenix::DecodeError),

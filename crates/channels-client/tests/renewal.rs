@@ -58,6 +58,24 @@ async fn a_function_that_fails_or_hangs_ends_neither_the_connection_nor_later_re
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_refused_renewal_is_reported_and_an_accepted_one_is_not() {
+    let (_server, mut client, socket) = Server::with_client().await;
+    let (report, mut errors) = unbounded_channel();
+    socket.on_error(move |error| match error {
+        SocketError::Reauth(error) => report.send(error.reason()).unwrap(),
+        _ => report.send(None).unwrap(),
+    });
+    for (status, response) in [("ok", json!({ "expires_in_ms": 5000 })), ("error", json!({ "reason": "banned" }))] {
+        ask(&mut client, "phoenix").await;
+        let reauth = client.expect("reauth").await;
+        client.reply(&reauth, status, response).await;
+    }
+    client.expect("heartbeat").await;
+    assert_eq!(errors.try_recv().unwrap().as_deref(), Some("banned"));
+    assert!(errors.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn up_to_four_calls_run_side_by_side() {
     let ((mut server, options), calls) = (Server::start(), AtomicU32::new(0));
     let _socket = connect(options.with_auth_token_from(move || {

@@ -168,10 +168,14 @@ impl<A> Session<A> {
         }
     }
 
-    /// Sends fresh credentials. The reply is not awaited: the server asks again until it gets some that expire later.
+    /// Sends fresh credentials. The reply has no timeout: the server asks again until it gets some that expire later.
     pub(crate) fn reauth(&mut self, payload: Payload) {
         if self.is_open() {
             let (message_ref, topic, event) = (self.next_ref(), Topic::from(events::PHOENIX), events::REAUTH.into());
+            // Only the latest renewal waits for its reply, so unanswered ones cannot pile up.
+            self.messages.retain(|_, message| !matches!(message.purpose, Purpose::Reauth));
+            let pending = PendingMessage { channel: None, purpose: Purpose::Reauth, unsent: None, overdue: None };
+            self.messages.insert(message_ref, pending);
             self.actions.push_back(Action::Send(OutgoingMessage {
                 join_ref: None,
                 message_ref,

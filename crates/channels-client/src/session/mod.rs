@@ -74,6 +74,7 @@ pub(crate) enum Action<A> {
     },
     /// Get fresh credentials from the application, and pass them to [`Session::reauth`].
     RequestCredentials,
+    ReauthFailed(PushError),
     Answer(A, Result<Payload, PushError>),
     StateChanged(ChannelId, ChannelState),
     /// A join was answered, failed or timed out.
@@ -199,6 +200,7 @@ enum Purpose<A> {
     Ping(A),
     /// A heartbeat that tests a new WebSocket; see [`Fallback`].
     Trial,
+    Reauth,
 }
 
 /// What to do at a deadline.

@@ -94,6 +94,7 @@ impl<A> Session<A> {
             (Purpose::Leave, Some(channel)) => self.close(channel),
             (Purpose::Heartbeat, _) => self.await_heartbeat(now),
             (Purpose::Trial, _) => self.handle_trial_passed(),
+            (Purpose::Reauth, _) => self.actions.extend(answer.err().map(Action::ReauthFailed)),
             (Purpose::Join | Purpose::Leave, None) => {}
         }
     }

@@ -100,6 +100,7 @@ impl TestClient {
                 Action::HangUp(code, reason) => format!("hang up {code} {reason}"),
                 Action::Release => "release".to_owned(),
                 Action::RequestCredentials => "credentials".to_owned(),
+                Action::ReauthFailed(error) => format!("reauth: {error}"),
                 Action::Send(OutgoingMessage { join_ref, message_ref, topic, event, payload }) => {
                     format!("> {} {message_ref} {topic} {event} {}", join_ref.unwrap_or(0), payload.as_json().unwrap())
                 }
