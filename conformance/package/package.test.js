@@ -116,7 +116,7 @@ test("has the same files in its tarball", async (t) => {
 test("knows the generated types, and agrees with the server on which values fit them", async () => {
   const folder = "../../crates/channels/tests/typescript";
   await cp(beside(`${folder}/channels.ts`), join(home, "channels.ts"));
-  await cp(beside("routes.ts"), join(home, "routes.ts"));
+  await writeFile(join(home, "routes.ts"), (await readFile(beside("routes.ts"), "utf8")).replace(folder, "."));
   const { pushed, sent, wrong } = JSON.parse(await readFile(beside(`${folder}/values.json`), "utf8"));
   const call = (name, [event, payload]) => `${name}(${JSON.stringify(event)}, ${JSON.stringify(payload)});`;
   const lines = [

@@ -2,7 +2,7 @@
 // `@ts-expect-error` without an error.
 
 import { type Channel, Presence, Socket } from "wingbeat";
-import type { BoardTopic, Routes } from "./channels.js";
+import type { BoardTopic, Routes } from "../../crates/channels/tests/typescript/channels.js";
 
 const socket = new Socket<Routes>("/socket");
 
@@ -12,11 +12,13 @@ export async function talk(id: number, kind: "board:1" | "board:2") {
   const names: string[] = await socket.channel("board:lobby").join().answer();
   board.on("add", ({ cardId, owner }) => names.push(cardId.toFixed(), owner ?? ""));
   board.on("wingbeat_dropped", ({ count }) => count.toFixed());
-  board.push("typing").receive("error", (error) => ("reason" in error ? error.field : error.limit));
+  board.on("presence_diff", ({ joins }) => Object.keys(joins));
+  board.push("reauth", { token: "fresh" });
+  board.push("typing").receive("error", (error) => ("limit" in error ? error.limit.toFixed() : error.reason.trim()));
   const added: number | string = await board.push("add", { cardId: 1, at: [0, 0] }).answer();
   const presence = new Presence(board);
-  presence.onJoin((_key, _before, { metas }) => metas.map(({ name, phx_ref }) => name + phx_ref));
-  socket.channel("`${odd}\\:1").push("anything", 1);
+  presence.onJoin((_key, _before, { metas }) => metas.map(({ name, phx_ref, phx_ref_prev }) => name + phx_ref + phx_ref_prev));
+  socket.channel(`\`\${odd}\\:1`).push("anything", 1);
   const untyped: Socket = socket;
   return [items[0]?.isPinned, added, presence.list((_key, { metas }) => metas[0]?.name.trim()), untyped];
 }

@@ -66,7 +66,12 @@ import { Timer } from "./timer.js";
 
 /**
  * The events that the server itself sends on any topic.
- * @typedef {HistoryEvents & {presence_count: {keys: number, metas: number}, wingbeat_dropped: {count: number}}} OwnEvents
+ * @typedef {HistoryEvents & {
+ *   presence_state: import("./presence.js").Presences,
+ *   presence_diff: import("./presence.js").Diff,
+ *   presence_count: {keys: number, metas: number},
+ *   wingbeat_dropped: {count: number},
+ * }} OwnEvents
  */
 
 /**

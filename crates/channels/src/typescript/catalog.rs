@@ -118,5 +118,6 @@ fn refusal() -> Definition {
     ];
     let fields = fields.map(|(name, field)| (name.to_owned(), field)).into();
     let doc = "An error of the channel, of the server, or of the client itself.";
-    Definition { shape: Shape::Object(fields, Some(Box::new(Shape::Any))), doc: Some(doc.to_owned()) }
+    // With further fields of any name, TypeScript could not tell it from a declared error.
+    Definition { shape: Shape::Object(fields, None), doc: Some(doc.to_owned()) }
 }

@@ -48,7 +48,7 @@ impl ChannelTypes {
         Self { join_payload: Some(RustType::of::<T>()), ..self }
     }
 
-    /// The reply `ok` to a join, such as the snapshot of a room. Default: `unknown`.
+    /// The reply `ok` to a join, such as the snapshot of a room. Default: `unknown`, which also suits the empty reply.
     pub fn with_join_reply<T: JsonSchema>(self) -> Self {
         Self { join_reply: Some(RustType::of::<T>()), ..self }
     }

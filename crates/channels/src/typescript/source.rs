@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use wingbeat_phoenix::events;
 
 use super::catalog::{Catalog, RouteShapes};
 use super::names::{NameTable, Names, ROUTES};
@@ -60,10 +61,16 @@ fn topic(route: &RouteShapes, names: &Names) -> String {
         let exchange = exchange(payload, route.replies.get(event).unwrap_or(&Shape::Any));
         format!("{}{}: {exchange};", comment(payload.doc.as_deref()), key(event))
     };
+    let pushes = |pushes: &Fields| {
+        // `Channel::reauth` gets this event, so the application's enum lacks it.
+        let reauth =
+            (!pushes.contains_key(events::REAUTH)).then(|| format!("{}: {{ payload: unknown }};", events::REAUTH));
+        block(pushes.iter().map(push).chain(reauth))
+    };
     let events = |events: &Fields| block(events.iter().map(|(event, payload)| member(event, payload, &names.output)));
     let members = [
         format!("join: {};", exchange(&Field::required(route.join_payload.clone()), &route.join_reply)),
-        format!("push: {};", route.pushes.as_ref().map_or("any".into(), |pushes| block(pushes.iter().map(push)))),
+        format!("push: {};", route.pushes.as_ref().map_or("any".into(), pushes)),
         format!("on: {};", route.events.as_ref().map_or("any".into(), events)),
     ];
     block(members.into_iter().chain(route.meta.iter().map(|meta| format!("meta: {};", shape(meta, &names.output)))))

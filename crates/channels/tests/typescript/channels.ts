@@ -87,6 +87,7 @@ export interface BoardTopic {
       ok: unknown;
       error: Full | Refusal;
     };
+    reauth: { payload: unknown };
   };
   on: {
     /** Adds a card. */
@@ -220,7 +221,6 @@ export type Refusal = {
   message?: string;
   reason: string;
   retry_after_ms?: number;
-  [key: string]: unknown;
 };
 
 /** Its name is taken by the list of routes. */

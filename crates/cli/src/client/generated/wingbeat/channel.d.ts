@@ -52,6 +52,8 @@ export type HistoryEvents = {
     };
 };
 export type OwnEvents = HistoryEvents & {
+    presence_state: import("./presence.js").Presences;
+    presence_diff: import("./presence.js").Diff;
     presence_count: {
         keys: number;
         metas: number;
@@ -113,7 +115,12 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  */
 /**
  * The events that the server itself sends on any topic.
- * @typedef {HistoryEvents & {presence_count: {keys: number, metas: number}, wingbeat_dropped: {count: number}}} OwnEvents
+ * @typedef {HistoryEvents & {
+ *   presence_state: import("./presence.js").Presences,
+ *   presence_diff: import("./presence.js").Diff,
+ *   presence_count: {keys: number, metas: number},
+ *   wingbeat_dropped: {count: number},
+ * }} OwnEvents
  */
 /**
  * The payloads of all events of a topic. If the topic declares one of the server's own, its declaration counts.

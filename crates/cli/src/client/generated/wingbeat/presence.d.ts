@@ -3,6 +3,7 @@ export type Meta<T extends Topic = any> = (unknown extends T["meta"] ? {
     [name: string]: any;
 } : T["meta"]) & {
     phx_ref: string;
+    phx_ref_prev?: string;
 };
 export type Entry<T extends Topic = any> = {
     metas: Meta<T>[];

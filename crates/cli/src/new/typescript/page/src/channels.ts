@@ -19,6 +19,7 @@ export interface RoomTopic {
       ok: Sent;
       error: Refusal;
     };
+    reauth: { payload: unknown };
   };
   on: {
     shout: {
@@ -41,7 +42,6 @@ export type Refusal = {
   message?: string;
   reason: string;
   retry_after_ms?: number;
-  [key: string]: unknown;
 };
 
 /** The reply to a shout. */
