@@ -115,7 +115,8 @@ async fn serve_connection(stream: DuplexStream, records: &SharedRecords, dice: &
             other => panic!("{other}"),
         }
     }
-    for (topic, since) in joined {
+    // After a join in the connection's last instant, no push can be answered.
+    for (topic, since) in joined.into_iter().filter(|(_, since)| *since < Instant::now()) {
         lock(records).served.entry(topic).or_default().push((since, Instant::now()));
     }
     match dice.roll(4) {
