@@ -217,7 +217,7 @@ components:
       schema: { type: integer, minimum: 1 }
   responses:
     Sent:
-      description: All messages were sent. Those for topics with a history are in it.
+      description: This node has queued all messages, and those for topics with a history are stored. If the broker hangs or fails, other nodes may miss the rest.
       content:
         application/json:
           schema:
@@ -226,7 +226,7 @@ components:
             properties:
               sent: { type: integer, minimum: 1 }
     Done:
-      description: The command was sent to all nodes. There may be no such client.
+      description: This node and its broker, if any, have taken the command. A node that has lost the broker misses it, so also revoke the token, let sockets expire, and call again after an outage. There may be no such client.
       content:
         application/json:
           schema: { type: object }
@@ -262,7 +262,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Error" }
     Unavailable:
-      description: The node is busy, has no broker or shuts down. No message was sent; a disconnect or kick may have reached some clients. A retry is safe.
+      description: The node is busy, has no broker or shuts down, or the broker did not confirm a disconnect or kick within 5 s. No message was sent; a disconnect or kick may have reached some clients. A retry is safe.
       headers:
         Retry-After: { $ref: "#/components/headers/RetryAfter" }
       content:

@@ -17,6 +17,7 @@ use tokio::sync::Semaphore;
 use wingbeat_channels::{ApiOptions, Config, Endpoint, EndpointHandle, Rate, RateLimits, Running, not_found};
 use wingbeat_websocket::CloseCode;
 
+use crate::support::broker::Broker;
 use crate::support::client::http;
 use crate::support::poller::Answer;
 use crate::support::room::RoomSocket;
@@ -132,6 +133,28 @@ fn kick_and_disconnect_end_channels_and_connections() {
     client.expect_silence();
     assert_eq!(outcome(&node.post("/api/disconnect", &json!({ "id": "users:7" }))), ok());
     assert_eq!(client.recv_close().code(), CloseCode::GOING_AWAY);
+}
+
+#[test]
+fn kick_and_disconnect_succeed_only_if_the_broker_confirms_them() {
+    let broker = Broker::default();
+    let node = Node::start(endpoint(config()).with_adapter(broker.clone()));
+    let disconnect = || outcome(&node.post("/api/disconnect", &json!({ "id": "users:7" })));
+    let kick = || outcome(&node.post("/api/kick", &json!({ "id": "users:7", "topic": "room:1" })));
+    let unavailable = json!([503, "unavailable", null]);
+    assert_eq!([disconnect(), kick()], [ok(), ok()]);
+    // An adapter may report the loss only after the first flush.
+    for flush in [1, 2] {
+        broker.change(|state| state.lost_in_flush = Some(flush));
+        assert_eq!(kick(), unavailable);
+        broker.change(|state| state.is_away = false);
+    }
+    let mut client = node.join(&["room:1"]);
+    broker.change(|state| state.hangs = true);
+    assert_eq!(disconnect(), unavailable);
+    assert_eq!(client.recv_close().code(), CloseCode::GOING_AWAY, "this node needs no broker for its own clients");
+    broker.change(|state| state.hangs = false);
+    assert_eq!(disconnect(), ok());
 }
 
 #[test]

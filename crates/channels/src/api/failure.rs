@@ -57,6 +57,11 @@ impl Failure {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", why).with_header(RETRY_AFTER, "1")
     }
 
+    /// A disconnect or a kick still takes effect where it can, and a retry does no harm.
+    pub(super) fn incomplete(why: impl std::fmt::Display) -> Self {
+        Self::unavailable(format!("some clients may not have been reached, try again: {why}"))
+    }
+
     pub(super) fn into_response(self) -> Response<ResponseBody> {
         let body = json!({ "error": self.code, "field": self.field, "message": self.message });
         let mut response = respond(self.status, body.to_string());
@@ -106,12 +111,12 @@ impl From<BatchError> for Failure {
     }
 }
 
-/// The error of a disconnect or a kick. Both still take effect where they can, and a retry does no harm.
+/// The error of a disconnect or a kick.
 impl From<BroadcastError> for Failure {
     fn from(error: BroadcastError) -> Self {
         match error {
             BroadcastError::TooLarge(_) => Self::too_large("body", error),
-            _ => Self::unavailable(format!("some clients may not have been reached, try again: {error}")),
+            _ => Self::incomplete(error),
         }
     }
 }

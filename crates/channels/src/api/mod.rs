@@ -23,7 +23,7 @@ pub(crate) use options::KEY_VARIABLE;
 use presence::PageRequest;
 use request::Message;
 use serde_json::json;
-use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody};
+use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, timeout};
 
 use crate::handle::EndpointHandle;
 use crate::limits::{Bucket, LogThrottle, Rate, RateLimits, rate};
@@ -31,6 +31,9 @@ use crate::pubsub::BatchMessage;
 
 /// How long a body may take to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// How long the broker may take to confirm a disconnect or a kick.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time between two warnings of one kind.
 const WARN_EVERY: Duration = Duration::from_secs(10);
@@ -154,7 +157,10 @@ impl Api {
             Call::Disconnect(id) => self.handle.disconnect(&id)?,
             Call::Kick(id, topic) => self.handle.kick(&id, topic)?,
         }
-        Ok("{}".into())
+        match timeout(CONFIRM_TIMEOUT, self.handle.pubsub().confirm_sent()).await {
+            Ok(true) => Ok("{}".into()),
+            _ => Err(Failure::incomplete("the broker did not confirm the command")),
+        }
     }
 
     /// Counts `calls` for the rate limit. With 0 it only checks the limit.

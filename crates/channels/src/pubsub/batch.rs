@@ -58,6 +58,20 @@ impl PubSub {
         Ok(())
     }
 
+    /// Waits for the adapter to send its queue. Returns whether the broker has taken it; `true` without an adapter.
+    pub(crate) async fn confirm_sent(&self) -> bool {
+        let Some(adapter) = self.adapter.get() else { return true };
+        // A flush also ends when its envelopes are lost, a moment before the adapter reports the lost connection. The
+        // second flush ends only after that report.
+        for _ in 0..2 {
+            adapter.flush().await;
+            if !adapter.is_connected() {
+                return false;
+            }
+        }
+        true
+    }
+
     fn history_keeping(&self, message: &BatchMessage) -> Option<(&Arc<Log>, HistoryId)> {
         let log = self.log()?;
         Some((log, log.feed().patterns().find_keeping(&message.topic, &message.event)?))

@@ -8,7 +8,6 @@ use wingbeat_channels::{History, Payload};
 use wingbeat_transport::Drain;
 
 use super::*;
-use crate::support::broker::Broker;
 use crate::support::waiting::{block_on, until};
 
 const PLAIN: &[&str] = &["room:a", "room:b"];

@@ -18,6 +18,10 @@ pub struct State {
     pub entries: Vec<Bytes>,
     pub is_away: bool,
     pub is_full: bool,
+    /// It seems connected, but a flush waits.
+    pub hangs: bool,
+    /// The connection is lost during this flush, counted from 1.
+    pub lost_in_flush: Option<usize>,
     /// It confirms the next entry, and does not keep it.
     pub loses_next: bool,
     /// How many more envelopes it takes outside of the log; `None` for any number.
@@ -79,6 +83,16 @@ impl Adapter for Broker {
 
     fn is_connected(&self) -> bool {
         self.check().is_ok()
+    }
+
+    fn flush(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            drop(self.0.subscribe().wait_for(|state| !state.hangs).await);
+            self.change(|state| {
+                state.is_away |= state.lost_in_flush == Some(1);
+                state.lost_in_flush = state.lost_in_flush.and_then(|left| left.checked_sub(1));
+            });
+        })
     }
 }
 
