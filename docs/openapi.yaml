@@ -169,7 +169,7 @@ components:
         payload:
           type: object
           additionalProperties: true
-          description: Clients get its text unchanged. At most 100 levels of nesting.
+          description: Clients get its text unchanged. At most 100 levels of nesting, and no number beyond the range of a 64-bit float.
     Page:
       type: object
       required: [count, presences, next]

@@ -147,6 +147,9 @@ impl Field<'_> {
         let object = Some(self.json).filter(|json| json.starts_with('{'));
         let object = object.and_then(|json| RawValue::from_string(json.into()).ok());
         match depth(self.json) {
+            _ if object.is_some() && has_huge_number(self.json) => {
+                Err(self.invalid("expected numbers that fit a 64-bit float, found one beyond 1.8e308".into()))
+            }
             ..=MAX_DEPTH => object.ok_or_else(|| self.expected("an object")),
             depth => Err(self.invalid(format!("expected at most {MAX_DEPTH} levels of nesting, found {depth}"))),
         }
@@ -199,6 +202,18 @@ fn depth(json: &str) -> usize {
         deepest = deepest.max(depth);
     }
     deepest
+}
+
+/// Whether valid JSON has a number such as `1e400`, which MessagePack cannot carry.
+fn has_huge_number(json: &str) -> bool {
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    let is_separator = |character| {
+        is_in_string ^= character == '"' && !is_escaped;
+        is_escaped = character == '\\' && !is_escaped;
+        is_in_string || !matches!(character, '0'..='9' | '+' | '-' | '.' | 'e' | 'E')
+    };
+    // The words `true` and `false` leave an `e`.
+    json.split(is_separator).any(|number| number.len() > 1 && from_json::<f64>(number).is_err())
 }
 
 /// The members of an object in their order, with duplicates.

@@ -70,7 +70,7 @@ fn an_error_in_a_batch_has_the_index() {
 
 #[test]
 fn a_payload_keeps_its_text_and_names_lose_only_half_surrogates() {
-    let payload = r#"{ "n":10000000000000000000000.10, "n":1e999, "cut":"\ud83d", "\ude00":"[[\"[" }"#;
+    let payload = r#"{ "n":10000000000000000000000.10, "n":1e-999, "cut":"\ud83d", "\ude00":"[[\"[" }"#;
     let message = format!(r#"{{"topic":"a\ud83d","event":"e","payload": {payload} }}"#);
     let single = broadcast(format!("\u{FEFF}{message}\r\n").as_bytes()).unwrap();
     let in_batch = batch(format!(r#"{{"messages":[{message}]}}"#).as_bytes()).unwrap().remove(0);
@@ -78,6 +78,16 @@ fn a_payload_keeps_its_text_and_names_lose_only_half_surrogates() {
         assert_eq!((&*message.topic, message.payload.get()), ("a\u{FFFD}", payload));
     }
     assert_eq!(refusal(r#"{"\ud83d":1}"#), "\u{FFFD}: unknown field, expected only topic, event, payload");
+}
+
+#[test]
+fn a_number_must_fit_a_float() {
+    for number in ["1e400", "-1.5E+309", &"9".repeat(400)] {
+        let refusal = refusal(body("t", "e", &format!(r#"{{"a\\":[true,{number}]}}"#)));
+        assert_eq!(refusal, "payload: expected numbers that fit a 64-bit float, found one beyond 1.8e308");
+    }
+    let payload = format!(r#"{{"1e400":["\"1e400",true,false,-1.7e308,0e400,{}]}}"#, "9".repeat(300));
+    assert_eq!(broadcast(body("t", "e", &payload).as_bytes()).unwrap().payload.get(), payload);
 }
 
 #[test]
