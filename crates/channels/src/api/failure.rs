@@ -53,7 +53,7 @@ impl Failure {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", why).at(field)
     }
 
-    fn unavailable(why: String) -> Self {
+    pub(super) fn unavailable(why: String) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", why).with_header(RETRY_AFTER, "1")
     }
 

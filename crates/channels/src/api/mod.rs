@@ -151,6 +151,9 @@ impl Api {
                 self.handle.pubsub().broadcast_batch(messages.into_iter().map(convert).collect()).await?;
                 return Ok(sent.to_string());
             }
+            Call::Presence(_) if !self.handle.pubsub().is_connected() => {
+                return Err(Failure::unavailable("the broker is away, so other nodes' presences are unknown".into()));
+            }
             Call::Presence(page) => {
                 return Ok(serde_json::to_string(&page.list(&self.handle).await).expect("strings, numbers and JSON"));
             }

@@ -67,3 +67,13 @@ fn a_wrong_parameter_is_named() {
         assert_eq!(outcome(&node.get(&format!("/api/presence?{query}"))), json!([400, "invalid", field]), "{query}");
     }
 }
+
+#[test]
+fn without_the_broker_there_is_no_list() {
+    let broker = Broker::default();
+    let node = Node::start(endpoint(config()).with_adapter(broker.clone()));
+    for (is_away, expected) in [(true, json!([503, "unavailable", null])), (false, ok())] {
+        broker.change(|state| state.is_away = is_away);
+        assert_eq!(outcome(&node.get("/api/presence?topic=a")), expected);
+    }
+}
