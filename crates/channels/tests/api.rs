@@ -266,6 +266,14 @@ fn it_can_be_nested_beside_routes_of_the_application() {
 }
 
 #[test]
+fn the_first_slash_of_the_path_is_optional() {
+    for (path, route) in [("v1", "/v1/broadcast"), ("", "/broadcast"), ("/", "/broadcast")] {
+        let node = Node::start(without_api(config()).with_api(ApiOptions::new().with_key(KEY).with_path(path)));
+        assert_eq!(outcome(&node.post(route, &message("room:1", 1))), ok());
+    }
+}
+
+#[test]
 fn on_the_servers_own_listener_other_paths_go_to_the_application() {
     let app = Router::new().route("/api/{*rest}", get(async || "[7]"));
     let running = endpoint(config()).start(app).expect("a loopback port");

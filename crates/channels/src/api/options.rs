@@ -35,9 +35,10 @@ impl ApiOptions {
         self
     }
 
-    /// Sets the path before `/broadcast` and the other routes. Default: `/api`.
+    /// Sets the path before `/broadcast` and the other routes. Default: `/api`. The first slash is optional.
     #[must_use]
     pub fn with_path(self, path: &str) -> Self {
+        let path = format!("/{}", path.strip_prefix('/').unwrap_or(path));
         Self { path: path.trim_end_matches('/').into(), ..self }
     }
 
