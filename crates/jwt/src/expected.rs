@@ -42,7 +42,9 @@ impl Expected {
         self.check_issuer(claims.get("iss"))?;
         self.check_audience(claims.get(&self.audience_claim))?;
         let no_time = |name| Cause::Claims(format!("expected seconds of Unix time as {name}"));
-        let exp = claims.get("exp").and_then(times::seconds).ok_or_else(|| no_time("exp"))?.min(LATEST_SECONDS);
+        let exp = claims.get("exp").filter(|exp| !exp.is_null());
+        let exp = exp.ok_or_else(|| Cause::Claims("expected an exp, found none; a token must expire".to_owned()))?;
+        let exp = times::seconds(exp).ok_or_else(|| no_time("exp"))?.min(LATEST_SECONDS);
         let nbf = claims.get("nbf").filter(|nbf| !nbf.is_null());
         let nbf = nbf.map(|nbf| times::seconds(nbf).ok_or_else(|| no_time("nbf"))).transpose()?;
         times::check(Some(exp), nbf, self.leeway, now).map_err(|error| match error {

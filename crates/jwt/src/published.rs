@@ -8,6 +8,9 @@ use wingbeat_phoenix::shorten;
 use crate::jwks::{self, JwkError};
 use crate::key::Key;
 
+const CURVES: [&str; 3] = ["P-256", "P-384", "Ed25519"];
+const ALGORITHMS: [&str; 9] = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA"];
+
 /// The keys of a set that verify signatures.
 pub struct Published {
     /// At least one key.
@@ -50,8 +53,19 @@ fn read_key(jwk: &Value) -> Result<Key, String> {
     if let Some(usage) = jwk["use"].as_str().filter(|usage| !["", "sig"].contains(usage)) {
         return Err(format!("expected the use sig, found {:?}", shorten(usage)));
     }
-    let key = jwks::read(&normalize(jwk)).map_err(explain)?;
-    key.check_public().map(|()| key)
+    let jwk = normalize(jwk);
+    let key = jwks::read(&jwk).map_err(explain).and_then(|key| key.check_public().map(|()| key));
+    key.map_err(|why| unsupported(&jwk).unwrap_or(why))
+}
+
+/// Names the curve or the algorithm of a key if it is not supported. Such a key may well be valid.
+fn unsupported(jwk: &Value) -> Option<String> {
+    let why = |field: &str, supported: &[&str]| {
+        let found = jwk[field].as_str().filter(|found| !supported.contains(found))?;
+        Some(format!("the {field} {:?} is not supported; expected one of {}", shorten(found), supported.join(", ")))
+    };
+    // For a secret, the error must say that it is one.
+    why("crv", &CURVES).or_else(|| why("alg", &ALGORITHMS)).filter(|_| jwk["kty"] != "oct")
 }
 
 /// Keeps the fields that make a key, so that an odd form of another does no harm. Repairs the mistakes that libraries

@@ -160,6 +160,18 @@ async fn an_unusable_key_is_logged_once() {
 }
 
 #[test]
+fn an_unsupported_curve_or_algorithm_is_named() {
+    for (changes, expected) in [
+        (json!({ "crv": "P-521", "alg": "ES512" }), "the crv \"P-521\" is not supported; expected one of P-256, "),
+        (json!({ "alg": "ES512" }), "the alg \"ES512\" is not supported; expected one of RS256, "),
+    ] {
+        let set = json!({ "keys": [with(Signer::new("k1", ES256).jwk, changes)] });
+        let why = published::read(set.to_string().as_bytes()).err().unwrap();
+        assert!(why.contains(expected), "{why}");
+    }
+}
+
+#[test]
 fn a_key_with_an_unknown_use_is_ignored_with_a_reason() {
     let good = Signer::new("k1", ES256).jwk;
     let set = json!({ "keys": [with(good.clone(), json!({ "use": "SIG" })), good] });

@@ -48,7 +48,7 @@ async fn a_token_needs_the_issuer_the_audience_and_a_valid_time() {
         (json!({ "exp": 1e300 }), None),
         (json!({ "exp": -1e300 }), Some("expired")),
         (json!({ "exp": now() }), Some("expired")),
-        (json!({ "exp": null }), Some("expected seconds of Unix time as exp")),
+        (json!({ "exp": null }), Some("expected an exp, found none")),
         (json!({ "exp": "4000000000" }), Some("as exp")),
         (json!({ "nbf": now() + 30, "iat": now() + 30 }), None),
         (json!({ "nbf": now() + 300 }), Some("check the clocks")),
