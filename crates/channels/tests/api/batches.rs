@@ -4,10 +4,11 @@ use std::net::Shutdown;
 use std::sync::mpsc::Sender;
 
 use wingbeat_channels::pubsub::{Adapter, Hub};
-use wingbeat_channels::{History, Payload};
+use wingbeat_channels::{History, LongPollOptions, MountOptions, Payload};
 use wingbeat_transport::Drain;
 
 use super::*;
+use crate::support::poller::Poller;
 use crate::support::waiting::{block_on, until};
 
 const PLAIN: &[&str] = &["room:a", "room:b"];
@@ -77,6 +78,28 @@ fn a_batch_keeps_its_order_on_one_node_and_on_two() {
         expect_nothing_more(&nodes[0], &mut clients);
         assert_eq!(nodes[0].handle.stats().broadcasts, 3_002);
     }
+}
+
+#[test]
+fn a_long_poll_client_that_falls_behind_gets_the_first_messages_and_then_the_end() {
+    let options = MountOptions::default().with_longpoll(LongPollOptions::new());
+    let node = Node::start(endpoint(config()).socket_with::<RoomSocket>("/polled", options));
+    let poller = Poller::open(node.address, "/polled/longpoll?vsn=2.0.0");
+    poller.join("room:a");
+    let mut stays = node.join(&["room:a"]);
+    for _ in 0..3 {
+        assert_eq!(outcome(&node.post("/api/batch", &batch(&["room:a"], 1_000))), ok());
+        expect_batch(&mut stays, &["room:a"], 1_000);
+    }
+    let mut count = 0;
+    for answer in std::iter::repeat_with(|| poller.poll()).take_while(|answer| answer.status() != 410) {
+        assert_eq!(answer.status(), 200, "the session must end after {count} messages");
+        for message in answer.messages() {
+            assert_eq!(message, format!(r#"[null,null,"room:a","said",{{"n":{}}}]"#, count % 1_000));
+            count += 1;
+        }
+    }
+    assert!((1_000..3_000).contains(&count), "{count}");
 }
 
 #[test]
