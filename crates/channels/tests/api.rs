@@ -17,6 +17,7 @@ use tokio::sync::Semaphore;
 use wingbeat_channels::{ApiOptions, Config, Endpoint, EndpointHandle, Rate, RateLimits, Running, not_found};
 use wingbeat_websocket::CloseCode;
 
+use crate::support::broker::Broker;
 use crate::support::client::http;
 use crate::support::poller::Answer;
 use crate::support::room::RoomSocket;
@@ -135,6 +136,28 @@ fn kick_and_disconnect_end_channels_and_connections() {
 }
 
 #[test]
+fn kick_and_disconnect_succeed_only_if_the_broker_confirms_them() {
+    let broker = Broker::default();
+    let node = Node::start(endpoint(config()).with_adapter(broker.clone()));
+    let disconnect = || outcome(&node.post("/api/disconnect", &json!({ "id": "users:7" })));
+    let kick = || outcome(&node.post("/api/kick", &json!({ "id": "users:7", "topic": "room:1" })));
+    let unavailable = json!([503, "unavailable", null]);
+    assert_eq!([disconnect(), kick()], [ok(), ok()]);
+    // An adapter may report the loss only after the first flush.
+    for flush in [1, 2] {
+        broker.change(|state| state.lost_in_flush = Some(flush));
+        assert_eq!(kick(), unavailable);
+        broker.change(|state| state.is_away = false);
+    }
+    let mut client = node.join(&["room:1"]);
+    broker.change(|state| state.hangs = true);
+    assert_eq!(disconnect(), unavailable);
+    assert_eq!(client.recv_close().code(), CloseCode::GOING_AWAY, "this node needs no broker for its own clients");
+    broker.change(|state| state.hangs = false);
+    assert_eq!(disconnect(), ok());
+}
+
+#[test]
 fn without_a_key_there_is_no_api_and_a_bad_key_stops_the_start() {
     let node = Node::start(without_api(config()).with_api(ApiOptions::new().with_key("").with_key(" \n")));
     for authorization in ["", "authorization: Bearer \r\n"] {
@@ -240,6 +263,14 @@ fn it_can_be_nested_beside_routes_of_the_application() {
     let answer = node.get("/rt/api/broadcast");
     assert_eq!(outcome(&answer), json!([405, "method_not_allowed", "method"]));
     assert!(answer.head.contains("allow: post"), "{}", answer.head);
+}
+
+#[test]
+fn the_first_slash_of_the_path_is_optional() {
+    for (path, route) in [("v1", "/v1/broadcast"), ("", "/broadcast"), ("/", "/broadcast")] {
+        let node = Node::start(without_api(config()).with_api(ApiOptions::new().with_key(KEY).with_path(path)));
+        assert_eq!(outcome(&node.post(route, &message("room:1", 1))), ok());
+    }
 }
 
 #[test]
