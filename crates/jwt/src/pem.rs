@@ -53,8 +53,8 @@ fn decode(section: &str) -> Option<Vec<u8>> {
     STANDARD.decode(base64.trim_matches(['"', '\''])).ok()
 }
 
-/// Parses any of the three forms, which differ in their first values. `None` if `der` is none of them, and `Some(None)`
-/// for a type of key that is not supported.
+/// Parses a PKCS #1 key, an X.509 key or a certificate. Returns `None` if `der` has another format or is damaged, and
+/// `Some(None)` if the type of the key is not supported.
 fn parse(der: &[u8]) -> Option<Option<DecodingKey>> {
     let values = Der(der).take(SEQUENCE)?;
     rsa_key(values).map(Some).or_else(|| key_info(values)).or_else(|| key_info(key_info_of_certificate(values)?))
