@@ -88,6 +88,31 @@ pub trait Adapter: Send + Sync + 'static {
     fn flush(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
     }
+
+    /// Sends an envelope to the other nodes that have [subscribed](Self::subscribe) to `topic`. The envelopes of one
+    /// thread to one topic must keep their order. Default: sends it to all, with [`broadcast`](Self::broadcast).
+    ///
+    /// # Errors
+    /// As [`broadcast`](Self::broadcast).
+    fn topic_broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        self.broadcast(topic, envelope)
+    }
+
+    /// This node needs the [broadcasts of `topic`](Self::topic_broadcast), until each call has had its
+    /// [`unsubscribe`](Self::unsubscribe). Called for each join and each subscription, also before
+    /// [`start`](Self::start).
+    ///
+    /// Returns `None` if there is nothing to wait for, which is the default. Otherwise the join waits for the future. It
+    /// ends when the broker has the subscription, or is unreachable. Dropping it must not cancel the subscription.
+    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, ()>> {
+        let _ = topic;
+        None
+    }
+
+    /// Ends one call of [`subscribe`](Self::subscribe). Default: does nothing.
+    fn unsubscribe(&self, topic: &str) {
+        let _ = topic;
+    }
 }
 
 /// An adapter that the application keeps a reference to. This must forward every method, also those with a default, or
@@ -131,6 +156,18 @@ impl<T: Adapter + ?Sized> Adapter for Arc<T> {
 
     fn flush(&self) -> BoxFuture<'_, ()> {
         (**self).flush()
+    }
+
+    fn topic_broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        (**self).topic_broadcast(topic, envelope)
+    }
+
+    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, ()>> {
+        (**self).subscribe(topic)
+    }
+
+    fn unsubscribe(&self, topic: &str) {
+        (**self).unsubscribe(topic);
     }
 }
 
