@@ -102,6 +102,9 @@ struct Nodes {
     /// The name of the cluster. Nodes with other names do not see each other, even on the same server.
     #[arg(long, default_value = "reference")]
     cluster: String,
+    /// Which nodes receive a broadcast: all-nodes, switching or by-topic.
+    #[arg(long, env = "WINGBEAT_ROUTING", default_value = "all-nodes")]
+    routing: wingbeat_nats::Routing,
 }
 
 #[cfg(feature = "nodes")]
@@ -116,10 +119,12 @@ impl Nodes {
 
         match (self.nats, self.redis) {
             (Some(url), _) => {
-                let nats = Nats::connect(url).with_cluster(self.cluster);
+                let nats = Nats::connect(url).with_cluster(self.cluster).with_routing(self.routing);
                 endpoint.with_adapter(nats.with_log_replicas(self.nats_replicas))
             }
-            (None, Some(url)) => endpoint.with_adapter(Redis::connect(url).with_cluster(self.cluster)),
+            (None, Some(url)) => {
+                endpoint.with_adapter(Redis::connect(url).with_cluster(self.cluster).with_routing(self.routing))
+            }
             (None, None) => endpoint,
         }
     }

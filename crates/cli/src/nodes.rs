@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use clap::{ArgGroup, Args};
 use wingbeat::channels::EndpointHandle;
-use wingbeat::nats::Nats;
+use wingbeat::nats::{Nats, Routing};
 use wingbeat::prelude::*;
 use wingbeat::redis::Redis;
 
@@ -26,6 +26,9 @@ pub(crate) struct Nodes {
     /// Name of the group of servers that share their clients [default: default]
     #[arg(long, value_name = "NAME", env = "WINGBEAT_CLUSTER")]
     cluster: Option<String>,
+    /// Which servers receive a broadcast: all-nodes, by-topic (those with members), or switching between the two [default: all-nodes]
+    #[arg(long, value_name = "MODE", env = "WINGBEAT_ROUTING", requires = "broker")]
+    routing: Option<Routing>,
     /// Trusts only the certificate authorities (CAs) in this PEM file for NATS or Redis
     #[arg(long, value_name = "FILE", env = "WINGBEAT_BROKER_CA", hide_env_values = true, requires = "broker")]
     broker_ca: Option<PathBuf>,
@@ -44,9 +47,10 @@ impl Nodes {
     /// Connects `endpoint`, if there are other nodes.
     pub(crate) fn connect(self, endpoint: Endpoint) -> Endpoint {
         let cluster = self.cluster.unwrap_or_else(|| "default".to_owned());
+        let routing = self.routing.unwrap_or_default();
         match (self.nats, self.redis) {
             (Some(Secret(servers)), _) => {
-                let mut nats = Nats::connect(servers).with_cluster(cluster);
+                let mut nats = Nats::connect(servers).with_cluster(cluster).with_routing(routing);
                 if let Some(path) = self.broker_ca {
                     nats = nats.with_root_certificates(path);
                 }
@@ -60,7 +64,7 @@ impl Nodes {
                 endpoint.with_adapter(nats)
             }
             (None, Some(Secret(servers))) => {
-                let mut redis = Redis::connect(servers).with_cluster(cluster);
+                let mut redis = Redis::connect(servers).with_cluster(cluster).with_routing(routing);
                 if let Some(path) = self.broker_ca {
                     redis = redis.with_root_certificates(path);
                 }

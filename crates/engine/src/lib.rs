@@ -6,15 +6,19 @@
 //!
 //! An adapter promises that the broadcasts of one thread arrive in order, across all topics. With leases, it promises
 //! that across threads, too, and for broadcasts to one node. So a link has one queue and one task that sends it, and an
-//! [`Engine`] must keep the order in both directions.
+//! [`Engine`] must keep the order in both directions. Broadcasts that are [routed by topic](Routing) need to keep
+//! it only within their topic.
 
 mod backoff;
+mod interest;
 mod link;
 mod names;
 mod outbox;
 mod packet;
 mod pem_file;
+mod routing;
 mod session;
+mod subscriptions;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod unusable;
@@ -28,9 +32,12 @@ pub use outbox::QueueLimits;
 pub use packet::{Outgoing, Packet};
 #[doc(hidden)]
 pub use pem_file::PemFile;
+pub use routing::{InvalidRouting, Routing, TopicChanges, TopicKey};
 pub use session::{ConnectError, Fault, Session};
 pub use unusable::UnusableLog;
 pub use urls::parse_urls;
+
+const NO_ROUTING: &str = "this engine cannot route by topic";
 
 /// Selects ring as the cryptography provider of rustls, unless this process has selected one. Call it before an
 /// engine's client uses TLS: rustls panics if a program contains several providers and has selected none.
@@ -78,4 +85,33 @@ pub trait Engine: fmt::Debug + Send + Sync + 'static {
 
     /// Waits until the engine has received everything that was sent. It needs its own timeout: the link sets none.
     fn confirm(&self, connection: &Self::Connection) -> impl Future<Output = Result<(), Fault>>;
+
+    /// Which nodes receive the broadcasts of a topic. The answer must not change. Default: all nodes. Any other answer
+    /// needs [`send_by_topic`](Self::send_by_topic) and [`subscribe`](Self::subscribe).
+    fn routing(&self) -> Routing {
+        Routing::AllNodes
+    }
+
+    /// Sends packets as [`send`](Self::send) does, but those with a key only to the nodes that have subscribed to it.
+    /// Packets with the same key must keep their order, and so must those without one. Default: an error.
+    fn send_by_topic(
+        &self,
+        connection: &Self::Connection,
+        packets: &[(Option<TopicKey>, Packet)],
+    ) -> impl Future<Output = Result<(), Fault>> {
+        let _ = (connection, packets);
+        async { Err(NO_ROUTING.into()) }
+    }
+
+    /// Adds and removes subscriptions, and waits until the engine has them. It needs its own timeout. A new connection
+    /// has no subscriptions to topics. The link makes one call at a time, which may run beside a call that sends. After
+    /// an error it reconnects. Default: an error.
+    fn subscribe(
+        &self,
+        connection: &Self::Connection,
+        changes: &TopicChanges,
+    ) -> impl Future<Output = Result<(), ConnectError>> {
+        let _ = (connection, changes);
+        async { Err(ConnectError::Refused(NO_ROUTING.into())) }
+    }
 }

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread;
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -13,7 +14,9 @@ use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Inbound};
 use crate::Engine;
 use crate::outbox::{NotConnected, Outbox, OutboxReceiver, QueueLimits, State};
 use crate::packet::Outgoing;
+use crate::routing::{Routing, TopicKey};
 use crate::session::{Driver, Fault, Outage};
+use crate::subscriptions::Subscriptions;
 
 /// The connection of one node to its engine. A thread of its own maintains it. Dropping the link closes it.
 #[derive(Debug)]
@@ -27,6 +30,8 @@ pub struct Link<E: Engine> {
 pub(crate) struct LinkState<E: Engine> {
     pub(crate) engine: E,
     pub(crate) outbox: Outbox,
+    /// `None` if the node receives all broadcasts.
+    pub(crate) subscriptions: Option<Arc<Subscriptions>>,
     pub(crate) closed: watch::Sender<bool>,
     current: watch::Sender<Option<OpenConnection<E::Connection>>>,
 }
@@ -51,6 +56,9 @@ impl<E: Engine> LinkState<E> {
         // Before the queue opens, because `flush` does not wait if there is no connection.
         self.current.send_replace(current);
         self.outbox.set_open(is_open);
+        if !is_open && let Some(subscriptions) = &self.subscriptions {
+            subscriptions.handle_disconnected();
+        }
     }
 }
 
@@ -59,7 +67,9 @@ impl<E: Engine> Link<E> {
     #[must_use]
     pub fn new(engine: E, limits: QueueLimits) -> Self {
         let (outbox, receiver) = Outbox::new(limits);
-        let shared = LinkState { engine, outbox, closed: watch::Sender::new(false), current: watch::Sender::new(None) };
+        let subscriptions = (engine.routing() != Routing::AllNodes).then(|| Arc::new(Subscriptions::new()));
+        let (closed, current) = (watch::Sender::new(false), watch::Sender::new(None));
+        let shared = LinkState { engine, outbox, subscriptions, closed, current };
         Self { shared: Arc::new(shared), receiver: Mutex::new(Some(receiver)) }
     }
 
@@ -90,14 +100,39 @@ impl<E: Engine> Link<E> {
     /// # Errors
     /// The engine cannot be reached, the queue is full, or the link is closed. No other node receives the broadcast.
     pub fn send(&self, message: Outgoing) -> Result<(), AdapterError> {
-        self.shared.outbox.push(message, E::NAME)
+        self.shared.outbox.push(None, message, E::NAME)
     }
 
-    /// Waits until the engine has received everything that was sent before, or cannot be reached.
+    /// Queues a broadcast for the nodes that the engine's [routing](Engine::routing) selects for `topic`. Never blocks.
+    ///
+    /// # Errors
+    /// As [`send`](Self::send).
+    pub fn send_to_topic(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        let key = (self.shared.engine.routing() == Routing::ByTopic).then(|| TopicKey::of(topic));
+        self.shared.outbox.push(key, Outgoing { node: None, envelope }, E::NAME)
+    }
+
+    /// Implements [`Adapter::subscribe`](wingbeat_channels::pubsub::Adapter::subscribe). Never blocks.
+    #[must_use]
+    pub fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, ()>> {
+        self.shared.subscriptions.as_ref()?.add(TopicKey::of(topic))
+    }
+
+    /// Ends one call of [`subscribe`](Self::subscribe). Never blocks.
+    pub fn unsubscribe(&self, topic: &str) {
+        if let Some(subscriptions) = &self.shared.subscriptions {
+            subscriptions.remove(TopicKey::of(topic));
+        }
+    }
+
+    /// Waits until the engine has all earlier broadcasts and subscriptions, or cannot be reached.
     #[must_use]
     pub fn flush(&self) -> BoxFuture<'static, ()> {
         let shared = self.shared.clone();
         Box::pin(async move {
+            if let Some(subscriptions) = &shared.subscriptions {
+                subscriptions.flush().await;
+            }
             let mut current = shared.current.subscribe();
             let flushed = async {
                 match shared.outbox.flush() {

@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 use tokio::sync::{mpsc, oneshot};
 use wingbeat_channels::pubsub::AdapterError;
 
-use crate::packet::Outgoing;
+use crate::packet::{Outgoing, Packet, pack};
+use crate::routing::TopicKey;
 
 /// A batch takes no more messages once it has this many bytes.
 const BATCH_BYTES: usize = 1 << 20;
@@ -65,7 +66,8 @@ impl QueueUsage {
 
 #[derive(Debug)]
 enum Item {
-    Message(Outgoing),
+    /// A broadcast. With a key, it is only for the nodes that have subscribed to that key.
+    Message(Option<TopicKey>, Outgoing),
     /// A flush: the sender is dropped once everything before it was sent.
     Flush(oneshot::Sender<()>),
     /// The end of the queue.
@@ -101,7 +103,12 @@ impl Outbox {
     }
 
     /// Queues a broadcast. Never blocks.
-    pub(crate) fn push(&self, message: Outgoing, engine: &'static str) -> Result<(), AdapterError> {
+    pub(crate) fn push(
+        &self,
+        key: Option<TopicKey>,
+        message: Outgoing,
+        engine: &'static str,
+    ) -> Result<(), AdapterError> {
         match self.state() {
             State::Open => {}
             State::Disconnected => return Err(AdapterError::Engine(Box::new(NotConnected(engine)))),
@@ -115,7 +122,7 @@ impl Outbox {
             self.usage.release(1, size);
             return Err(AdapterError::Full);
         }
-        self.queue.send(Item::Message(message)).map_err(|_| AdapterError::Closed)
+        self.queue.send(Item::Message(key, message)).map_err(|_| AdapterError::Closed)
     }
 
     /// Returns a receiver that ends once everything that is queued now was sent or lost. `None` if the queue has ended:
@@ -139,6 +146,8 @@ pub(crate) struct OutboxReceiver {
 #[derive(Debug)]
 pub(crate) struct Batch {
     pub(crate) messages: Vec<Outgoing>,
+    /// The key of each message.
+    keys: Vec<Option<TopicKey>>,
     bytes: usize,
     /// Flushes that end when this batch is dropped.
     flushed: Vec<oneshot::Sender<()>>,
@@ -154,6 +163,22 @@ impl Drop for Batch {
 }
 
 impl Batch {
+    /// Packs the messages, and keeps their order: only neighbours with the same key share a packet.
+    pub(crate) fn pack_by_topic(&self, max_bytes: usize) -> Vec<(Option<TopicKey>, Packet)> {
+        let (mut packets, mut rest) = (Vec::new(), &self.messages[..]);
+        for keys in self.keys.chunk_by(PartialEq::eq) {
+            let (messages, later) = rest.split_at(keys.len());
+            packets.extend(pack(messages, max_bytes).into_iter().map(|packet| (keys[0], packet)));
+            rest = later;
+        }
+        packets
+    }
+
+    /// Whether a message is only for the subscribers of its topic.
+    pub(crate) fn has_keys(&self) -> bool {
+        self.keys.iter().any(Option::is_some)
+    }
+
     /// Whether the engine must confirm the batch: a flush, or the end of the queue, waits for it.
     pub(crate) fn is_awaited(&self) -> bool {
         self.is_last || !self.flushed.is_empty()
@@ -166,12 +191,13 @@ impl OutboxReceiver {
     pub(crate) async fn next_batch(&mut self) -> Batch {
         let mut next = self.items.recv().await;
         let (is_last, usage) = (next.is_none(), self.usage.clone());
-        let mut batch = Batch { messages: Vec::new(), bytes: 0, flushed: Vec::new(), is_last, usage };
+        let mut batch = Batch { messages: Vec::new(), keys: Vec::new(), bytes: 0, flushed: Vec::new(), is_last, usage };
         while let Some(item) = next {
             match item {
-                Item::Message(message) => {
+                Item::Message(key, message) => {
                     batch.bytes += message.envelope.len();
                     batch.messages.push(message);
+                    batch.keys.push(key);
                 }
                 Item::Flush(sender) => batch.flushed.push(sender),
                 // Another thread may have seen the queue open and add a broadcast only now. This refuses it, or `recv`
@@ -207,22 +233,34 @@ mod tests {
     async fn a_full_queue_is_an_error_until_a_batch_has_left() {
         let (outbox, mut receiver) = open(2, 10);
         for (bytes, taken) in [(4, true), (7, false), (6, true), (0, false)] {
-            let pushed = outbox.push(message(bytes), "test");
+            let pushed = outbox.push(None, message(bytes), "test");
             assert_eq!(pushed.is_ok(), taken, "{bytes} bytes");
             assert!(taken || matches!(pushed, Err(AdapterError::Full)));
         }
         let batch = receiver.next_batch().await;
         assert_eq!(batch.messages.iter().map(|message| message.envelope.len()).collect::<Vec<_>>(), [4, 6]);
-        assert!(outbox.push(message(1), "test").is_err(), "the engine does not have the batch yet");
+        assert!(outbox.push(None, message(1), "test").is_err(), "the engine does not have the batch yet");
         drop(batch);
-        outbox.push(message(10), "test").unwrap();
+        outbox.push(None, message(10), "test").unwrap();
+    }
+
+    #[tokio::test]
+    async fn only_neighbours_of_one_topic_share_a_packet() {
+        let (outbox, mut receiver) = open(10, 100);
+        let [one, other] = [1, 2].map(|key| Some(TopicKey(key)));
+        for key in [one, one, other, None, None, one] {
+            outbox.push(key, message(1), "test").unwrap();
+        }
+        let packets = receiver.next_batch().await.pack_by_topic(usize::MAX);
+        let counts = packets.iter().map(|(key, packet)| (*key, crate::packet::unpack(&packet.payload).count()));
+        assert_eq!(Vec::from_iter(counts), [(one, 2), (other, 1), (None, 2), (one, 1)]);
     }
 
     #[tokio::test]
     async fn a_flush_ends_with_the_batch_that_holds_what_came_before() {
         let (outbox, mut receiver) = open(10, 10 << 20);
-        outbox.push(message(BATCH_BYTES), "test").unwrap();
-        outbox.push(message(1), "test").unwrap();
+        outbox.push(None, message(BATCH_BYTES), "test").unwrap();
+        outbox.push(None, message(1), "test").unwrap();
         let mut flushed = outbox.flush().unwrap();
         let first = receiver.next_batch().await;
         assert_eq!(first.messages.len(), 1, "a batch has a limit");
@@ -235,14 +273,14 @@ mod tests {
     #[tokio::test]
     async fn what_waits_when_it_closes_is_sent_before_its_end() {
         let (outbox, mut receiver) = open(10, 100);
-        outbox.push(message(1), "test").unwrap();
+        outbox.push(None, message(1), "test").unwrap();
         outbox.set_open(false);
-        let away = outbox.push(message(1), "test").unwrap_err();
+        let away = outbox.push(None, message(1), "test").unwrap_err();
         assert_eq!(away.to_string(), "test cannot be reached");
         outbox.close();
         outbox.close();
         outbox.set_open(true);
-        assert!(matches!(outbox.push(message(1), "test"), Err(AdapterError::Closed)));
+        assert!(matches!(outbox.push(None, message(1), "test"), Err(AdapterError::Closed)));
         let batch = receiver.next_batch().await;
         assert_eq!((batch.messages.len(), batch.is_last), (1, false));
         let batch = receiver.next_batch().await;
@@ -254,7 +292,7 @@ mod tests {
         let (outbox, mut receiver) = open(10, 100);
         outbox.close();
         // The second half of a `push` that has seen the queue open.
-        let push = || outbox.queue.send(Item::Message(message(1)));
+        let push = || outbox.queue.send(Item::Message(None, message(1)));
         push().unwrap();
         assert_eq!(receiver.next_batch().await.messages.len(), 1);
         push().unwrap_err();

@@ -15,8 +15,10 @@ use wingbeat_channels::pubsub::Inbound;
 use crate::Engine;
 use crate::backoff;
 use crate::link::{LinkState, OpenConnection};
-use crate::outbox::{OutboxReceiver, State};
+use crate::outbox::{Batch, OutboxReceiver, State};
 use crate::packet::{pack, unpack};
+use crate::routing::TopicKey;
+use crate::subscriptions::Subscriptions;
 
 /// How long a closed link still sends its queue.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -43,6 +45,7 @@ pub enum ConnectError {
 pub struct Session {
     inbound: Inbound,
     is_closed: Arc<dyn Fn() -> bool + Send + Sync>,
+    subscriptions: Option<Arc<Subscriptions>>,
     end: watch::Sender<Option<String>>,
 }
 
@@ -61,6 +64,14 @@ impl Session {
         let log = |error| tracing::warn!(%error, "a message of another node was dropped");
         // `deliver_all` logs its errors.
         let _ = self.inbound.deliver_all(unpack(payload).filter_map(|envelope| envelope.map_err(log).ok()));
+    }
+
+    /// Reports that the engine has ended the subscription to a topic. If the node still needs the topic, the link
+    /// subscribes again.
+    pub fn handle_unsubscribed(&self, key: TopicKey) {
+        if let Some(subscriptions) = &self.subscriptions {
+            subscriptions.handle_unsubscribed(key);
+        }
     }
 
     /// Reports that the connection is lost or unusable. The link then reconnects. The first reason stays.
@@ -117,25 +128,30 @@ impl<E: Engine> Driver<E> {
         }
         let shared = self.shared.clone();
         let is_closed = move || shared.outbox.state() == State::Closed;
-        let session =
-            Session { inbound: self.inbound.clone(), is_closed: Arc::new(is_closed), end: watch::Sender::new(None) };
+        let session = Session {
+            inbound: self.inbound.clone(),
+            is_closed: Arc::new(is_closed),
+            subscriptions: self.shared.subscriptions.clone(),
+            end: watch::Sender::new(None),
+        };
         let connected = tokio::select! {
-            connected = self.shared.engine.connect(session.clone()) => connected,
-            _ = closed.wait_for(|is_closed| *is_closed) => return,
+            connected = self.connect(&session) => connected,
+            _ = closed.wait_for(|is_closed| *is_closed) => return self.shared.set_current(None),
         };
         match connected {
             Ok(connection) => {
                 self.outage.end::<E>();
                 self.shared.set_current(Some(OpenConnection::new(connection.clone())));
                 attempted();
-                let reason = self.serve(&session, &connection).await;
+                let error = self.serve(&session, &connection).await;
                 self.shared.set_current(None);
-                if let Some(reason) = reason {
-                    self.outage.begin::<E>(&ConnectError::Unreachable(reason.into()));
+                if let Some(error) = error {
+                    self.outage.begin::<E>(&error);
                     self.outage.count_lost_connection();
                 }
             }
             Err(error) => {
+                self.shared.set_current(None);
                 self.outage.begin::<E>(&error);
                 self.outage.count_failure();
                 attempted();
@@ -144,36 +160,59 @@ impl<E: Engine> Driver<E> {
         session.end("the link has left the connection");
     }
 
-    /// Sends the queue. Returns the reason if the connection is lost. Returns `None` if the link was closed, and the
-    /// queue is empty or [`CLOSE_TIMEOUT`] is over.
-    async fn serve(&mut self, session: &Session, connection: &E::Connection) -> Option<String> {
+    /// Connects, and subscribes to the topics of this node.
+    async fn connect(&self, session: &Session) -> Result<E::Connection, ConnectError> {
+        let connection = self.shared.engine.connect(session.clone()).await?;
+        if let Some(subscriptions) = &self.shared.subscriptions {
+            subscriptions.restore(&self.shared.engine, &connection).await?;
+        }
+        Ok(connection)
+    }
+
+    /// Sends the queue and the changes of subscriptions. Returns the reason if the connection is lost. Returns `None` if
+    /// the link was closed, and the queue is empty or [`CLOSE_TIMEOUT`] is over.
+    async fn serve(&mut self, session: &Session, connection: &E::Connection) -> Option<ConnectError> {
         let mut closed = self.shared.closed.subscribe();
         let shared = self.shared.clone();
         let send = async {
             loop {
                 let batch = self.receiver.next_batch().await;
-                let packets = pack(&batch.messages, shared.engine.max_packet_bytes(connection));
-                // A flush can be all that a batch has.
-                let mut sent = if packets.is_empty() { Ok(()) } else { shared.engine.send(connection, &packets).await };
-                if sent.is_ok() && batch.is_awaited() {
-                    sent = shared.engine.confirm(connection).await;
-                }
-                match sent {
+                match send_batch(&shared.engine, connection, &batch).await {
                     Ok(()) if batch.is_last => return None,
                     Ok(()) => {}
-                    Err(error) => return Some(error.to_string()),
+                    Err(error) => return Some(ConnectError::Unreachable(error)),
                 }
             }
         };
+        let subscribe = async {
+            match &shared.subscriptions {
+                Some(subscriptions) => subscriptions.follow(&shared.engine, connection).await,
+                None => std::future::pending().await,
+            }
+        };
         tokio::select! {
-            end = send => end,
-            reason = session.ended() => Some(reason),
+            // A refused subscription also ends the session, but only its own error says that it was refused. The queue is
+            // last, because it can be busy all the time.
+            biased;
+            error = subscribe => Some(error),
+            reason = session.ended() => Some(ConnectError::Unreachable(reason.into())),
             () = async {
                 let _ = closed.wait_for(|is_closed| *is_closed).await;
                 sleep(CLOSE_TIMEOUT).await;
             } => None,
+            end = send => end,
         }
     }
+}
+
+async fn send_batch<E: Engine>(engine: &E, connection: &E::Connection, batch: &Batch) -> Result<(), Fault> {
+    let max_bytes = engine.max_packet_bytes(connection);
+    if batch.has_keys() {
+        engine.send_by_topic(connection, &batch.pack_by_topic(max_bytes)).await?;
+    } else if !batch.messages.is_empty() {
+        engine.send(connection, &pack(&batch.messages, max_bytes)).await?;
+    }
+    if batch.is_awaited() { engine.confirm(connection).await } else { Ok(()) }
 }
 
 /// After a panic, nothing sends the queue any more. So it must refuse broadcasts.

@@ -98,10 +98,10 @@ impl Client {
     }
 
     /// Waits until the connection that the link has taken is lost or unusable, and returns the reason.
-    pub(crate) async fn lost(&self) -> String {
+    pub(crate) async fn lost(&self) -> ConnectError {
         match self.state.subscribe().wait_for(|state| *state != State::Taken).await.as_deref() {
-            Ok(State::Refused(reason) | State::Unusable(reason)) => reason.clone(),
-            _ => "the connection was lost".to_owned(),
+            Ok(State::Refused(reason) | State::Unusable(reason)) => ConnectError::Refused(reason.as_str().into()),
+            _ => ConnectError::Unreachable("the connection was lost".into()),
         }
     }
 }
@@ -133,6 +133,9 @@ impl Events {
             // still can.
             Event::ServerError(error) if error.to_string().contains(&self.own_subject) => {
                 State::Unusable(error.to_string())
+            }
+            Event::ServerError(error) if error.to_string().to_lowercase().contains("maximum subscriptions") => {
+                State::Unusable(format!("{error}; raise max_subscriptions"))
             }
             Event::ServerError(error) if error.to_string().contains("Permissions Violation") => {
                 return tracing::warn!(%error, "NATS does not allow all that histories or rooms need");

@@ -10,6 +10,7 @@
 //! Errors, log lines and `Debug` output contain no credentials, so they never show a URL as it was given.
 
 mod client;
+mod feed;
 mod leases;
 mod ledger;
 mod log;
@@ -19,6 +20,7 @@ mod records;
 mod server;
 mod stream;
 mod subjects;
+mod topics;
 mod urls;
 
 use std::fmt;
@@ -31,6 +33,7 @@ use bytes::Bytes;
 use wingbeat_channels::pubsub::{
     Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, Leases, LogLimits, SharedLog,
 };
+pub use wingbeat_engine::Routing;
 use wingbeat_engine::{Cluster, Fault, Link, Outgoing, QueueLimits, UnusableLog, random_node_name};
 
 use crate::leases::JetStreamLeases;
@@ -63,6 +66,7 @@ struct Options {
     files: LoginFiles,
     cluster: String,
     node: String,
+    routing: Routing,
     queue: QueueLimits,
     max_envelope_bytes: usize,
     connect_timeout: Duration,
@@ -92,6 +96,7 @@ impl Nats {
             files: LoginFiles::default(),
             cluster: "default".into(),
             node: random_node_name(),
+            routing: Routing::default(),
             queue: QueueLimits::default(),
             max_envelope_bytes: MAX_ENVELOPE_BYTES,
             connect_timeout: Duration::from_secs(5),
@@ -146,6 +151,15 @@ impl Nats {
     #[must_use]
     pub fn with_client_certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         self.options.files.client_certificate = Some((certificate.into(), key.into()));
+        self
+    }
+
+    /// Sets which nodes receive the broadcasts of a topic. Default: all nodes. With [`Routing::ByTopic`], a node
+    /// receives only the topics that it has members or subscribers for, and the first join of a topic waits for
+    /// NATS.
+    #[must_use]
+    pub fn with_routing(mut self, routing: Routing) -> Self {
+        self.options.routing = routing;
         self
     }
 
@@ -213,6 +227,7 @@ impl Options {
             subjects: Subjects::new(&cluster),
             node: self.node.clone(),
             max_envelope_bytes: self.max_envelope_bytes,
+            routing: self.routing,
             client: Mutex::default(),
         })
     }
@@ -233,6 +248,21 @@ impl Adapter for Nats {
 
     fn direct_broadcast(&self, node: &str, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
         self.send(Some(node), envelope)
+    }
+
+    fn topic_broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        self.link.get().ok_or(AdapterError::Closed)?.send_to_topic(topic, envelope)
+    }
+
+    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, ()>> {
+        // If the link cannot be created, `start` reports the error.
+        self.link().ok()?.subscribe(topic)
+    }
+
+    fn unsubscribe(&self, topic: &str) {
+        if let Some(link) = self.link.get() {
+            link.unsubscribe(topic);
+        }
     }
 
     fn shutdown(&self) {

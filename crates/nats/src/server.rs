@@ -1,20 +1,23 @@
 //! The connection to NATS: it sends the broadcasts of this node, and delivers those of other nodes in order, through
-//! one subscription. Whenever the client has connected, `connect` checks the limits and permissions of its server.
+//! one subscription and those of its topics. Whenever the client has connected, `connect` checks the limits and
+//! permissions of its server.
 
 use std::fmt;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use async_nats::{RequestErrorKind, Subject, Subscriber, jetstream};
+use async_nats::{Message, RequestErrorKind, Subject, Subscriber, jetstream};
 use futures_util::StreamExt as _;
-use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Session};
+use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
 use crate::OVERHEAD_BYTES;
 use crate::client::Client;
+use crate::feed::Feed;
 use crate::login::{Login, LoginFiles};
 use crate::reader::Reader;
 use crate::subjects::Subjects;
+use crate::topics::Topics;
 use crate::urls::Urls;
 
 /// How often a node without a connection looks for new credentials and certificates.
@@ -30,6 +33,7 @@ pub(crate) struct Servers {
     pub(crate) subjects: Subjects,
     pub(crate) node: String,
     pub(crate) max_envelope_bytes: usize,
+    pub(crate) routing: Routing,
     /// The client, once it has been connected, and what it logs in with.
     pub(crate) client: Mutex<Option<(Client, Login)>>,
 }
@@ -44,7 +48,8 @@ impl fmt::Debug for Servers {
 /// The connection to one of the servers.
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
-    client: async_nats::Client,
+    client: Client,
+    topics: Topics,
     pub(crate) jetstream: jetstream::Context,
     /// The reader of the log, while no read is running.
     reader: Arc<Mutex<Option<Reader>>>,
@@ -72,20 +77,15 @@ impl Engine for Servers {
             taken = shared.take_connection() => taken?,
             () = self.files_changed(&login) => return Err(ConnectError::Unreachable(FILES_CHANGED.into())),
         }
-        let (client, jetstream, lost) = (shared.nats.clone(), shared.jetstream.clone(), session.clone());
+        let (client, jetstream, lost) = (shared.clone(), shared.jetstream.clone(), session.clone());
         tokio::spawn(async move { lost.end(shared.lost().await) });
-        let (max, expected) = (client.max_payload(), self.max_envelope_bytes.saturating_add(OVERHEAD_BYTES));
+        let (max, expected) = (client.nats.max_payload(), self.max_envelope_bytes.saturating_add(OVERHEAD_BYTES));
         if max < expected {
             let error = format!("expected a max_payload of {expected} bytes or more, the server has {max}");
             return Err(ConnectError::Refused(error.into()));
         }
-        let subscriber = client.subscribe(self.subjects.wildcard()).await;
-        let subscriber = subscriber.map_err(|error| ConnectError::Unreachable(error.into()))?;
-        let deliver = deliver(subscriber, self.subjects.all_nodes(), self.subjects.node(&self.node), session.clone());
-        // Without `unconstrained`, tokio interrupts this task during a burst, and the buffer of the subscription
-        // overflows.
-        tokio::spawn(tokio::task::unconstrained(deliver));
-        let connection = Connection { client, jetstream, reader: Arc::default() };
+        self.listen(&client.nats, session.clone()).await.map_err(ConnectError::Unreachable)?;
+        let connection = Connection { client, topics: Topics::new(&session), jetstream, reader: Arc::default() };
         tokio::select! {
             biased;
             // If NATS refuses the subscription, it reports that before it answers the later requests.
@@ -104,31 +104,90 @@ impl Engine for Servers {
     }
 
     fn max_packet_bytes(&self, Connection { client, .. }: &Connection) -> usize {
-        client.max_payload()
+        client.nats.max_payload()
     }
 
     async fn send(&self, Connection { client, .. }: &Connection, packets: &[Packet]) -> Result<(), Fault> {
+        self.publish(&client.nats, packets.iter().map(|packet| (None, packet))).await
+    }
+
+    async fn confirm(&self, Connection { client, .. }: &Connection) -> Result<(), Fault> {
+        let answer = client.nats.request(self.subjects.flush_probe(), Default::default()).await;
+        match answer.map_err(|error| (error.kind(), error)) {
+            Ok(_) | Err((RequestErrorKind::NoResponders, _)) => Ok(()),
+            Err((_, error)) => Err(error.into()),
+        }
+    }
+
+    fn routing(&self) -> Routing {
+        self.routing
+    }
+
+    async fn send_by_topic(
+        &self,
+        connection: &Connection,
+        packets: &[(Option<TopicKey>, Packet)],
+    ) -> Result<(), Fault> {
+        self.publish(&connection.client.nats, packets.iter().map(|(key, packet)| (*key, packet))).await
+    }
+
+    async fn subscribe(&self, connection: &Connection, changes: &TopicChanges) -> Result<(), ConnectError> {
+        let confirmed = async {
+            connection.topics.change(&connection.client.nats, &self.subjects, changes).await?;
+            self.confirm(connection).await
+        };
+        tokio::select! {
+            biased;
+            error = connection.client.lost() => Err(error),
+            confirmed = confirmed => confirmed.map_err(ConnectError::Unreachable),
+        }
+    }
+}
+
+impl Servers {
+    /// Subscribes to the messages for this node and for all nodes, until the session ends.
+    async fn listen(&self, client: &async_nats::Client, session: Session) -> Result<(), Fault> {
+        let subscriber = client.subscribe(self.subjects.wildcard()).await?;
+        let (all_nodes, this_node, receiver) =
+            (self.subjects.all_nodes(), self.subjects.node(&self.node), session.clone());
+        let handle = move |message: Message| {
+            if *message.subject == *all_nodes || *message.subject == *this_node {
+                receiver.deliver(&message.payload);
+            }
+        };
+        if self.routing == Routing::AllNodes {
+            // Without `unconstrained`, tokio interrupts this task during a burst, and the buffer of the subscription
+            // overflows.
+            tokio::spawn(tokio::task::unconstrained(deliver(subscriber, handle, session)));
+            return Ok(());
+        }
+        // As a feed, the subscription keeps its order with those of the topics.
+        let feed = Feed::new(subscriber, Arc::new(handle));
+        tokio::spawn(async move {
+            session.ended().await;
+            drop(feed);
+        });
+        // A missing permission shows here, not at the first broadcast.
+        Ok(client.publish(self.subjects.members_probe(), Default::default()).await?)
+    }
+
+    async fn publish(
+        &self,
+        client: &async_nats::Client,
+        packets: impl Iterator<Item = (Option<TopicKey>, &Packet)>,
+    ) -> Result<(), Fault> {
         let all_nodes = Subject::from(self.subjects.all_nodes());
-        for Packet { node, payload } in packets {
-            let subject = match node {
-                Some(node) => self.subjects.node(node).into(),
-                None => all_nodes.clone(),
+        for (key, Packet { node, payload }) in packets {
+            let subject = match (key, node) {
+                (Some(key), _) => self.subjects.members(key).into(),
+                (None, Some(node)) => self.subjects.node(node).into(),
+                (None, None) => all_nodes.clone(),
             };
             client.publish(subject, payload.clone()).await?;
         }
         Ok(client.flush().await?)
     }
 
-    async fn confirm(&self, Connection { client, .. }: &Connection) -> Result<(), Fault> {
-        let answer = client.request(self.subjects.flush_probe(), Default::default()).await;
-        match answer.map_err(|error| (error.kind(), error)) {
-            Ok(_) | Err((RequestErrorKind::NoResponders, _)) => Ok(()),
-            Err((_, error)) => Err(error.into()),
-        }
-    }
-}
-
-impl Servers {
     /// Returns the client and what it logs in with. The first call that reaches a server creates it.
     async fn client(&self) -> Result<(Client, Login), ConnectError> {
         let login = self.files.read().map_err(ConnectError::Refused)?;
@@ -160,15 +219,13 @@ impl Servers {
     }
 }
 
-/// Delivers the messages for this node, and for all nodes, to the endpoint, until the session ends.
-async fn deliver(mut subscriber: Subscriber, all_nodes: String, this_node: String, session: Session) {
+/// Handles the messages of a subscription until the session ends.
+async fn deliver(mut subscriber: Subscriber, handle: impl Fn(Message), session: Session) {
     let mut ended = pin!(session.ended());
     // The messages that have arrived come first, so that a lost connection loses none of them.
     while let Some(message) = tokio::select! { biased; message = subscriber.next() => message, _ = &mut ended => None }
     {
-        if *message.subject == *all_nodes || *message.subject == *this_node {
-            session.deliver(&message.payload);
-        }
+        handle(message);
     }
     session.end("the subscription ended");
 }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest as _, Sha256};
-use wingbeat_engine::Cluster;
+use wingbeat_engine::{Cluster, TopicKey};
 
 /// The characters of a node's name that are escaped in a subject, where `.`, `*`, `>` and spaces have a special
 /// meaning.
@@ -30,6 +30,16 @@ impl Subjects {
     /// The subject of broadcasts to one node.
     pub(crate) fn node(&self, name: &str) -> String {
         format!("{}.to.node-{}", self.prefix, utf8_percent_encode(name, RESERVED))
+    }
+
+    /// The subject of broadcasts to the nodes that have members of a topic.
+    pub(crate) fn members(&self, key: TopicKey) -> String {
+        format!("{}.topic.{key}", self.prefix)
+    }
+
+    /// A subject like those of `members`, without subscribers.
+    pub(crate) fn members_probe(&self) -> String {
+        format!("{}.topic.nobody", self.prefix)
     }
 
     /// A wildcard for the subjects of `all_nodes` and `node`. Two subscriptions would not keep the order between them.

@@ -5,13 +5,35 @@ use std::time::Duration;
 
 use redis::aio::MultiplexedConnection;
 use redis::{
-    AsyncConnectionConfig, Client, ConnectionAddr, ConnectionInfo, ErrorKind, FromRedisValue as _, PushInfo,
+    AsyncConnectionConfig, Client, ConnectionAddr, ConnectionInfo, ErrorKind, FromRedisValue as _, PushInfo, PushKind,
     RedisError, RedisResult, Value,
 };
-use wingbeat_engine::ConnectError;
+use wingbeat_engine::{ConnectError, Session};
+
+use crate::names::key_of;
 
 /// The timeout for connecting to each server, and for each response.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time between two checks that a server still answers, and is still the right one.
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Connects to one server. `session` gets its published messages, and ends with the connection.
+pub(crate) async fn listen(address: &ConnectionInfo, session: &Session) -> RedisResult<MultiplexedConnection> {
+    let session = session.clone();
+    let handle_push = move |push: PushInfo| match (push.kind, &push.data[..]) {
+        (PushKind::Message | PushKind::SMessage, [_, Value::BulkString(payload)]) => session.deliver(payload),
+        // A shard also sends this by itself, when the slot of the channel moves to another one.
+        (PushKind::SUnsubscribe, [Value::BulkString(channel), ..]) => {
+            if let Some(key) = key_of(channel) {
+                session.handle_unsubscribed(key);
+            }
+        }
+        (PushKind::Disconnection, _) => session.end("the connection was lost"),
+        _ => {}
+    };
+    dial(address, handle_push).await
+}
 
 /// Connects to one server. `handle_push` gets its published messages, and the end of the connection.
 pub(crate) async fn dial(

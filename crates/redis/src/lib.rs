@@ -17,6 +17,7 @@ mod primary;
 mod sentinel;
 mod server;
 mod settings;
+mod shards;
 mod slots;
 
 use std::fmt;
@@ -29,6 +30,7 @@ use redis::{ClientTlsConfig, ConnectionInfo, IntoConnectionInfo as _, ProtocolVe
 use wingbeat_channels::pubsub::{
     Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, Leases, LogLimits, SharedLog,
 };
+pub use wingbeat_engine::Routing;
 use wingbeat_engine::{
     Cluster, Fault, Link, Outgoing, PemFile, QueueLimits, UnusableLog, parse_urls, random_node_name,
 };
@@ -57,6 +59,7 @@ struct Options {
     client_certificate: Option<(PathBuf, PathBuf)>,
     cluster: String,
     node: String,
+    routing: Routing,
     queue: QueueLimits,
     max_envelope_bytes: usize,
     connect_timeout: Duration,
@@ -87,6 +90,7 @@ impl Redis {
             client_certificate: None,
             cluster: "default".into(),
             node: random_node_name(),
+            routing: Routing::default(),
             queue: QueueLimits::default(),
             max_envelope_bytes: DEFAULT_MAX_ENVELOPE_BYTES,
             connect_timeout: Duration::from_secs(5),
@@ -128,6 +132,15 @@ impl Redis {
     #[must_use]
     pub fn with_client_certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         self.options.client_certificate = Some((certificate.into(), key.into()));
+        self
+    }
+
+    /// Sets which nodes receive the broadcasts of a topic. Default: all nodes. With [`Routing::ByTopic`], a node
+    /// receives only the topics that it has members or subscribers for, and the first join of a topic waits for
+    /// Redis. A Redis Cluster then needs version 7.0, and keeps the order of broadcasts only within each topic.
+    #[must_use]
+    pub fn with_routing(mut self, routing: Routing) -> Self {
+        self.options.routing = routing;
         self
     }
 
@@ -179,7 +192,13 @@ impl Options {
             url.query_pairs().find(|(key, _)| key == "sentinel").map(|(_, name)| name.into_owned())
         });
         let directory = Directory { addresses, sentinel, certificates: tls, learnt: Mutex::default() };
-        Ok(Servers { directory, names: Names::new(&cluster), node: self.node.clone(), warnings: Warnings::default() })
+        Ok(Servers {
+            directory,
+            names: Names::new(&cluster),
+            node: self.node.clone(),
+            routing: self.routing,
+            warnings: Warnings::default(),
+        })
     }
 
     fn address(&self, url: &str, tls: Option<TlsCertificates>) -> Result<ConnectionInfo, redis::RedisError> {
@@ -226,6 +245,21 @@ impl Adapter for Redis {
 
     fn direct_broadcast(&self, node: &str, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
         self.send(Some(node), envelope)
+    }
+
+    fn topic_broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        self.link.get().ok_or(AdapterError::Closed)?.send_to_topic(topic, envelope)
+    }
+
+    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, ()>> {
+        // If the link cannot be created, `start` reports the error.
+        self.link().ok()?.subscribe(topic)
+    }
+
+    fn unsubscribe(&self, topic: &str) {
+        if let Some(link) = self.link.get() {
+            link.unsubscribe(topic);
+        }
     }
 
     fn shutdown(&self) {

@@ -1,37 +1,79 @@
 //! The names of a cluster's keys and channels. Nodes of different releases meet on them, and users have allowed exactly
 //! their prefix in Redis (docs/guide/nodes.md), so they must stay the same. The braces put all keys into one hash slot.
 
-use wingbeat_engine::Cluster;
+use wingbeat_engine::{Cluster, TopicKey};
+
+/// The number of hash slots that the channels of topics use in a Redis Cluster. With few slots, few moves of a
+/// resharding interrupt a topic.
+pub(crate) const GROUPS: usize = 256;
 
 /// Builds the names of one cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct Names(String);
+pub(crate) struct Names {
+    prefix: String,
+    cluster: Cluster,
+}
 
 impl Names {
     pub(crate) fn new(cluster: &Cluster) -> Self {
-        Self(format!("wingbeat:{{{cluster}}}"))
+        Self { prefix: format!("wingbeat:{{{cluster}}}"), cluster: cluster.clone() }
     }
 
     pub(crate) fn all_nodes(&self) -> String {
-        format!("{}:all", self.0)
+        format!("{}:all", self.prefix)
     }
 
     pub(crate) fn node(&self, name: &str) -> String {
-        format!("{}:node:{name}", self.0)
+        format!("{}:node:{name}", self.prefix)
+    }
+
+    /// The channel of a topic.
+    pub(crate) fn topic(&self, key: TopicKey) -> String {
+        format!("{}:topic:{key}", self.prefix)
+    }
+
+    /// The channel of a topic in a Redis Cluster. Its group is in braces, so that the topics spread over the shards.
+    pub(crate) fn sharded_topic(&self, key: TopicKey) -> String {
+        format!("wingbeat:{}:{{{:02x}}}:{key}", self.cluster, group(key))
     }
 
     /// A key of the log.
     pub(crate) fn log(&self, part: &str) -> String {
-        format!("{}:log:{part}", self.0)
+        format!("{}:log:{part}", self.prefix)
     }
 
     /// The key of the leases.
     pub(crate) fn leases(&self) -> String {
-        format!("{}:leases", self.0)
+        format!("{}:leases", self.prefix)
     }
 
     /// A channel without subscribers.
     pub(crate) fn probe_channel(&self) -> String {
-        format!("{}:nobody", self.0)
+        format!("{}:nobody", self.prefix)
+    }
+}
+
+/// The group of a topic: the first byte of its key.
+pub(crate) fn group(key: TopicKey) -> usize {
+    key.0.to_be_bytes()[0].into()
+}
+
+/// The key in the name of a topic's channel.
+pub(crate) fn key_of(channel: &[u8]) -> Option<TopicKey> {
+    let (_, digits) = str::from_utf8(channel).ok()?.rsplit_once(':')?;
+    u64::from_str_radix(digits, 16).ok().map(TopicKey)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_channels_of_a_topic_have_its_key() {
+        let (names, key) = (Names::new(&Cluster::parse("shop").unwrap()), TopicKey::of("abc"));
+        assert_eq!(names.topic(key), "wingbeat:{shop}:topic:ba7816bf8f01cfea");
+        assert_eq!(names.sharded_topic(key), "wingbeat:shop:{ba}:ba7816bf8f01cfea");
+        assert_eq!(key_of(names.sharded_topic(key).as_bytes()), Some(key));
+        assert_eq!(key_of(names.all_nodes().as_bytes()), None);
     }
 }

@@ -1,29 +1,34 @@
 //! The connection to Redis: it sends the broadcasts of this node through one connection to the primary, and delivers
-//! those of other nodes through another. So both keep their order.
+//! those of other nodes through another. So both keep their order. Only in a Redis Cluster, broadcasts that are routed
+//! by topic take the way of `shards`.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use redis::aio::MultiplexedConnection;
-use redis::{ConnectionInfo, PushInfo, PushKind, RedisError, Value};
+use redis::{ConnectionInfo, RedisError, RedisResult};
 use tokio::time::sleep;
-use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Session};
+use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
-use crate::dial::{connect_error, dial};
+use crate::dial::{CHECK_INTERVAL, Mode, connect_error, dial, listen};
 use crate::names::Names;
 use crate::primary::{self, Directory};
 use crate::sentinel;
-use crate::settings::Warnings;
+use crate::settings::{Warnings, is_before};
+use crate::shards::Shards;
 
-/// The time between two checks that the server still answers, and is still the primary.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of topics in one request that subscribes or unsubscribes. Redis serves nobody else during a command.
+const BATCH_TOPICS: usize = 2_000;
+
+/// The first version with `SSUBSCRIBE`.
+const SHARDED_VERSION: [u32; 2] = [7, 0];
 
 /// The servers of one cluster. At any time one of them is the primary.
 pub(crate) struct Servers {
     pub(crate) directory: Directory,
     pub(crate) names: Names,
     pub(crate) node: String,
+    pub(crate) routing: Routing,
     pub(crate) warnings: Warnings,
 }
 
@@ -42,41 +47,34 @@ impl Engine for Servers {
     async fn connect(&self, session: Session) -> Result<Connection, ConnectError> {
         let key = self.names.log("state");
         let address = self.directory.primary(&key).await?;
-        let open = async || {
-            let session = session.clone();
-            dial(&address, move |push| handle_push(&session, push)).await.map_err(connect_error)
-        };
+        let open = async || listen(&address, &session).await.map_err(connect_error);
         let mut commands = open().await?;
         let hello = primary::check(&mut commands, &key).await.map_err(ConnectError::Unreachable)?;
         self.warnings.check(&mut commands, &hello.version).await;
+        let is_sharded = hello.mode == Mode::Cluster && self.routing != Routing::AllNodes;
+        if is_sharded && is_before(&hello.version, SHARDED_VERSION) {
+            let error = format!("expected Redis 7.0 or later to route by topic in a Cluster, got {}", hello.version);
+            return Err(ConnectError::Refused(error.into()));
+        }
         // Not the connection that publishes: Valkey 9.1 garbles its answers when it gets a large message of its own.
         let mut subscriber = open().await?;
         // One connection for both channels keeps the order in which their messages were sent.
         let channels = [self.names.all_nodes(), self.names.node(&self.node)];
         subscriber.subscribe(&channels[..]).await.map_err(connect_error)?;
-        tokio::spawn(watch(commands.clone(), subscriber, key, session.clone()));
+        tokio::spawn(watch(commands.clone(), subscriber.clone(), key, session.clone()));
         if let Some(name) = &self.directory.sentinel {
             for sentinel in &self.directory.addresses {
                 tokio::spawn(sentinel::watch(sentinel.clone(), name.clone(), address.addr().clone(), session.clone()));
             }
         }
-        let connection = Connection { commands, address, session, reader: Arc::default() };
+        let shards = is_sharded.then(|| Arc::new(Shards::new(address.clone(), self.names.clone(), session.clone())));
+        let connection = Connection { commands, subscriber, shards, address, session, reader: Arc::default() };
         self.confirm(&connection).await.map_err(ConnectError::Refused)?;
         Ok(connection)
     }
 
     async fn send(&self, connection: &Connection, packets: &[Packet]) -> Result<(), Fault> {
-        let all_nodes = self.names.all_nodes();
-        let mut commands = redis::Pipeline::with_capacity(packets.len());
-        for Packet { node, payload } in packets {
-            let command = commands.cmd("PUBLISH");
-            match node {
-                Some(node) => command.arg(self.names.node(node)),
-                None => command.arg(&all_nodes),
-            };
-            command.arg(&payload[..]).ignore();
-        }
-        Ok(commands.exec_async(&mut connection.commands.clone()).await?)
+        Ok(self.publish(connection, packets.iter().map(|packet| (None, packet))).await?)
     }
 
     async fn confirm(&self, connection: &Connection) -> Result<(), Fault> {
@@ -84,12 +82,74 @@ impl Engine for Servers {
         command.arg(self.names.probe_channel()).arg("");
         Ok(command.exec_async(&mut connection.commands.clone()).await?)
     }
+
+    fn routing(&self) -> Routing {
+        self.routing
+    }
+
+    async fn send_by_topic(
+        &self,
+        connection: &Connection,
+        packets: &[(Option<TopicKey>, Packet)],
+    ) -> Result<(), Fault> {
+        let packets = packets.iter().map(|(key, packet)| (*key, packet));
+        let Some(shards) = &connection.shards else { return Ok(self.publish(connection, packets).await?) };
+        let of_topics = packets.clone().filter_map(|(key, packet)| Some((key?, &packet.payload[..])));
+        let others = packets.filter(|(key, _)| key.is_none());
+        tokio::try_join!(shards.publish(of_topics), self.publish(connection, others))?;
+        Ok(())
+    }
+
+    async fn subscribe(&self, connection: &Connection, changes: &TopicChanges) -> Result<(), ConnectError> {
+        let mut subscriber = connection.subscriber.clone();
+        let channels = |keys: &[TopicKey]| Vec::from_iter(keys.iter().map(|key| self.names.topic(*key)));
+        for keys in changes.removed.chunks(BATCH_TOPICS) {
+            let removed = match &connection.shards {
+                Some(shards) => shards.unsubscribe(keys).await,
+                None => subscriber.unsubscribe(channels(keys)).await,
+            };
+            removed.map_err(connect_error)?;
+        }
+        for keys in changes.added.chunks(BATCH_TOPICS) {
+            let added = match &connection.shards {
+                Some(shards) => shards.subscribe(keys).await,
+                None => subscriber.subscribe(channels(keys)).await,
+            };
+            added.map_err(connect_error)?;
+        }
+        Ok(())
+    }
+}
+
+impl Servers {
+    /// Publishes packets on the primary.
+    async fn publish(
+        &self,
+        connection: &Connection,
+        packets: impl Iterator<Item = (Option<TopicKey>, &Packet)>,
+    ) -> RedisResult<()> {
+        let all_nodes = self.names.all_nodes();
+        let mut commands = redis::Pipeline::with_capacity(packets.size_hint().0);
+        for (key, Packet { node, payload }) in packets {
+            let command = commands.cmd("PUBLISH");
+            match (key, node) {
+                (Some(key), _) => command.arg(self.names.topic(key)),
+                (None, Some(node)) => command.arg(self.names.node(node)),
+                (None, None) => command.arg(&all_nodes),
+            };
+            command.arg(&payload[..]).ignore();
+        }
+        if commands.is_empty() { Ok(()) } else { commands.exec_async(&mut connection.commands.clone()).await }
+    }
 }
 
 /// The connection to the primary.
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
     pub(crate) commands: MultiplexedConnection,
+    subscriber: MultiplexedConnection,
+    /// The way of topics, if they are routed in a Redis Cluster.
+    shards: Option<Arc<Shards>>,
     address: ConnectionInfo,
     session: Session,
     /// A further connection, for commands that block. It is `None` while such a command runs.
@@ -117,14 +177,6 @@ impl Connection {
     /// Stores the connection for the next command that blocks.
     pub(crate) fn keep_reader(&self, reader: MultiplexedConnection) {
         *self.reader.lock().unwrap_or_else(PoisonError::into_inner) = Some(reader);
-    }
-}
-
-fn handle_push(session: &Session, push: PushInfo) {
-    match (push.kind, &push.data[..]) {
-        (PushKind::Message, [_, Value::BulkString(payload)]) => session.deliver(payload),
-        (PushKind::Disconnection, _) => session.end("the connection was lost"),
-        _ => {}
     }
 }
 

@@ -26,9 +26,14 @@ impl Warnings {
     }
 }
 
+/// Whether `version` is older than `least`. A version that cannot be read is not.
+pub(crate) fn is_before(version: &str, least: [u32; 2]) -> bool {
+    let mut numbers = version.split('.').map_while(|number| number.parse::<u32>().ok());
+    numbers.next().zip(numbers.next()).is_some_and(|(major, minor)| [major, minor] < least)
+}
+
 fn too_old(version: &str) -> Option<String> {
-    let mut numbers = version.split('.').map(str::parse::<u32>);
-    ([numbers.next()?.ok()?, numbers.next()?.ok()?] < MIN_VERSION).then(|| {
+    is_before(version, MIN_VERSION).then(|| {
         format!("expected Redis 6.2 or later, the server has {version}: it cannot trim the log of histories; update it")
     })
 }

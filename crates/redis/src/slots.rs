@@ -41,7 +41,7 @@ pub(crate) async fn owner(
 }
 
 /// Returns `address` with the host and port of `server`.
-fn moved(address: &ConnectionInfo, server: &NodeAddress) -> ConnectionInfo {
+pub(crate) fn moved(address: &ConnectionInfo, server: &NodeAddress) -> ConnectionInfo {
     let mut moved = address.addr().clone();
     if let ConnectionAddr::Tcp(host, port) | ConnectionAddr::TcpTls { host, port, .. } = &mut moved {
         (*host, *port) = (server.host().to_owned(), server.port());

@@ -147,10 +147,11 @@ const NAMES: [&str; 11] = [
 ];
 
 /// The settings of `wingbeat serve` for its broker. The program reads them itself.
-const BROKER_NAMES: [&str; 6] = [
+const BROKER_NAMES: [&str; 7] = [
     "WINGBEAT_NATS",
     "WINGBEAT_REDIS",
     "WINGBEAT_CLUSTER",
+    "WINGBEAT_ROUTING",
     "WINGBEAT_BROKER_CA",
     "WINGBEAT_NATS_CREDENTIALS",
     "WINGBEAT_NATS_REPLICAS",

@@ -96,8 +96,8 @@ impl<A: Adapter> Cluster<A> {
         [&self.a, &self.b, &self.c]
     }
 
-    fn subscribe(&self, topic: &str) -> [Subscription; 3] {
-        self.nodes().map(|node| node.handle.subscribe(topic))
+    async fn subscribe(&self, topic: &str) -> [Subscription; 3] {
+        [self.a.subscribe(topic).await, self.b.subscribe(topic).await, self.c.subscribe(topic).await]
     }
 }
 
@@ -137,6 +137,13 @@ impl<A: Adapter> Node<A> {
         let handle = endpoint.handle();
         let running = endpoint.start(not_found()).unwrap_or_else(|error| panic!("node {name} does not start: {error}"));
         Self { name: name.into(), adapter, handle, running: Some(running) }
+    }
+
+    /// Subscribes, and waits until the engine has the subscription.
+    async fn subscribe(&self, topic: &str) -> Subscription {
+        let subscription = self.handle.subscribe(topic);
+        timeout(TIMEOUT, self.adapter.flush()).await.expect("a subscription in time");
+        subscription
     }
 
     fn say(&self, n: usize) {
@@ -195,7 +202,7 @@ fn names<A: Adapter>(cluster: &Cluster<A>) {
 
 /// Rows P7, P14: every node gets each broadcast once, the sender included.
 async fn every_node_receives_once<A: Adapter>(cluster: &Cluster<A>) {
-    let mut heard = cluster.subscribe(TOPIC);
+    let mut heard = cluster.subscribe(TOPIC).await;
     for (n, sender) in cluster.nodes().into_iter().enumerate() {
         sender.say(n);
         for (subscription, node) in heard.iter_mut().zip(cluster.nodes()) {
@@ -208,7 +215,7 @@ async fn every_node_receives_once<A: Adapter>(cluster: &Cluster<A>) {
         expect(subscription, &node.name, &[3]).await;
     }
     // Subscribers of other topics get nothing.
-    let mut other = cluster.b.handle.subscribe("suite:2");
+    let mut other = cluster.b.subscribe("suite:2").await;
     cluster.a.say(4);
     expect(&mut heard[1], "b", &[4]).await;
     assert!(other.try_recv().expect("no lag").is_none());
@@ -216,7 +223,7 @@ async fn every_node_receives_once<A: Adapter>(cluster: &Cluster<A>) {
 
 /// Row A31.
 async fn local_broadcasts_stay<A: Adapter>(cluster: &Cluster<A>) {
-    let mut heard = cluster.subscribe(TOPIC);
+    let mut heard = cluster.subscribe(TOPIC).await;
     cluster.a.handle.local_broadcast(TOPIC, "said", json!({ "n": 1 })).expect("a broadcast");
     cluster.a.handle.local_broadcast_from(&heard[0], TOPIC, "said", json!({ "n": 2 })).expect("a broadcast");
     cluster.a.handle.broadcast_from(&heard[0], TOPIC, "said", json!({ "n": 3 })).expect("a broadcast");
@@ -228,7 +235,7 @@ async fn local_broadcasts_stay<A: Adapter>(cluster: &Cluster<A>) {
 
 /// Row P8.
 async fn direct_broadcasts_reach_one<A: Adapter>(cluster: &Cluster<A>) {
-    let mut heard = cluster.subscribe(TOPIC);
+    let mut heard = cluster.subscribe(TOPIC).await;
     let direct = |to: &str, n: usize| cluster.a.handle.direct_broadcast(to, TOPIC, "said", json!({ "n": n }));
     for (n, node) in cluster.nodes().into_iter().enumerate() {
         direct(node.adapter.node_name(), n).expect("a direct broadcast");
@@ -246,11 +253,8 @@ async fn direct_broadcasts_reach_one<A: Adapter>(cluster: &Cluster<A>) {
 /// Row P10: ten thousand broadcasts of one sender, to two topics.
 async fn order_is_kept<A: Adapter>(cluster: &Cluster<A>) {
     const AT_ONCE: usize = 250;
-    let mut heard = [TOPIC, "suite:2"].map(|topic| [topic; 2].map(|topic| (topic, &cluster.b, &cluster.c)));
-    let mut heard = heard.each_mut().map(|pair| {
-        let (topic, b, c) = pair[0];
-        [b.handle.subscribe(topic), c.handle.subscribe(topic)]
-    });
+    let subscribe = async |topic| [cluster.b.subscribe(topic).await, cluster.c.subscribe(topic).await];
+    let mut heard = [subscribe(TOPIC).await, subscribe("suite:2").await];
     for n in 0..5_000 {
         for topic in [TOPIC, "suite:2"] {
             cluster.a.handle.broadcast(topic, "said", json!({ "n": n })).expect("a broadcast");
@@ -266,7 +270,7 @@ async fn order_is_kept<A: Adapter>(cluster: &Cluster<A>) {
 }
 
 async fn sizes_up_to_the_limit<A: Adapter>(cluster: &Cluster<A>) {
-    let mut heard = cluster.subscribe(TOPIC);
+    let mut heard = cluster.subscribe(TOPIC).await;
     let max = cluster.a.adapter.max_envelope_bytes();
     let head = Envelope::encode(cluster.a.adapter.node_name(), TOPIC, "big", PayloadRef::Binary(&[]), max);
     let largest = max - head.expect("an empty payload").len();
@@ -285,7 +289,7 @@ async fn sizes_up_to_the_limit<A: Adapter>(cluster: &Cluster<A>) {
 
 async fn bytes_and_unicode<A: Adapter>(cluster: &Cluster<A>) {
     let topic = "żółć:☃ *>";
-    let mut heard = cluster.subscribe(topic);
+    let mut heard = cluster.subscribe(topic).await;
     let every_byte: Bytes = (0..=255).collect();
     let payloads = [
         json!({ "m": "\u{0}\n\"☃ 𝄞" }).into_payload().expect("JSON"),
@@ -328,7 +332,7 @@ async fn a_disconnect_reaches_every_node<A: Adapter>(cluster: &Cluster<A>) {
 
 /// Rows A11, P16: a broadcast through a closed adapter returns an error.
 async fn a_closed_adapter_returns_errors<A: Adapter>(cluster: &Cluster<A>) {
-    let mut heard = cluster.subscribe(TOPIC);
+    let mut heard = cluster.subscribe(TOPIC).await;
     cluster.a.say(1);
     for (subscription, node) in heard.iter_mut().zip(cluster.nodes()) {
         expect(subscription, &node.name, &[1]).await;

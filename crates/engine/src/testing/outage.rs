@@ -27,6 +27,7 @@ async fn recv(subscription: &mut Subscription) -> u64 {
 pub async fn a_node_serves_alone_and_comes_back<A: Adapter>(server: &mut Server, connect: impl Fn() -> A) {
     let (one, other) = (Node::start(connect()), Node::start(connect()));
     let mut subscriptions = [one.handle.subscribe(TOPIC), other.handle.subscribe(TOPIC)];
+    other.adapter.flush().await;
     broadcast(&one.handle, 1).expect("a broadcast");
     for subscription in &mut subscriptions {
         assert_eq!(recv(subscription).await, 1);

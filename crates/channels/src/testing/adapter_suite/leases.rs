@@ -175,7 +175,7 @@ async fn a_lease_lasts_from_its_last_renewal<A: Adapter>(short: &Holder<A>, othe
 
 /// Each broadcast comes from another thread, and every second one is for one node.
 pub(super) async fn order_is_kept_across_threads_and_receivers<A: Adapter>(cluster: &Cluster<A>) {
-    let (mut heard, handle) = (cluster.b.handle.subscribe(TOPIC), &cluster.a.handle);
+    let (mut heard, handle) = (cluster.b.subscribe(TOPIC).await, &cluster.a.handle);
     let (numbers, receiver) = (Vec::from_iter(0..200), cluster.b.adapter.node_name());
     for n in &numbers {
         let send = || match n % 2 {

@@ -1,0 +1,253 @@
+//! Counts the members and subscribers of each topic on this node, and decides which subscriptions the engine must add
+//! and remove. This file does no IO.
+//!
+//! Changes go to the engine in numbered rounds, one at a time. A round has the difference between the topics in use and
+//! those that the engine has. So a join and a leave between two rounds cancel each other, and no queue grows.
+
+use std::collections::{HashMap, HashSet};
+use std::mem;
+
+use crate::routing::{TopicChanges, TopicKey};
+
+/// The topics of one node.
+#[derive(Debug, Default)]
+pub(crate) struct Interest {
+    topics: HashMap<TopicKey, Topic>,
+    /// The topics that have users and no round, or a round and no users.
+    changed: HashSet<TopicKey>,
+    /// The number of the latest round.
+    begun: u64,
+    /// The number of the latest round that the engine has confirmed, or that has failed.
+    ended: u64,
+    /// Joins wait for their round only while the engine is connected.
+    is_connected: bool,
+    /// The number of subscriptions that the engine has ended by itself.
+    lost: usize,
+}
+
+#[derive(Debug, Default)]
+struct Topic {
+    users: usize,
+    /// The round that has subscribed to the topic.
+    round: Option<u64>,
+}
+
+impl Interest {
+    /// Adds a user of a topic. Returns the round that the user must wait for.
+    pub(crate) fn add(&mut self, key: TopicKey) -> Option<u64> {
+        let topic = self.topics.entry(key).or_default();
+        topic.users += 1;
+        let round = topic.round.unwrap_or(self.begun + 1);
+        if topic.users == 1 {
+            self.update(key);
+        }
+        self.if_awaited(round)
+    }
+
+    /// Removes a user of a topic.
+    pub(crate) fn remove(&mut self, key: TopicKey) {
+        if let Some(topic) = self.topics.get_mut(&key) {
+            topic.users = topic.users.saturating_sub(1);
+            self.update(key);
+        }
+    }
+
+    /// The engine has no subscription to this topic. If the node has asked for that, nothing changes.
+    pub(crate) fn handle_unsubscribed(&mut self, key: TopicKey) {
+        if let Some(topic) = self.topics.get_mut(&key)
+            && topic.round.take().is_some()
+        {
+            self.lost += usize::from(topic.users > 0);
+            self.update(key);
+        }
+    }
+
+    /// A new connection begins, which has no subscriptions.
+    pub(crate) fn handle_new_connection(&mut self) {
+        self.topics.retain(|_, topic| {
+            topic.round = None;
+            topic.users > 0
+        });
+        self.changed = self.topics.keys().copied().collect();
+        self.lost = 0;
+    }
+
+    /// Joins wait for their rounds from here on.
+    pub(crate) fn handle_connected(&mut self) {
+        self.is_connected = true;
+    }
+
+    /// Ends the running round and the next one, because joins wait for both. Returns the number of the latter.
+    pub(crate) fn handle_disconnected(&mut self) -> u64 {
+        self.is_connected = false;
+        self.begun += 1;
+        self.end_round()
+    }
+
+    /// Begins a round. The one before must have ended.
+    pub(crate) fn begin_round(&mut self) -> TopicChanges {
+        self.begun += 1;
+        let mut changes = TopicChanges::default();
+        for key in mem::take(&mut self.changed) {
+            if let Some(topic) = self.topics.get_mut(&key).filter(|topic| topic.users > 0) {
+                topic.round = Some(self.begun);
+                changes.added.push(key);
+            } else {
+                self.topics.remove(&key);
+                changes.removed.push(key);
+            }
+        }
+        changes
+    }
+
+    /// Ends the running round, and returns its number.
+    pub(crate) fn end_round(&mut self) -> u64 {
+        self.ended = self.begun;
+        self.ended
+    }
+
+    /// The round after which the engine has all changes so far. `None` if there is nothing to wait for.
+    pub(crate) fn last_round(&self) -> Option<u64> {
+        self.if_awaited(self.begun + u64::from(self.has_changes()))
+    }
+
+    pub(crate) fn has_changes(&self) -> bool {
+        !self.changed.is_empty()
+    }
+
+    /// Returns how many subscriptions the engine has ended by itself since the last call.
+    pub(crate) fn take_lost(&mut self) -> usize {
+        mem::take(&mut self.lost)
+    }
+
+    fn if_awaited(&self, round: u64) -> Option<u64> {
+        (self.is_connected && round > self.ended).then_some(round)
+    }
+
+    /// Notes whether the next round must change a topic, and forgets a topic that neither side has.
+    fn update(&mut self, key: TopicKey) {
+        let Some(topic) = self.topics.get(&key) else { return };
+        let (is_used, is_subscribed) = (topic.users > 0, topic.round.is_some());
+        if is_used == is_subscribed {
+            self.changed.remove(&key);
+        } else {
+            self.changed.insert(key);
+        }
+        if !is_used && !is_subscribed {
+            self.topics.remove(&key);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const KEY: TopicKey = TopicKey(1);
+
+    fn connected() -> Interest {
+        let mut interest = Interest::default();
+        interest.handle_connected();
+        interest
+    }
+
+    #[test]
+    fn only_joins_before_the_confirmation_wait() {
+        let mut interest = connected();
+        assert_eq!([interest.add(KEY), interest.add(KEY), interest.last_round()], [Some(1); 3]);
+        assert_eq!(interest.begin_round().added, [KEY]);
+        assert_eq!([interest.add(KEY), interest.last_round()], [Some(1); 2]);
+        interest.end_round();
+        assert_eq!([interest.add(KEY), interest.last_round()], [None; 2]);
+    }
+
+    #[test]
+    fn a_lost_connection_ends_all_waiting() {
+        let mut interest = connected();
+        interest.begin_round();
+        let round = interest.add(KEY).unwrap();
+        assert!(interest.handle_disconnected() >= round);
+        assert_eq!([interest.add(TopicKey(2)), interest.last_round()], [None; 2]);
+    }
+
+    #[test]
+    fn joins_and_leaves_between_two_rounds_leave_nothing_behind() {
+        let mut interest = connected();
+        for key in (0..1_000).map(TopicKey) {
+            interest.add(key);
+            interest.remove(key);
+        }
+        assert!(interest.topics.is_empty());
+        assert_eq!(interest.begin_round(), TopicChanges::default());
+    }
+
+    /// An engine that carries out each round at its end.
+    #[derive(Default)]
+    struct Model {
+        interest: Interest,
+        subscribed: HashSet<TopicKey>,
+        running: Option<TopicChanges>,
+        /// Each user, and the round that it waits for.
+        users: Vec<(TopicKey, u64)>,
+    }
+
+    impl Model {
+        fn step_round(&mut self) {
+            let Some(changes) = self.running.take() else {
+                return self.running = Some(self.interest.begin_round());
+            };
+            assert!(changes.removed.iter().all(|key| self.subscribed.remove(key)));
+            assert!(changes.added.iter().all(|key| self.subscribed.insert(*key)));
+            self.interest.end_round();
+        }
+
+        fn finish_rounds(&mut self) {
+            while self.running.is_some() || self.interest.has_changes() {
+                self.step_round();
+            }
+        }
+
+        fn step(&mut self, action: u8, key: TopicKey) {
+            match action {
+                0..=2 => self.users.push((key, self.interest.add(key).unwrap_or(0))),
+                3..=5 => {
+                    if let Some(index) = self.users.iter().position(|(used, _)| *used == key) {
+                        self.users.remove(index);
+                        self.interest.remove(key);
+                    }
+                }
+                6 if self.running.is_none() && self.subscribed.remove(&key) => {
+                    self.interest.handle_unsubscribed(key);
+                    self.finish_rounds();
+                }
+                7 => {
+                    self.interest.handle_disconnected();
+                    (self.subscribed, self.running) = Default::default();
+                    self.interest.handle_new_connection();
+                    self.finish_rounds();
+                    self.interest.handle_connected();
+                }
+                _ => self.step_round(),
+            }
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_user_that_has_waited_has_its_subscription(steps in prop::collection::vec((0..12_u8, 0..3_u64), 0..80)) {
+            let mut model = Model { interest: connected(), ..Model::default() };
+            for (action, key) in steps {
+                model.step(action, TopicKey(key));
+                for (key, round) in &model.users {
+                    prop_assert!(*round > model.interest.ended || model.subscribed.contains(key));
+                }
+            }
+            model.finish_rounds();
+            let used: HashSet<_> = model.users.iter().map(|(key, _)| *key).collect();
+            prop_assert_eq!(model.interest.topics.len(), used.len());
+            prop_assert_eq!(model.subscribed, used);
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Passes the messages of many subscriptions to the endpoint, in the order in which NATS has sent them.
+//!
+//! The NATS client puts the messages of each subscription into a queue of its own, and a task that reads these queues
+//! later cannot restore the order between them. So no task reads them: the waker of a queue takes the message out,
+//! while the client is still at that message. All of this runs on the link's thread.
+
+use std::pin::pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, Wake, Waker};
+
+use async_nats::{Message, Subscriber};
+use futures_util::StreamExt as _;
+use tokio::task::unconstrained;
+
+/// Handles the messages of subscriptions.
+pub(crate) type Handler = Arc<dyn Fn(Message) + Send + Sync>;
+
+/// A subscription whose messages go to a handler. Dropping it unsubscribes.
+pub(crate) struct Feed(Arc<Queue>);
+
+struct Queue {
+    subscriber: Mutex<Option<Subscriber>>,
+    handle: Handler,
+}
+
+impl Feed {
+    pub(crate) fn new(subscriber: Subscriber, handle: Handler) -> Self {
+        let queue = Arc::new(Queue { subscriber: Mutex::new(Some(subscriber)), handle });
+        queue.wake_by_ref();
+        Self(queue)
+    }
+
+    /// Unsubscribes. Unlike dropping, this waits while the client's queue of commands is full.
+    pub(crate) async fn unsubscribe(self) -> Result<(), async_nats::UnsubscribeError> {
+        match self.take() {
+            Some(mut subscriber) => subscriber.unsubscribe().await,
+            None => Ok(()),
+        }
+    }
+
+    fn take(&self) -> Option<Subscriber> {
+        self.0.subscriber.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+}
+
+/// The subscriber holds the waker, and the waker holds the subscriber. This ends the cycle.
+impl Drop for Feed {
+    fn drop(&mut self) {
+        self.take();
+    }
+}
+
+impl Wake for Queue {
+    fn wake(self: Arc<Self>) {
+        // Only a caller further up on this thread can have the lock, and that caller reads until the queue is empty.
+        let Ok(mut subscriber) = self.subscriber.try_lock() else { return };
+        let Some(subscriber) = subscriber.as_mut() else { return };
+        let waker = Waker::from(self.clone());
+        // Without `unconstrained`, tokio would put the message off once the client's task has used up its turn.
+        while let Poll::Ready(Some(message)) =
+            pin!(unconstrained(subscriber.next())).poll(&mut Context::from_waker(&waker))
+        {
+            (self.handle)(message);
+        }
+    }
+}
