@@ -1,6 +1,6 @@
 //! The log as one node has it: it keeps the recent messages, and feeds the queue of each worker.
 //!
-//! Under one lock, a message gets its position and is added to all queues. If the lock were released in between,
+//! Under one lock, a message gets its position and is added to the queues. If the lock were released in between,
 //! workers could deliver in different orders.
 
 use std::collections::VecDeque;
@@ -14,9 +14,9 @@ use super::authors::Authors;
 use super::batch::{Entry, EntryError, Message};
 use super::marks::Marks;
 use super::position::{Place, Position};
-use super::queue::{Item, Queue};
+use super::queue::{Item, Queues};
 use super::state::{HistoryId, LogState, Patterns};
-use crate::pubsub::{Broadcast, BroadcastContext, Envelope, EnvelopeError, Logged, SubscriberId};
+use crate::pubsub::{Broadcast, BroadcastContext, Envelope, EnvelopeError, Logged, SubscriberId, WorkerSet};
 
 /// See the [module](self).
 pub(crate) struct Feed {
@@ -25,15 +25,15 @@ pub(crate) struct Feed {
     is_shared: bool,
     state: Mutex<LogState>,
     /// Set when the endpoint has workers.
-    queues: OnceLock<Queues>,
+    started: OnceLock<Started>,
     /// The senders on this node, so that they do not get their own messages from the log of the cluster.
     senders: Mutex<Authors<SubscriberId>>,
 }
 
-struct Queues {
+struct Started {
     /// The newest message from before there were workers.
     start: Position,
-    by_worker: Box<[Mutex<Queue>]>,
+    queues: Mutex<Queues>,
 }
 
 /// The time, on both clocks.
@@ -66,16 +66,13 @@ impl Feed {
     pub(crate) fn new(patterns: Patterns, own_mark: Option<u32>, context: Arc<BroadcastContext>) -> Self {
         let marks = own_mark.map_or_else(|| Marks::shared(0), |mark| Marks::Same { mark, last: 0 });
         let (state, is_shared) = (Mutex::new(LogState::new(&patterns, marks)), own_mark.is_none());
-        Self { patterns, context, is_shared, state, queues: OnceLock::new(), senders: Mutex::default() }
+        Self { patterns, context, is_shared, state, started: OnceLock::new(), senders: Mutex::default() }
     }
 
     /// Creates a queue for each worker. Later calls do nothing.
     pub(crate) fn start(&self, workers: usize) {
         let state = self.state();
-        self.queues.get_or_init(|| Queues {
-            start: state.last(),
-            by_worker: (0..workers).map(|_| Mutex::default()).collect(),
-        });
+        self.started.get_or_init(|| Started { start: state.last(), queues: Mutex::new(Queues::new(workers)) });
     }
 
     /// Which topics have a history.
@@ -150,16 +147,26 @@ impl Feed {
 
     /// The position at which workers start. `None` in a cluster, where an [`Item::Resume`] tells them.
     pub(super) fn first_position(&self) -> Option<Position> {
-        (!self.is_shared).then(|| self.queues.get().map_or_else(|| self.state().last(), |queues| queues.start))
+        (!self.is_shared).then(|| self.started.get().map_or_else(|| self.state().last(), |started| started.start))
     }
 
     pub(super) fn take_items(&self, worker: usize, last: Option<Place>) -> VecDeque<Item> {
-        self.queues().get(worker).map(|queue| lock(queue).take_items(last)).unwrap_or_default()
+        self.queues().map(|mut queues| queues.take_items(worker, last)).unwrap_or_default()
+    }
+
+    /// The position up to which the log has no message for the worker with this index, if it has skipped any.
+    pub(super) fn passed(&self, worker: usize) -> Option<Position> {
+        self.queues()?.passed(worker)
+    }
+
+    /// The workers that have something to deliver.
+    pub(crate) fn busy_workers(&self) -> WorkerSet {
+        self.queues().map_or(WorkerSet::NONE, |queues| queues.busy())
     }
 
     /// Whether the queue of a worker is full.
     pub(crate) fn is_full(&self) -> bool {
-        self.queues().iter().any(|queue| lock(queue).is_full())
+        self.queues().is_some_and(|queues| queues.is_full())
     }
 
     /// Forgets all messages. The next entry is the one after the offset `after`. Returns the marks that it had.
@@ -202,7 +209,7 @@ impl Feed {
             }
         };
         if messages.is_empty() {
-            post(Item::Empty(position));
+            post(Item::Passed(position));
         }
         let mut unreadable = None;
         for message in messages {
@@ -242,12 +249,19 @@ impl Feed {
         Ok(Broadcast::logged(context, topic, envelope.event(), envelope.payload().clone(), except, logged))
     }
 
-    fn queues(&self) -> &[Mutex<Queue>] {
-        self.queues.get().map_or(&[], |queues| &queues.by_worker)
+    fn queues(&self) -> Option<MutexGuard<'_, Queues>> {
+        Some(lock(&self.started.get()?.queues))
     }
 
     fn post(&self, item: &Item) {
-        self.queues().iter().for_each(|queue| lock(queue).push(item.clone()));
+        let Some(mut queues) = self.queues() else { return };
+        // Under the lock of the queues: a worker that has not skipped this message when it joins must get it.
+        let to = match item {
+            Item::Message(broadcast) => self.context.interests.workers(broadcast.topic()),
+            Item::Passed(_) => WorkerSet::NONE,
+            Item::Gap(_) | Item::Pause | Item::Resume(_) => WorkerSet::ALL,
+        };
+        queues.push(item, to);
     }
 
     fn note_bytes(&self, state: &LogState) {

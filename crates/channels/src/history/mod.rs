@@ -1,7 +1,7 @@
 //! The recent broadcasts of topics that have a history, so that a client gets what it missed.
 //!
 //! All topics with history share one log: a message has the same position everywhere, and each worker delivers the
-//! messages in the order of the log.
+//! messages of its topics in the order of the log.
 //!
 //! ```text
 //! broadcast ─► Outbox ─► log of the cluster ─► Reader ─► Feed ─► Queue ─► Progress ─► members

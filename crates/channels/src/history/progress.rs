@@ -90,10 +90,7 @@ impl Progress {
         for item in feed.take_items(worker, last) {
             match item {
                 Item::Message(broadcast) => self.deliver_message(&broadcast, feed, members),
-                Item::Empty(position) => {
-                    self.pass(position, feed, members);
-                    self.delivered.set(Some(position));
-                }
+                Item::Passed(position) => self.move_to(position, feed, members),
                 Item::Gap(upto) => {
                     self.pass(upto, feed, members);
                     self.deliver_gap(upto, members);
@@ -104,6 +101,14 @@ impl Progress {
                     self.deliver_gap(position, members);
                 }
             }
+        }
+    }
+
+    /// Moves past the messages that the worker with this index did not get, because it had no members for them. Call
+    /// this before a join, a replay or a timeout, and before a client gets a position.
+    pub(crate) fn catch_up(&self, feed: &Feed, worker: usize, members: &mut impl Members) {
+        if let Some(position) = feed.passed(worker) {
+            self.move_to(position, feed, members);
         }
     }
 
@@ -177,6 +182,11 @@ impl Progress {
 
     fn reached(&self, feed: &Feed) -> Option<Position> {
         self.delivered.get().or_else(|| feed.first_position())
+    }
+
+    fn move_to(&self, position: Position, feed: &Feed, members: &mut impl Members) {
+        self.pass(position, feed, members);
+        self.delivered.set(Some(position));
     }
 
     fn deliver_message(&self, broadcast: &Broadcast, feed: &Feed, members: &mut impl Members) {

@@ -1,9 +1,14 @@
-//! The items that one worker has not delivered yet, in the order of the log.
+//! The items that each worker has not delivered yet, in the order of the log.
+//!
+//! A worker with an empty queue gets only the messages of its topics. It learns how far the log has come without it
+//! from its next item, or when it [asks](Queues::passed). A worker whose queue is not empty runs anyway, and gets
+//! all messages. So the messages that a worker has skipped always come before its queue, and a client that joins can
+//! get each message either from a replay or from the queue.
 
 use std::collections::VecDeque;
 
 use super::position::{Place, Position};
-use crate::pubsub::Broadcast;
+use crate::pubsub::{Broadcast, WorkerSet};
 
 /// The number of items that may wait for one worker, and the size of their messages in bytes. Beyond it, a node stops
 /// reading the log of its cluster. Without one, a broadcast is refused, and no client gets it.
@@ -11,8 +16,17 @@ const MAX_ITEMS: usize = 1 << 20;
 const MAX_BYTES: usize = 256 << 20;
 
 /// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Queues {
+    by_worker: Box<[Queue]>,
+    /// The indexes of the queues that are not empty.
+    busy: Vec<usize>,
+    /// The position after the newest item; `None` before the first one and after a pause.
+    last: Option<Position>,
+}
+
 #[derive(Debug, Default)]
-pub(super) struct Queue {
+struct Queue {
     items: VecDeque<Item>,
     bytes: usize,
 }
@@ -20,8 +34,8 @@ pub(super) struct Queue {
 #[derive(Clone, Debug)]
 pub(super) enum Item {
     Message(Broadcast),
-    /// An entry without messages.
-    Empty(Position),
+    /// The log has no further messages for the worker up to this position.
+    Passed(Position),
     /// The node cannot read the next messages, up to this position.
     Gap(Position),
     /// The node reads the log from the start. Until the next `Resume`, clients cannot recover messages.
@@ -30,8 +44,55 @@ pub(super) enum Item {
     Resume(Position),
 }
 
+impl Queues {
+    pub(super) fn new(workers: usize) -> Self {
+        Self { by_worker: (0..workers).map(|_| Queue::default()).collect(), busy: Vec::new(), last: None }
+    }
+
+    /// Adds `item` to the queues of the workers in `to`, and to all that are not empty.
+    pub(super) fn push(&mut self, item: &Item, to: WorkerSet) {
+        for worker in (0..self.by_worker.len()).filter(|worker| to.contains(*worker)) {
+            let queue = &mut self.by_worker[worker];
+            if queue.items.is_empty() {
+                queue.items.extend(self.last.map(Item::Passed));
+                self.busy.push(worker);
+            }
+        }
+        self.busy.iter().for_each(|worker| self.by_worker[*worker].push(item.clone()));
+        self.last = item.position();
+    }
+
+    /// The workers that have items.
+    pub(super) fn busy(&self) -> WorkerSet {
+        self.busy.iter().fold(WorkerSet::NONE, |all, worker| all | WorkerSet::of(*worker))
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.busy.iter().any(|worker| self.by_worker[*worker].is_full())
+    }
+
+    /// Removes the items of `worker` before the first message that comes after `last`; all if `last` is `None`.
+    pub(super) fn take_items(&mut self, worker: usize, last: Option<Place>) -> VecDeque<Item> {
+        let queue = &mut self.by_worker[worker];
+        let items = queue.take_items(last);
+        if queue.items.is_empty() {
+            self.busy.retain(|busy| *busy != worker);
+        }
+        items
+    }
+
+    /// The position that `worker` reaches without delivering a message, if the log may have gone on without it.
+    pub(super) fn passed(&self, worker: usize) -> Option<Position> {
+        match self.by_worker[worker].items.front() {
+            None => self.last,
+            Some(Item::Passed(position)) => Some(*position),
+            Some(_) => None,
+        }
+    }
+}
+
 impl Queue {
-    pub(super) fn push(&mut self, item: Item) {
+    fn push(&mut self, item: Item) {
         match (self.items.back_mut(), &item) {
             // Gaps without a message in between become one, because each is told to all members.
             (Some(Item::Gap(last)), Item::Gap(upto)) => return *last = *upto,
@@ -41,12 +102,11 @@ impl Queue {
         self.items.push_back(item);
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    fn is_full(&self) -> bool {
         self.items.len() >= MAX_ITEMS || self.bytes >= MAX_BYTES
     }
 
-    /// Removes the items before the first message that comes after `last`; all of them if `last` is `None`.
-    pub(super) fn take_items(&mut self, last: Option<Place>) -> VecDeque<Item> {
+    fn take_items(&mut self, last: Option<Place>) -> VecDeque<Item> {
         let is_later = |item: &Item, last| {
             item.message().and_then(Broadcast::as_logged).is_some_and(|logged| logged.position.place > last)
         };
@@ -60,6 +120,15 @@ impl Queue {
 }
 
 impl Item {
+    /// The position of a worker that has delivered this item.
+    fn position(&self) -> Option<Position> {
+        match self {
+            Self::Message(broadcast) => Some(broadcast.as_logged()?.position),
+            Self::Passed(position) | Self::Gap(position) | Self::Resume(position) => Some(*position),
+            Self::Pause => None,
+        }
+    }
+
     fn message(&self) -> Option<&Broadcast> {
         if let Self::Message(broadcast) = self { Some(broadcast) } else { None }
     }

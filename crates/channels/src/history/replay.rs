@@ -12,7 +12,7 @@ use super::position::{Author, Position};
 use super::progress::{Progress, Standing};
 use super::request::{HistoryRequest, Recovery, RecoveryState};
 use super::state::HistoryId;
-use crate::pubsub::{Broadcast, Member, MemberIndex, Registry, SubscriberId};
+use crate::pubsub::{Broadcast, Interest, Member, MemberIndex, Registry, SubscriberId};
 
 /// The number of missed messages that are fetched at once.
 const MESSAGES_PER_STEP: usize = 64;
@@ -51,16 +51,17 @@ pub(crate) struct Replay<'a> {
 }
 
 impl Replay<'_> {
-    /// Adds the member to its topic, answers its request, and starts to send what it has missed.
+    /// Adds the member to its topic, answers its request, and starts to send what it has missed. The worker must have
+    /// [caught up](Progress::catch_up) after it took `interest`.
     pub(crate) fn join(
         &self,
-        history: HistoryId,
-        request: &HistoryRequest,
+        (history, request): (HistoryId, &HistoryRequest),
+        interest: Interest,
         client: &mut impl Client,
         now: Instant,
     ) -> MemberIndex {
         let Self { feed, progress, registry, topic, member } = *self;
-        let index = registry.subscribe(topic, member);
+        let index = registry.subscribe(topic, member, interest);
         if let Some(author) = request.author {
             progress.note_author(author, member.id, now);
         }

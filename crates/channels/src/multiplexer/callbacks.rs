@@ -142,6 +142,10 @@ impl<S: Socket> OpenSocket<S> {
         let topic = self.slots[index].topic.clone();
         let Busy { activity, mailbox, .. } = *busy;
         match activity {
+            Activity::Subscribing(subscribing) => {
+                self.slots.remove(index);
+                self.settle_subscription(&topic, subscribing, &done, cx);
+            }
             Activity::Joining(joining) => {
                 self.slots.remove(index);
                 self.settle_join(topic.clone(), joining, done, cx);

@@ -6,7 +6,7 @@ use wingbeat_phoenix::{MessageBuf, Outgoing, Topic};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
-use super::slots::{ActiveJoin, Activity, Busy, Ending, JoinRef, Stage};
+use super::slots::{ActiveJoin, Activity, Busy, Ending, JoinRef, Stage, Subscribing};
 use crate::callback::poll_once;
 use crate::channel::{Actor, Done, TimeLimit};
 use crate::pubsub::{Dismissals, MemberId};
@@ -58,11 +58,12 @@ impl<S: Socket> OpenSocket<S> {
                 self.send(&Outgoing::Close { join_ref: join_ref.given(), topic: &topic }, cx);
                 None
             }
+            Activity::Subscribing(Subscribing { join, replaces, .. }) => {
+                self.refuse_for_good(&topic, (&join, replaces), &reason, cx);
+                None
+            }
             Activity::Replacing { old, join } => {
-                let join = join.to_message(&topic);
-                self.refuse(&join.join_ref, &join, &reason.to_string(), cx);
-                self.send(&Outgoing::Close { join_ref: old.given(), topic: &topic }, cx);
-                self.send(&Outgoing::Close { join_ref: join.join_ref, topic: &topic }, cx);
+                self.refuse_for_good(&topic, (&join, Some(old)), &reason, cx);
                 None
             }
             // The channel is ending already.
@@ -94,13 +95,24 @@ impl<S: Socket> OpenSocket<S> {
         }
     }
 
-    /// Refuses joins that have waited. The close event stops the client from trying again.
+    /// Refuses the joins that have waited in the mailbox of a client that is kicked.
     fn refuse_joins(&self, topic: &Topic, joins: &[MessageBuf], cx: &mut transport::Context<'_>) {
-        for join in joins {
-            let join = join.to_message(topic);
-            self.refuse(&join.join_ref, &join, &Reason::Kicked.to_string(), cx);
-            self.send(&Outgoing::Close { join_ref: join.join_ref, topic }, cx);
-        }
+        joins.iter().for_each(|join| self.refuse_for_good(topic, (join, None), &Reason::Kicked, cx));
+    }
+
+    /// Refuses a join that has waited, and closes the one that it replaces. The last close event stops the client from
+    /// trying again.
+    fn refuse_for_good(
+        &self,
+        topic: &Topic,
+        (join, replaces): (&MessageBuf, Option<JoinRef>),
+        reason: &Reason,
+        cx: &mut transport::Context<'_>,
+    ) {
+        let join = join.to_message(topic);
+        self.refuse(&join.join_ref, &join, &reason.to_string(), cx);
+        self.close_replaced(topic, replaces, cx);
+        self.send(&Outgoing::Close { join_ref: join.join_ref, topic }, cx);
     }
 
     /// Ends a channel with an error: `terminate` runs first, then the client gets `phx_error` (protocol.md, "Leaving,

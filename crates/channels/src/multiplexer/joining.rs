@@ -9,11 +9,11 @@ use wingbeat_transport as transport;
 
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
-use super::slots::{ActiveJoin, Activity, Busy, JoinRef, Joining, Stage};
+use super::slots::{ActiveJoin, Activity, Busy, JoinRef, Joining, Stage, Subscribing};
 use crate::callback::poll_once;
 use crate::channel::{Activation, Actor, Done, Grace, JoinRequest, Task, TimeLimit};
 use crate::history::Progress;
-use crate::pubsub::{Joiners, Member, MemberId, Registry};
+use crate::pubsub::{BrokerSubscription, Interest, Joiners, Member, MemberId, Registry};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::{Entry, Socket};
@@ -33,21 +33,56 @@ pub(super) fn is_too_long(join: &Message<'_>) -> bool {
 impl<S: Socket> OpenSocket<S> {
     /// Joins a topic that has no channel. `replaces` is the join that ended for this one. It is closed after the reply,
     /// whether the new join is accepted or refused.
-    pub(super) fn join(
+    pub(super) fn join(&mut self, message: &Message<'_>, replaces: Option<JoinRef>, cx: &mut transport::Context<'_>) {
+        self.join_with(message, replaces, None, cx);
+    }
+
+    /// Continues a join that has waited for the broker.
+    pub(super) fn settle_subscription(
+        &mut self,
+        topic: &Topic,
+        Subscribing { join, replaces, at_broker }: Subscribing,
+        done: &Done,
+        cx: &mut transport::Context<'_>,
+    ) {
+        let join = join.to_message(S::unscope(topic));
+        if !matches!(done, Done::JoinTimedOut) {
+            return self.join_with(&join, replaces, Some(at_broker), cx);
+        }
+        self.client.tally().joins_timed_out.increment();
+        self.refuse(&join.join_ref, &join, "join timeout", cx);
+        self.close_replaced(topic, replaces, cx);
+    }
+
+    /// As [`join`](Self::join). `confirmed` is the subscription to the topic if the join has already waited for it.
+    fn join_with(
         &mut self,
         message: &Message<'_>,
         mut replaces: Option<JoinRef>,
+        confirmed: Option<BrokerSubscription>,
         cx: &mut transport::Context<'_>,
     ) {
-        self.begin_join(message, &mut replaces, cx);
-        if let (Some(old), Some(topic)) = (replaces, message.topic.as_str()) {
+        self.begin_join(message, &mut replaces, confirmed, cx);
+        if let Some(topic) = message.topic.as_str() {
+            self.close_replaced(topic, replaces, cx);
+        }
+    }
+
+    pub(super) fn close_replaced(&self, topic: &str, replaces: Option<JoinRef>, cx: &mut transport::Context<'_>) {
+        if let Some(old) = replaces {
             self.send(&Outgoing::Close { join_ref: old.given(), topic }, cx);
         }
     }
 
-    /// Refuses the join, or calls the channel. Then it takes `replaces`, which [`settle_join`](Self::settle_join)
-    /// closes.
-    fn begin_join(&mut self, message: &Message<'_>, replaces: &mut Option<JoinRef>, cx: &mut transport::Context<'_>) {
+    /// Refuses the join, waits for the broker, or calls the channel. In the last two cases it takes `replaces`, which is
+    /// closed after the reply.
+    fn begin_join(
+        &mut self,
+        message: &Message<'_>,
+        replaces: &mut Option<JoinRef>,
+        confirmed: Option<BrokerSubscription>,
+        cx: &mut transport::Context<'_>,
+    ) {
         let found =
             message.topic.as_str().and_then(|topic| Some((topic, self.client.mounted.routes.find(topic)?.entry)));
         let Some((topic, entry)) = found else {
@@ -64,11 +99,15 @@ impl<S: Socket> OpenSocket<S> {
             tracing::error!(topic, max_channels, "a client joins more channels than it may");
             return self.refuse(&message.join_ref, message, "too many channels joined", cx);
         }
+        let topic = match entry {
+            Entry::Channel(_) => self.client.socket.scope(topic, message.payload),
+            Entry::Raw(_) => topic.into(),
+        };
+        let Some(at_broker) = confirmed.or_else(|| self.subscribe_at_broker(&topic, message, replaces)) else { return };
         let join = match entry {
             Entry::Channel(join) => join,
-            Entry::Raw(join) => return self.join_raw(topic.into(), join, message, cx),
+            Entry::Raw(join) => return self.join_raw((topic, at_broker), join, message, cx),
         };
-        let topic = self.client.socket.scope(topic, message.payload);
         let history = match self.client.endpoint().handle.pubsub().read_history_request(&topic, message.payload) {
             Ok(history) => history.map(Box::new),
             Err(reason) => return self.refuse(&message.join_ref, message, &reason, cx),
@@ -76,7 +115,7 @@ impl<S: Socket> OpenSocket<S> {
         if history.is_some() && !self.can_recover(cx) {
             return self.refuse(&message.join_ref, message, "not ready", cx);
         }
-        let instance = self.new_instance();
+        let (instance, interest) = (self.new_instance(), self.add_interest(&topic));
         let join_ref = JoinRef::new(&message.join_ref, &message.message_ref);
         let mut activation = join(JoinRequest {
             client: self.client.clone(),
@@ -87,7 +126,7 @@ impl<S: Socket> OpenSocket<S> {
             author: history.as_ref().and_then(|history| history.1.author),
         });
         let (message_ref, replaces) = (message.message_ref.to_buf(), replaces.take());
-        let joining = Joining { join_ref, message_ref, replaces, instance, history };
+        let joining = Joining { join_ref, message_ref, replaces, instance, history, interest, at_broker };
         match poll_once(&mut activation) {
             Poll::Ready(done) => self.settle_join(topic, joining, done, cx),
             Poll::Pending => {
@@ -97,6 +136,32 @@ impl<S: Socket> OpenSocket<S> {
                 self.slots.push(topic, Stage::Busy(busy));
             }
         }
+    }
+
+    /// Returns the subscription to `topic` if the broker has it. Otherwise the join waits: `join` may read a state, and
+    /// must then get the broadcasts that change it.
+    fn subscribe_at_broker(
+        &mut self,
+        topic: &Topic,
+        join: &Message<'_>,
+        replaces: &mut Option<JoinRef>,
+    ) -> Option<BrokerSubscription> {
+        let (at_broker, confirmed) = self.client.endpoint().handle.pubsub().subscribe_at_broker(topic);
+        let Some(confirmed) = confirmed else { return Some(at_broker) };
+        let activity = Activity::Subscribing(Subscribing { join: join.to_buf(), replaces: replaces.take(), at_broker });
+        let waiting = Box::pin(async {
+            confirmed.await;
+            Done::Terminated
+        });
+        let (instance, limit) = (self.new_instance(), TimeLimit::Join(self.client.mounted.options.join_timeout));
+        let busy = self.continue_as_task((topic, instance), activity, waiting, limit);
+        self.slots.push(topic.clone(), Stage::Busy(busy));
+        None
+    }
+
+    /// Call this before `join`, so that a broadcast made meanwhile waits for this worker and reaches the new member.
+    pub(super) fn add_interest(&self, topic: &str) -> Interest {
+        self.client.endpoint().handle.pubsub().add_interest(topic, self.client.connection.id().worker())
     }
 
     pub(super) fn refuse_long(&self, message: &Message<'_>, cx: &mut transport::Context<'_>) {
@@ -139,7 +204,7 @@ impl<S: Socket> OpenSocket<S> {
     /// Handles the result of `join`. The reply is sent first, then the channel becomes a member, so that no broadcast
     /// comes before the reply. At last the replaced join is closed (protocol.md, "Joining").
     pub(super) fn settle_join(&mut self, topic: Topic, joining: Joining, done: Done, cx: &mut transport::Context<'_>) {
-        let Joining { join_ref, message_ref, replaces, instance, history } = joining;
+        let Joining { join_ref, message_ref, replaces, instance, history, interest, at_broker } = joining;
         let mut deaf_to: &[&str] = &[];
         let (status, payload, mut actor) = match done {
             Done::Joined(actor, reply, events) => {
@@ -175,15 +240,16 @@ impl<S: Socket> OpenSocket<S> {
             let slow = self.client.mounted.routes.slow(S::unscope(&topic));
             let lane = registry.lane(actor.intercepts(), deaf_to, slow);
             let member = Member { id, serializer: self.client.serializer, lane };
-            let recovering = history.and_then(|history| self.recover((&topic, &join_ref, member), &history, cx));
-            let index = recovering.unwrap_or_else(|| registry.subscribe(&topic, member));
+            let index = match history {
+                Some(history) => self.recover((&topic, &join_ref, member), &history, interest, cx),
+                None => registry.subscribe(&topic, member, interest),
+            };
+            at_broker.keep();
             Joiners::settle(&topic, (id, index), payload.as_ref(), cx);
             let member_index = Some(index);
             self.slots.push(topic.clone(), Stage::Idle(ActiveJoin { join_ref, instance, member_index }, actor));
         }
-        if let Some(old) = replaces {
-            self.send(&Outgoing::Close { join_ref: old.given(), topic: &topic }, cx);
-        }
+        self.close_replaced(&topic, replaces, cx);
     }
 
     /// Handles a second join of the same topic while no callback waits: the old channel terminates first.
@@ -273,7 +339,9 @@ impl<S: Socket> OpenSocket<S> {
         let Some(member_index) = join.member_index else { return };
         let turn = cx.turn();
         turn.local::<Registry>().unsubscribe(topic, member_index);
-        if self.client.endpoint().handle.pubsub().log().is_some() {
+        let pubsub = self.client.endpoint().handle.pubsub();
+        pubsub.unsubscribe_at_broker(topic);
+        if pubsub.log().is_some() {
             let (connection, instance) = (self.client.connection.id(), join.instance);
             turn.local::<Progress>().forget(topic, MemberId { connection, instance });
         }

@@ -42,7 +42,7 @@ fn status(slot: &Slot) -> ChannelStatus {
     match &slot.stage {
         Stage::Idle(..) | Stage::Raw(..) | Stage::Vacant => ChannelStatus::Joined,
         Stage::Busy(busy) => match busy.activity {
-            Activity::Joining(_) | Activity::Replacing { .. } => ChannelStatus::Joining,
+            Activity::Subscribing(_) | Activity::Joining(_) | Activity::Replacing { .. } => ChannelStatus::Joining,
             Activity::Handling(..) => ChannelStatus::Joined,
             Activity::Ending(_) => ChannelStatus::Leaving,
         },

@@ -99,10 +99,13 @@ impl<S: Socket> Handler for Multiplexer<S> {
         if let Phase::Opening(opening) = &mut self.phase
             && let Some(accepted) = opening.take()
         {
-            // `connect` may have checked the login just before it was revoked.
-            let disconnects = accepted.mounted.endpoint.handle.pubsub().disconnects();
-            let is_logged_out = accepted.id.as_deref().is_some_and(|id| disconnects.has_since(id, accepted.asked_at));
-            self.phase = Phase::Open(OpenSocket::new(*accepted, cx));
+            let asked_at = accepted.asked_at;
+            let open = OpenSocket::new(*accepted, cx);
+            // `connect` may have checked the login just before it was revoked. Check only now: a later `disconnect`
+            // finds the worker of this socket.
+            let disconnects = open.client.endpoint().handle.pubsub().disconnects();
+            let is_logged_out = open.client.id.as_deref().is_some_and(|id| disconnects.has_since(id, asked_at));
+            self.phase = Phase::Open(open);
             if is_logged_out {
                 self.disconnect(CloseCode::GOING_AWAY, "", cx);
             }

@@ -66,7 +66,8 @@ impl<S: Socket> OpenSocket<S> {
         let member_index = id.as_deref().map(|id| {
             let id_of_socket = MemberId { connection: connection.id(), instance: SOCKET };
             let member = Member { id: id_of_socket, serializer, lane: Lane::FAST };
-            cx.turn().local::<Registry>().subscribe(&Topic::from(id), member)
+            let interest = mounted.endpoint.handle.pubsub().add_interest(id, connection.id().worker());
+            cx.turn().local::<Registry>().subscribe(&Topic::from(id), member, interest)
         });
         let expiry = expiry.map(|expiry| Box::new(Expiry::new(expiry.0, expiry.1, &connection)));
         let (id, logged_out) = (id.map(Into::into), false.into());

@@ -10,27 +10,28 @@ use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, JoinRef, Stage};
 use crate::callback::discard;
 use crate::channel::{Info, Panicked, Raw, RawJoin};
-use crate::pubsub::{Member, MemberId, Registry};
+use crate::pubsub::{BrokerSubscription, Member, MemberId, Registry};
 use crate::reason::Reason;
 use crate::socket::{JoinRaw, Socket};
 
 impl<S: Socket> OpenSocket<S> {
     pub(super) fn join_raw(
         &mut self,
-        topic: Topic,
+        (topic, at_broker): (Topic, BrokerSubscription),
         join: JoinRaw<S>,
         message: &Message<'_>,
         cx: &mut transport::Context<'_>,
     ) {
-        let instance = self.new_instance();
+        let (instance, interest) = (self.new_instance(), self.add_interest(&topic));
         let request = RawJoin { client: self.client.clone(), topic: topic.clone(), instance };
         match join(request, message, &mut |outgoing| self.send(outgoing, cx)) {
             Ok(Some(raw)) => {
                 let id = MemberId { connection: self.client.connection.id(), instance };
                 let registry = cx.turn().local::<Registry>();
                 let lane = registry.lane(&[], &[], self.client.mounted.routes.slow(&topic));
-                let member_index =
-                    Some(registry.subscribe(&topic, Member { id, serializer: self.client.serializer, lane }));
+                let member = Member { id, serializer: self.client.serializer, lane };
+                let member_index = Some(registry.subscribe(&topic, member, interest));
+                at_broker.keep();
                 let join_ref = JoinRef::new(&message.join_ref, &message.message_ref);
                 self.slots.push(topic, Stage::Raw(ActiveJoin { join_ref, instance, member_index }, raw));
             }

@@ -9,41 +9,42 @@ use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
 use super::slots::JoinRef;
-use crate::history::{Answer, Client, HistoryId, HistoryRequest, Position, Progress, RecoveryState, Replay, gap};
-use crate::pubsub::{Broadcast, Log, Member, MemberIndex, Registry};
+use crate::history::{Answer, Client, HistoryId, HistoryRequest, Position, RecoveryState, Replay, gap};
+use crate::pubsub::{Broadcast, Interest, Log, Member, MemberIndex, Registry};
 use crate::socket::Socket;
 
 /// A channel whose client gets positions.
 type Following<'a> = (&'a Topic, &'a JoinRef, Member);
 
 impl<S: Socket> OpenSocket<S> {
-    /// Adds a member to its topic, and answers its history request. `None` if the endpoint has no histories.
+    /// Adds a member to its topic, and answers its history request.
     pub(super) fn recover(
         &self,
         (topic, join_ref, mut member): Following<'_>,
         (history, request): &(HistoryId, HistoryRequest),
+        interest: Interest,
         cx: &mut transport::Context<'_>,
-    ) -> Option<MemberIndex> {
-        let (log, serializers) = (self.log()?, &self.client.mounted.serializers);
+    ) -> MemberIndex {
+        let (log, serializers) = (self.log().expect("the topic has a history"), &self.client.mounted.serializers);
         member.serializer = serializers.with_positions(member.serializer).unwrap_or(member.serializer);
-        let (progress, registry) = (cx.turn().local::<Progress>(), cx.turn().local::<Registry>());
+        let (progress, registry) = (log.progress(cx.turn()), cx.turn().local::<Registry>());
         let replay = Replay { feed: log.feed(), progress: &progress, registry: &registry, topic, member };
         let mut client = Connection { socket: self, channel: (topic, join_ref, member), cx };
-        let index = replay.join(*history, request, &mut client, Instant::now().into_std());
+        let index = replay.join((*history, request), interest, &mut client, Instant::now().into_std());
         log.start_timer(cx.turn());
-        Some(index)
+        index
     }
 
     /// Whether clients can recover messages now. In a cluster, the node must have read the old entries of the log
     /// first.
     pub(super) fn can_recover(&self, cx: &mut transport::Context<'_>) -> bool {
-        self.log().is_none_or(|log| cx.turn().local::<Progress>().delivered(log.feed()).is_some())
+        self.log().is_none_or(|log| log.progress(cx.turn()).delivered(log.feed()).is_some())
     }
 
     /// Continues to send missed messages, because the client has read the earlier ones.
     pub(super) fn continue_recovery(&self, cx: &mut transport::Context<'_>) {
         let Some(log) = self.log() else { return };
-        let (progress, registry) = (cx.turn().local::<Progress>(), cx.turn().local::<Registry>());
+        let (progress, registry) = (log.progress(cx.turn()), cx.turn().local::<Registry>());
         if progress.is_in_step() {
             return;
         }
@@ -57,7 +58,7 @@ impl<S: Socket> OpenSocket<S> {
     /// with history. `None` if it has no such topic, or messages are still missing.
     pub(super) fn position(&self, cx: &mut transport::Context<'_>) -> Option<Payload> {
         let log = self.log()?;
-        let (progress, registry) = (cx.turn().local::<Progress>(), cx.turn().local::<Registry>());
+        let (progress, registry) = (log.progress(cx.turn()), cx.turn().local::<Registry>());
         let at = progress
             .position(log.feed(), self.following(&registry).map(|(topic, _, member)| (topic.clone(), member.id)))?;
         Payload::json(&json!({ "at": at.to_string() })).ok()

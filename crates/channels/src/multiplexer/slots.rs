@@ -11,7 +11,7 @@ use wingbeat_phoenix::{MessageBuf, Ref, RefBuf, Topic};
 use super::mailbox::Mailbox;
 use crate::channel::{Actor, QueuedWork, Raw, Task};
 use crate::history::{HistoryId, HistoryRequest};
-use crate::pubsub::MemberIndex;
+use crate::pubsub::{BrokerSubscription, Interest, MemberIndex};
 use crate::reason::Reason;
 
 /// The state of one topic of one client.
@@ -27,7 +27,9 @@ impl Slot {
             Stage::Idle(join, _) | Stage::Raw(join, _) => Some(join),
             Stage::Busy(busy) => match &busy.activity {
                 Activity::Handling(join, _) => Some(join),
-                Activity::Joining(_) | Activity::Ending(_) | Activity::Replacing { .. } => None,
+                Activity::Subscribing(_) | Activity::Joining(_) | Activity::Ending(_) | Activity::Replacing { .. } => {
+                    None
+                }
             },
             Stage::Vacant => None,
         }
@@ -101,13 +103,15 @@ impl Busy {
             Activity::Joining(Joining { join_ref, .. }) | Activity::Handling(ActiveJoin { join_ref, .. }, _) => {
                 self.mailbox.take_work(self.instance, |given| given.is_null() || join_ref.is_given(given))
             }
-            Activity::Ending(_) | Activity::Replacing { .. } => VecDeque::new(),
+            Activity::Subscribing(_) | Activity::Ending(_) | Activity::Replacing { .. } => VecDeque::new(),
         }
     }
 }
 
 /// The purpose of the task, and the data for the step after it.
 pub(super) enum Activity {
+    /// Waits until the broker has the subscription to the topic. Afterwards `join` is called.
+    Subscribing(Subscribing),
     /// `join`. Afterwards the join it replaces is closed, if any.
     Joining(Joining),
     /// A callback of the joined channel. The ref is that of the client's message, if it handles one.
@@ -119,10 +123,10 @@ pub(super) enum Activity {
 }
 
 impl Activity {
-    /// The size of a join that waits for the end of the old channel, in bytes.
+    /// The size of a join that waits for the broker or for the end of the old channel, in bytes.
     fn bytes(&self) -> usize {
         match self {
-            Self::Replacing { join, .. } => join.len(),
+            Self::Subscribing(Subscribing { join, .. }) | Self::Replacing { join, .. } => join.len(),
             Self::Joining(_) | Self::Handling(..) | Self::Ending(_) => 0,
         }
     }
@@ -136,6 +140,13 @@ pub(super) struct Ending {
     pub(super) error_to: Option<JoinRef>,
 }
 
+/// A join whose callback has not been called yet.
+pub(super) struct Subscribing {
+    pub(super) join: MessageBuf,
+    pub(super) replaces: Option<JoinRef>,
+    pub(super) at_broker: BrokerSubscription,
+}
+
 /// A join whose callback has not returned yet.
 pub(super) struct Joining {
     pub(super) join_ref: JoinRef,
@@ -144,6 +155,8 @@ pub(super) struct Joining {
     pub(super) instance: u32,
     /// The client's request for the history of the topic.
     pub(super) history: Option<Box<(HistoryId, HistoryRequest)>>,
+    pub(super) interest: Interest,
+    pub(super) at_broker: BrokerSubscription,
 }
 
 /// The topics of one client.

@@ -52,7 +52,12 @@ impl PubSub {
         self.check_room(log)?;
         if let Some(adapter) = self.adapter.get() {
             let (topic, envelope) = bundle::encode(adapter.as_ref(), &messages)?;
-            adapter.broadcast(topic, envelope)?;
+            match &messages[..] {
+                [first, others @ ..] if others.iter().all(|other| other.topic == first.topic) => {
+                    adapter.topic_broadcast(&first.topic, envelope)?;
+                }
+                _ => adapter.broadcast(topic, envelope)?,
+            }
         }
         messages.into_iter().for_each(|message| self.deliver_always(message));
         Ok(())
@@ -82,7 +87,7 @@ impl PubSub {
         if log.is_some_and(|log| log.feed().is_full()) {
             return Err(SendError::Busy);
         }
-        self.workers().map_or(Ok(()), |workers| workers.run_everywhere(|_| {}))
+        self.workers().map_or(Ok(()), |workers| workers.ids().try_for_each(|worker| workers.check(worker)))
     }
 
     /// Delivers a message on this node, even if a queue is full. It fails only for a worker that has ended since the

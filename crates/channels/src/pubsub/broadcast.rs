@@ -9,6 +9,7 @@ use wingbeat_phoenix::{Outgoing, Payload, Topic, events};
 use wingbeat_transport::EncodedMessage;
 
 use super::frames::Frames;
+use super::interests::Interests;
 use super::member::MemberId;
 use crate::history::{Author, Position};
 use crate::serializers::{SerializerId, Serializers, encode, encode_at};
@@ -32,10 +33,11 @@ struct Inner {
     frames: Frames,
 }
 
-/// The serializers and telemetry that all broadcasts of an endpoint share.
+/// The parts of an endpoint that all its broadcasts share.
 #[derive(Debug, Default)]
 pub(crate) struct BroadcastContext {
     pub(crate) serializers: Arc<Serializers>,
+    pub(crate) interests: Arc<Interests>,
     pub(crate) telemetry: Arc<Telemetry>,
 }
 

@@ -6,6 +6,9 @@ use std::sync::Arc;
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::{SendError, Workers};
 
+use super::adapter::Adapter;
+use super::broker_subscription::BrokerSubscription;
+use super::interests::{Interest, Interests};
 use super::member::MemberId;
 use super::registry::Registry;
 
@@ -27,6 +30,8 @@ debug_as_sentence!(SubscribeError);
 /// The subscriptions of one channel. Dropping this ends them.
 pub(crate) struct ChannelSubscriptions {
     workers: Workers,
+    interests: Arc<Interests>,
+    adapter: Option<Arc<dyn Adapter>>,
     me: MemberId,
     subscriptions: Vec<SubscribedTopic>,
 }
@@ -36,14 +41,21 @@ struct SubscribedTopic {
     topic: Topic,
     /// How often the channel has subscribed. It gets each broadcast that many times.
     copies: usize,
-    /// The registry delivers as long as this exists, so a subscription ends even if the worker does not accept the job
-    /// that removes it.
+    /// The registry delivers as long as this exists, so a subscription ends even if the job that removes it overtakes
+    /// the one that adds it.
     wanted: Arc<()>,
+    _interest: Interest,
+    _at_broker: BrokerSubscription,
 }
 
 impl ChannelSubscriptions {
-    pub(crate) fn new(workers: Workers, me: MemberId) -> Self {
-        Self { workers, me, subscriptions: Vec::new() }
+    pub(super) fn new(
+        workers: Workers,
+        interests: Arc<Interests>,
+        adapter: Option<Arc<dyn Adapter>>,
+        me: MemberId,
+    ) -> Self {
+        Self { workers, interests, adapter, me, subscriptions: Vec::new() }
     }
 
     /// The subscription is active before the channel's next message is handled.
@@ -53,16 +65,26 @@ impl ChannelSubscriptions {
         }
         let found = self.subscriptions.iter().position(|subscribed| subscribed.topic == topic);
         let index = found.unwrap_or_else(|| {
-            self.subscriptions.push(SubscribedTopic { topic, copies: 0, wanted: Arc::new(()) });
+            self.subscriptions.push(SubscribedTopic {
+                _interest: self.interests.add(&topic, self.me.connection.worker().index()),
+                _at_broker: BrokerSubscription::new(self.adapter.as_ref(), &topic).0,
+                topic,
+                copies: 0,
+                wanted: Arc::new(()),
+            });
             self.subscriptions.len() - 1
         });
         let (me, subscribed) = (self.me, &mut self.subscriptions[index]);
         let (topic, wanted) = (subscribed.topic.clone(), Arc::downgrade(&subscribed.wanted));
-        self.workers.run(me.connection.worker(), move |turn| {
+        let listens = self.workers.run(me.connection.worker(), move |turn| {
             turn.local::<Registry>().listen(&topic, me, &wanted);
-        })?;
-        subscribed.copies += 1;
-        Ok(())
+        });
+        match listens {
+            Ok(()) => subscribed.copies += 1,
+            Err(_) if subscribed.copies == 0 => drop(self.subscriptions.swap_remove(index)),
+            Err(_) => {}
+        }
+        Ok(listens?)
     }
 
     /// Ends every subscription to `topic`.
@@ -76,9 +98,8 @@ impl ChannelSubscriptions {
     fn forget(&self, subscribed: SubscribedTopic) {
         let SubscribedTopic { topic, wanted, .. } = subscribed;
         let me = self.me;
-        // If the worker does not accept this job, `wanted` is dropped with it. The registry then removes the
-        // subscription at the next broadcast.
-        let _ = self.workers.run(me.connection.worker(), move |turn| {
+        // Each such job follows one that the worker has accepted. An error only means that the worker has ended.
+        let _ = self.workers.run_always(me.connection.worker(), move |turn| {
             turn.local::<Registry>().stop_listening(&topic, me);
             drop(wanted);
         });

@@ -15,9 +15,10 @@ use wingbeat_transport::{self as transport, SendError, Turn};
 use super::PubSub;
 use super::broadcast::{Broadcast, SubscriberId};
 use super::fastlane::{self, SocketCommand};
+use super::interests::shrink;
 use super::local::Local;
 use super::member::MemberId;
-use super::registry::{MemberIndex, Registry, shrink};
+use super::registry::{MemberIndex, Registry};
 use crate::history::lock;
 
 /// The most broadcasts in a backlog, and their size in bytes. Beyond it the channel fails right after its reply.

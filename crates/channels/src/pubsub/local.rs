@@ -10,6 +10,7 @@ use super::broadcast::{Broadcast, BroadcastContext, SubscriberId};
 use super::envelope::Envelope;
 use super::extension::Extension;
 use super::fastlane;
+use super::interests::WorkerSet;
 use super::logouts::Disconnects;
 use super::subscription::Subscribers;
 
@@ -76,16 +77,22 @@ impl Local {
         self.deliver_to_workers(broadcast)
     }
 
-    /// Delivers several broadcasts, in this order. Each worker gets all of them in one job.
+    /// Delivers several broadcasts, in this order. Each worker gets its share of them in one job.
     pub(super) fn deliver_all(&self, broadcasts: Vec<Broadcast>) -> Result<(), SendError> {
-        if let [broadcast] = &broadcasts[..] {
-            return self.deliver(broadcast);
+        match &broadcasts[..] {
+            [] => return Ok(()),
+            [broadcast] => return self.deliver(broadcast),
+            all => all.iter().for_each(|broadcast| self.subscribers.deliver(broadcast)),
         }
-        broadcasts.iter().for_each(|broadcast| self.subscribers.deliver(broadcast));
-        let Some(workers) = self.workers.get().filter(|_| !broadcasts.is_empty()) else { return Ok(()) };
-        let broadcasts = Arc::new(broadcasts);
-        let deliver = move |turn: &mut Turn| broadcasts.iter().for_each(|broadcast| fastlane::deliver(broadcast, turn));
-        workers.ids().map(|worker| workers.run_in_order(worker, deliver.clone())).fold(Ok(()), Result::and)
+        let address = |broadcast: Broadcast| (self.context.interests.workers(broadcast.topic()), broadcast);
+        let broadcasts: Arc<[_]> = broadcasts.into_iter().map(address).collect();
+        let to = broadcasts.iter().fold(WorkerSet::NONE, |all, (to, _)| all | *to);
+        let deliver = move |turn: &mut Turn| {
+            let worker = turn.worker().index();
+            let own = broadcasts.iter().filter(|(to, _)| to.contains(worker));
+            own.for_each(|(_, broadcast)| fastlane::deliver(broadcast, turn));
+        };
+        self.post(to, |workers, worker| workers.run_in_order(worker, deliver.clone()))
     }
 
     /// As [`deliver`](Self::deliver), but also if an inbox is full.
@@ -95,30 +102,37 @@ impl Local {
             let broadcast = broadcast.clone();
             move |turn: &mut Turn| fastlane::deliver(&broadcast, turn)
         };
-        self.post(|workers, worker| workers.run_in_order(worker, job()).or_else(|_| workers.run_always(worker, job())))
+        self.post(self.context.interests.workers(broadcast.topic()), |workers, worker| {
+            workers.run_in_order(worker, job()).or_else(|_| workers.run_always(worker, job()))
+        })
     }
 
     pub(super) fn deliver_to_workers(&self, broadcast: &Broadcast) -> Result<(), SendError> {
         self.deliver_with(broadcast, fastlane::deliver)
     }
 
-    /// Runs `deliver` on every worker. Tries all of them, and then returns the first error.
+    /// Runs `deliver` on every worker that needs `broadcast`.
     pub(super) fn deliver_with(
         &self,
         broadcast: &Broadcast,
         deliver: impl Fn(&Broadcast, &mut Turn) + Copy + Send + 'static,
     ) -> Result<(), SendError> {
-        self.post(|workers, worker| {
+        self.post(self.context.interests.workers(broadcast.topic()), |workers, worker| {
             let broadcast = broadcast.clone();
             workers.run_in_order(worker, move |turn| deliver(&broadcast, turn))
         })
     }
 
-    /// Calls `post` for every worker, to give it one broadcast without history.
+    /// Calls `post` for each worker in `to`, to give it broadcasts without history. Tries all of them, and then returns
+    /// the first error.
     #[inline]
-    fn post(&self, post: impl Fn(&Workers, WorkerId) -> Result<(), SendError>) -> Result<(), SendError> {
+    fn post(&self, to: WorkerSet, post: impl Fn(&Workers, WorkerId) -> Result<(), SendError>) -> Result<(), SendError> {
         let Some(workers) = self.workers.get() else { return Ok(()) };
-        let posted = workers.ids().map(|worker| post(workers, worker)).fold(Ok(()), Result::and);
+        if to == WorkerSet::NONE {
+            return check_running(workers);
+        }
+        let to = workers.ids().filter(|worker| to.contains(worker.index()));
+        let posted = to.map(|worker| post(workers, worker)).fold(Ok(()), Result::and);
         // Only now, so that a job of the log that has the new count is behind this broadcast.
         if let Some(count) = self.plain_broadcasts.get() {
             count.fetch_add(1, Ordering::Relaxed);
@@ -135,6 +149,14 @@ impl Local {
             (Some(_), Payload::Binary(_), None) => {}
             _ => tracing::warn!(node = envelope.origin(), "ignoring a malformed presence message from another node"),
         }
+    }
+}
+
+/// Fails if the endpoint has ended, for a broadcast that no worker needs. Workers end together, so one can tell.
+pub(super) fn check_running(workers: &Workers) -> Result<(), SendError> {
+    match workers.ids().next().map(|worker| workers.check(worker)) {
+        Some(Err(SendError::Closed)) => Err(SendError::Closed),
+        _ => Ok(()),
     }
 }
 

@@ -5,6 +5,7 @@
 //! broadcast still comes before its reply. With an adapter, the log of the cluster determines the order: this node
 //! delivers its messages when it reads them from there, see [`log_follower`](super::log_follower).
 
+use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
@@ -15,7 +16,8 @@ use wingbeat_transport::{SendError, Turn, WorkerId, Workers};
 
 use super::broadcast::{Broadcast, BroadcastContext, SubscriberId};
 use super::fastlane;
-use super::local::Local;
+use super::interests::WorkerSet;
+use super::local::{Local, check_running};
 use super::log_follower::LogFollower;
 use super::log_job::{Batch, Job, Jobs};
 use super::member::Member;
@@ -51,7 +53,7 @@ impl Log {
         self.jobs.get_or_init(|| workers.ids().map(|_| Jobs::default()).collect());
         self.feed.start(workers.len());
         // The first job notes the thread of its worker. An error only means that a worker has ended.
-        let _ = self.wake(workers);
+        let _ = self.post(Batch::WHOLE_QUEUE, WorkerSet::ALL, workers);
         if let Some(follower) = self.follower.clone() {
             follower.follow(self.clone(), workers.clone(), local.subscribers.clone());
         }
@@ -88,16 +90,23 @@ impl Log {
         self.post_upto(place, local)
     }
 
-    /// Makes all workers deliver the messages up to `place`, behind the broadcasts without history so far.
+    /// Makes the workers deliver their messages up to `place`, behind the broadcasts without history so far.
     fn post_upto(self: &Arc<Self>, place: Place, local: &Local) -> Result<(), SendError> {
         let plain_broadcasts = local.plain_broadcasts.get_or_init(AtomicU64::default).load(Ordering::Relaxed);
         let batch = Batch { plain_broadcasts, last: Some(place) };
-        local.workers.get().map_or(Ok(()), |workers| self.post(batch, workers))
+        local.workers.get().map_or(Ok(()), |workers| self.post(batch, self.feed.busy_workers(), workers))
     }
 
     /// All kept messages of `topic`, oldest first.
     pub(crate) fn recent(&self, topic: &Topic) -> Vec<Broadcast> {
         self.feed.recent(topic, Instant::now().into_std())
+    }
+
+    /// The worker's progress, after it has [caught up](Progress::catch_up).
+    pub(crate) fn progress(&self, turn: &mut Turn) -> Rc<Progress> {
+        let (progress, worker) = (turn.local::<Progress>(), turn.worker().index());
+        progress.catch_up(&self.feed, worker, &mut WorkerMembers { context: &self.context, turn });
+        progress
     }
 
     /// Starts the timer that the worker's [`Progress`] wants, if any.
@@ -108,22 +117,24 @@ impl Log {
             sleep_until(at.into()).await;
             // A worker has one such timer. An error only means that the worker has ended.
             let _ = workers.run_always(worker, move |turn| {
-                let (progress, now) = (turn.local::<Progress>(), Instant::now().into_std());
+                let (progress, now) = (log.progress(turn), Instant::now().into_std());
                 progress.handle_timeout(&log.feed, &mut WorkerMembers { context: &log.context, turn }, now);
                 log.start_timer(turn);
             });
         });
     }
 
-    /// Makes all workers deliver their whole queues.
+    /// Makes the workers deliver their whole queues.
     pub(super) fn wake(self: &Arc<Self>, workers: &Workers) -> Result<(), SendError> {
-        // No batch of `append` has this number, so none shares the job.
-        self.post(Batch { plain_broadcasts: u64::MAX, last: None }, workers)
+        self.post(Batch::WHOLE_QUEUE, self.feed.busy_workers(), workers)
     }
 
-    /// Makes all workers deliver `batch`, even if an inbox is full: the messages are in the log, and the limit of its
-    /// queues also limits the jobs.
-    fn post(self: &Arc<Self>, batch: Batch, workers: &Workers) -> Result<(), SendError> {
+    /// Makes the workers in `to` deliver `batch`, even if an inbox is full: the messages are in the log, and the limit
+    /// of its queues also limits the jobs.
+    fn post(self: &Arc<Self>, batch: Batch, to: WorkerSet, workers: &Workers) -> Result<(), SendError> {
+        if to == WorkerSet::NONE {
+            return check_running(workers);
+        }
         let deliver = |job: &Job| {
             let (log, job) = (self.clone(), job.clone());
             move |turn: &mut Turn| log.deliver(job, turn)
@@ -134,7 +145,8 @@ impl Log {
             };
             jobs.add(batch, post).inspect_err(|_| self.feed.discard(worker.index()))
         };
-        workers.ids().zip(self.jobs()).map(post).fold(Ok(()), Result::and)
+        let to = workers.ids().zip(self.jobs()).filter(|(worker, _)| to.contains(worker.index()));
+        to.map(post).fold(Ok(()), Result::and)
     }
 
     fn jobs(&self) -> &[Jobs] {

@@ -15,6 +15,11 @@ pub(super) struct Batch {
     pub(super) last: Option<Place>,
 }
 
+impl Batch {
+    /// No other batch has this number of broadcasts before it, so none shares its job.
+    pub(super) const WHOLE_QUEUE: Self = Self { plain_broadcasts: u64::MAX, last: None };
+}
+
 /// A job that waits for its worker.
 pub(super) type Job = Arc<Mutex<Batch>>;
 

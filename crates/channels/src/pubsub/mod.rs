@@ -1,10 +1,11 @@
 //! PubSub: the members of topics, and how broadcasts reach them.
 //!
-//! Each worker has a registry with its own members of a topic. A broadcast is delivered by every worker: through the
-//! inbox on other workers, and on the sending one right after the callback, but behind its inbox. So broadcasts that are
-//! made one after the other arrive in this order everywhere, whichever threads make them. The sender itself fills the
-//! queues of task subscriptions. Broadcasts to topics with [history](crate::Endpoint::with_history) go through a log
-//! (`log.rs`), which gives even concurrent ones the same order on all workers and nodes.
+//! Each worker has a registry with its own members of a topic. A broadcast is delivered by the workers that have an
+//! interest in its topic (`interests.rs`): through the inbox on other workers, and on the sending one right after the
+//! callback, but behind its inbox. So broadcasts that are made one after the other arrive in this order everywhere,
+//! whichever threads make them. The sender itself fills the queues of task subscriptions. Broadcasts to topics with
+//! [history](crate::Endpoint::with_history) go through a log (`log.rs`), which gives even concurrent ones the same order
+//! on all workers and nodes.
 //!
 //! An [`Adapter`] carries broadcasts to other nodes as [`Envelope`]s. This node never waits for it, and has no cost
 //! without one. Other nodes get a broadcast even if a worker of this one has failed, but nobody gets a broadcast that
@@ -13,6 +14,7 @@
 mod adapter;
 mod batch;
 mod broadcast;
+mod broker_subscription;
 mod bundle;
 mod channel_subscriptions;
 mod envelope;
@@ -26,6 +28,7 @@ mod hub_leases;
 mod hub_log;
 mod inbound;
 mod intercept;
+mod interests;
 mod leases;
 mod local;
 mod log;
@@ -49,6 +52,7 @@ pub use adapter::{
 pub(crate) use batch::BatchError;
 pub use broadcast::{Broadcast, SubscriberId};
 pub(crate) use broadcast::{BroadcastContext, Logged};
+pub(crate) use broker_subscription::BrokerSubscription;
 pub(crate) use bundle::BatchMessage;
 pub(crate) use channel_subscriptions::ChannelSubscriptions;
 pub use channel_subscriptions::SubscribeError;
@@ -63,6 +67,9 @@ pub(crate) use follower::Joiners;
 pub use hub::{Hub, HubNode};
 pub use inbound::{Inbound, InboundError};
 pub use intercept::{Delivery, Intercepted, View};
+#[cfg(test)]
+pub(crate) use interests::Interests;
+pub(crate) use interests::{Interest, WorkerSet};
 pub use leases::{Claim, Leases};
 use local::{Local, PRESENCE_EVENT, SURVEY_EVENT};
 pub(crate) use log::Log;
@@ -79,7 +86,7 @@ use tokio::sync::mpsc;
 use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, PayloadRef, Topic, TopicPattern, events};
 #[cfg(test)]
 pub(crate) use wingbeat_transport::ConnectionId;
-use wingbeat_transport::Workers;
+use wingbeat_transport::{WorkerId, Workers};
 
 use crate::history::{self, History, HistoryId, HistoryRequest, Patterns};
 use crate::random::random_bytes;
@@ -115,7 +122,7 @@ pub struct TopicCount {
 
 impl PubSub {
     pub(crate) fn new(telemetry: Arc<Telemetry>) -> Self {
-        let local = Local::new(BroadcastContext { serializers: Arc::default(), telemetry });
+        let local = Local::new(BroadcastContext { serializers: Arc::default(), interests: Arc::default(), telemetry });
         Self {
             local: Arc::new(local),
             adapter: OnceLock::new(),
@@ -136,7 +143,9 @@ impl PubSub {
     /// # Panics
     /// If there is an adapter already.
     pub(crate) fn set_adapter(&self, adapter: Box<dyn Adapter>) {
-        assert!(self.adapter.set(adapter.into()).is_ok(), "an endpoint has one adapter, and this one has it already");
+        let adapter: Arc<dyn Adapter> = adapter.into();
+        assert!(self.adapter.set(adapter.clone()).is_ok(), "an endpoint has one adapter, and this one has it already");
+        self.local.subscribers.set_adapter(&adapter);
     }
 
     /// Starts the adapter and then calls `start`. Shuts the adapter down if `start` fails.
@@ -249,20 +258,24 @@ impl PubSub {
             let envelope = envelope(adapter.as_ref(), topic, event, &payload)?;
             return Ok(Some(follower.push(log.feed().prepare(envelope, except, log::now()))?));
         }
-        self.send(topic, event, payload, except).map(|()| None)
+        // A node without sockets of this id needs a `disconnect`, too: one may be connecting.
+        let route = (event != events::DISCONNECT).then_some(topic);
+        self.send((topic, event, payload), except, route).map(|()| None)
     }
 
     /// Ends the channels of all sockets with this `id` in `topic`, on all nodes.
     pub(crate) fn kick(&self, id: &Topic, topic: &Topic) -> Result<(), BroadcastError> {
-        self.send(id, events::KICK, object(serde_json::json!({ "topic": topic.as_str() }))?, None)
+        let payload = object(serde_json::json!({ "topic": topic.as_str() }))?;
+        // The kick goes the same way as the broadcasts of `topic`, so that none of the later ones overtakes it.
+        self.send((id, events::KICK, payload), None, Some(topic))
     }
 
+    /// Delivers a broadcast on this node, and sends it to the nodes that need the topic `route`; with `None`, to all.
     fn send(
         &self,
-        topic: &Topic,
-        event: &str,
-        payload: Payload,
+        (topic, event, payload): (&Topic, &str, Payload),
         except: Option<SubscriberId>,
+        route: Option<&Topic>,
     ) -> Result<(), BroadcastError> {
         let Some(adapter) = self.adapter.get() else {
             return self.deliver(topic, event, payload, except);
@@ -270,7 +283,10 @@ impl PubSub {
         let envelope = envelope(adapter.as_ref(), topic, event, &payload)?;
         let delivered = self.deliver(topic, event, payload, except);
         // Other nodes get the broadcast even if a local worker failed.
-        let carried = adapter.broadcast(topic, envelope);
+        let carried = match route {
+            Some(route) => adapter.topic_broadcast(route, envelope),
+            None => adapter.broadcast(topic, envelope),
+        };
         delivered.and(carried.map_err(BroadcastError::Adapter))
     }
 
@@ -333,13 +349,19 @@ impl PubSub {
         &self.local.disconnects
     }
 
+    /// Makes `worker` get the broadcasts of `topic` from now on.
+    pub(crate) fn add_interest(&self, topic: &str, worker: WorkerId) -> Interest {
+        self.local.context.interests.add(topic, worker.index())
+    }
+
     pub(crate) fn subscribe(&self, topic: Topic, metadata: Option<Metadata>) -> Subscription {
         Subscription::new(self.local.subscribers.clone(), topic, metadata)
     }
 
     /// The additional subscriptions of the channel `me`. `None` before there are workers.
     pub(crate) fn channel_subscriptions(&self, me: MemberId) -> Option<ChannelSubscriptions> {
-        Some(ChannelSubscriptions::new(self.local.workers.get()?.clone(), me))
+        let (workers, interests) = (self.local.workers.get()?.clone(), self.local.context.interests.clone());
+        Some(ChannelSubscriptions::new(workers, interests, self.adapter.get().cloned(), me))
     }
 
     /// All topics with members or subscriptions on this node.

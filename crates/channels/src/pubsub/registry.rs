@@ -1,12 +1,13 @@
 //! The members of topics on one worker. Only the worker's thread uses it, so there is no lock.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::HashMap;
 use std::num::NonZeroU32;
 use std::sync::{Arc, Weak};
 
 use wingbeat_phoenix::Topic;
 
+use super::interests::{Interest, KeptInterests, shrink};
 use super::member::{Lane, Member, MemberId};
 use super::when_slow::SlowPolicy;
 use crate::serializers::{MAX_SERIALIZERS, SerializerSet};
@@ -107,6 +108,8 @@ pub(crate) enum DeliveryPath {
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
     topics: RefCell<HashMap<Topic, Members>>,
+    /// The worker has one interest for each of `topics`.
+    interests: OnceCell<KeptInterests>,
     /// By topic, the channels that have subscribed to it besides their own topic.
     listeners: RefCell<HashMap<Topic, HashMap<MemberId, Listener>>>,
     /// The rules of lane 1 and up.
@@ -114,10 +117,13 @@ pub(crate) struct Registry {
 }
 
 impl Registry {
-    pub(crate) fn subscribe(&self, topic: &Topic, member: Member) -> MemberIndex {
+    /// Adds a member. `interest` is that of this worker in `topic`.
+    pub(crate) fn subscribe(&self, topic: &Topic, member: Member, interest: Interest) -> MemberIndex {
         let mut topics = self.topics.borrow_mut();
         let Some(members) = topics.get_mut(topic) else {
             topics.insert(topic.clone(), Members::One(member));
+            // All interests of a worker end in the same way.
+            let _ = self.interests.set(interest.keep());
             return MemberIndex::FIRST;
         };
         if let Members::One(first) = members {
@@ -143,6 +149,7 @@ impl Registry {
             }
         };
         if is_empty {
+            self.interests.get().expect("the first member has set it").end(topic);
             topics.remove(topic);
             shrink(&mut topics);
         }
@@ -305,13 +312,6 @@ impl Registry {
     }
 }
 
-/// Frees memory after a peak.
-pub(super) fn shrink<T>(topics: &mut HashMap<Topic, T>) {
-    if topics.capacity() > 4 * topics.len() + 64 {
-        topics.shrink_to_fit();
-    }
-}
-
 impl Members {
     pub(crate) fn as_slice(&self) -> &[Member] {
         match self {
@@ -383,6 +383,7 @@ impl MemberTable {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
+    use crate::pubsub::Interests;
     use crate::pubsub::when_slow::WhenSlow;
     use crate::serializers::{SerializerId, Serializers};
     use proptest::prelude::*;
@@ -424,13 +425,15 @@ pub(crate) mod tests {
     #[test]
     fn ch_g3_only_the_lanes_of_a_topic_are_walked() {
         let (registry, topic) = (Registry::default(), Topic::from("room:1"));
+        let interests = Arc::<Interests>::default();
         let slow = || SlowPolicy { when_slow: WhenSlow::DropOldest, ..SlowPolicy::default() };
         let lanes: Vec<Lane> = (0..5).map(|_| registry.lane(&[], &[], Some(&Arc::new(slow())))).collect();
         let deaf = registry.lane(&[], &["tick"], Some(&Arc::new(slow())));
         let (table, connection) = (Serializers::default(), connection());
         let serializer = table.intern(&(Arc::new(V2Json) as Arc<dyn Serializer>)).expect("there is room");
         for (instance, lane) in (1..).zip([lanes[3], Lane::FAST, lanes[1], deaf, lanes[3]]) {
-            registry.subscribe(&topic, Member { id: MemberId { connection, instance }, serializer, lane });
+            let member = Member { id: MemberId { connection, instance }, serializer, lane };
+            registry.subscribe(&topic, member, interests.add(&topic, 0));
         }
         let walked = |event| {
             let dropping = registry.visit(&topic, |members| registry.dropping(members, event)).expect("members");
@@ -448,29 +451,32 @@ pub(crate) mod tests {
         let connection = connection();
         let steps = prop::collection::vec((any::<bool>(), any::<prop::sample::Index>()), 0..200);
         proptest!(|(steps in steps)| {
-            let (registry, topic) = (Registry::default(), Topic::from("room:1"));
-            let mut present: Vec<(u32, MemberIndex)> = Vec::new();
-            for (instance, (joins, whom)) in (1..).zip(steps) {
-                if joins || present.is_empty() {
-                    present.push((instance, registry.subscribe(&topic, member(connection, instance, both))));
-                } else {
-                    let (_, index) = present.swap_remove(whom.index(present.len()));
-                    registry.unsubscribe(&topic, index);
-                }
-                let mut expected: Vec<u32> = present.iter().map(|(instance, _)| *instance).collect();
-                expected.sort_unstable();
-                let found = registry.visit(&topic, |members| {
-                    let mut found: Vec<u32> = members.iter().map(|member| member.id.instance).collect();
-                    found.sort_unstable();
-                    assert_eq!(members.any_special(), members.iter().any(|member| member.lane != Lane::FAST));
-                    for serializer in both {
-                        let speaks = members.iter().any(|member| member.serializer == serializer);
-                        assert_eq!(members.serializers().any(|spoken| spoken == serializer), speaks);
+                    let (registry, topic) = (Registry::default(), Topic::from("room:1"));
+        let interests = Arc::<Interests>::default();
+                    let mut present: Vec<(u32, MemberIndex)> = Vec::new();
+                    for (instance, (joins, whom)) in (1..).zip(steps) {
+                        if joins || present.is_empty() {
+                            let (member, interest) = (member(connection, instance, both), interests.add(&topic, 0));
+                            present.push((instance, registry.subscribe(&topic, member, interest)));
+                        } else {
+                            let (_, index) = present.swap_remove(whom.index(present.len()));
+                            registry.unsubscribe(&topic, index);
+                        }
+                        let mut expected: Vec<u32> = present.iter().map(|(instance, _)| *instance).collect();
+                        expected.sort_unstable();
+                        let found = registry.visit(&topic, |members| {
+                            let mut found: Vec<u32> = members.iter().map(|member| member.id.instance).collect();
+                            found.sort_unstable();
+                            assert_eq!(members.any_special(), members.iter().any(|member| member.lane != Lane::FAST));
+                            for serializer in both {
+                                let speaks = members.iter().any(|member| member.serializer == serializer);
+                                assert_eq!(members.serializers().any(|spoken| spoken == serializer), speaks);
+                            }
+                            found
+                        });
+                        assert_eq!(found.unwrap_or_default(), expected);
+                        assert_eq!(interests.workers(&topic).contains(0), !present.is_empty());
                     }
-                    found
                 });
-                assert_eq!(found.unwrap_or_default(), expected);
-            }
-        });
     }
 }

@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fmt;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 use std::task::{Context, Poll, Waker};
 
 use wingbeat_phoenix::Topic;
 
+use super::adapter::Adapter;
 use super::broadcast::{Broadcast, SubscriberId};
 
 /// The number of broadcasts that may wait for one subscription. Beyond it the oldest are dropped.
@@ -161,13 +162,31 @@ struct Table {
     ids: u64,
     /// By topic and id, so that the oldest subscription gets a broadcast first.
     topics: HashMap<Topic, BTreeMap<u64, Arc<Queue>>>,
+    /// Has one subscription for each of `topics`. It is weak, because the adapter delivers to this table.
+    adapter: Option<Weak<dyn Adapter>>,
+}
+
+impl Table {
+    fn adapter(&self) -> Option<Arc<dyn Adapter>> {
+        self.adapter.as_ref()?.upgrade()
+    }
 }
 
 impl Subscribers {
+    /// An application may subscribe before it sets the adapter.
+    pub(super) fn set_adapter(&self, adapter: &Arc<dyn Adapter>) {
+        let mut table = self.table.write().unwrap_or_else(PoisonError::into_inner);
+        table.topics.keys().for_each(|topic| drop(adapter.subscribe(topic)));
+        table.adapter = Some(Arc::downgrade(adapter));
+    }
+
     fn insert(&self, topic: &Topic, queue: Arc<Queue>) -> u64 {
         let mut table = self.table.write().unwrap_or_else(PoisonError::into_inner);
         table.ids += 1;
         let id = table.ids;
+        if let Some(adapter) = table.adapter().filter(|_| !table.topics.contains_key(topic)) {
+            drop(adapter.subscribe(topic));
+        }
         table.topics.entry(topic.clone()).or_default().insert(id, queue);
         self.count.fetch_add(1, Ordering::Release);
         id
@@ -181,6 +200,9 @@ impl Subscribers {
         }
         if queues.is_empty() {
             table.topics.remove(topic);
+            if let Some(adapter) = table.adapter() {
+                adapter.unsubscribe(topic);
+            }
         }
     }
 

@@ -405,6 +405,20 @@ impl Workers {
         *self.serving.borrow() == 0 && Tasks::unfinished(&self.inboxes, |inbox| inbox.tasks()) == 0
     }
 
+    /// Returns what [`run`](Self::run) would return now, without waking the worker.
+    ///
+    /// # Errors
+    /// As [`run`](Self::run).
+    #[doc(hidden)]
+    pub fn check(&self, worker: WorkerId) -> Result<(), SendError> {
+        match self.inbox(worker) {
+            inbox if inbox.is_current() => Ok(()),
+            inbox if inbox.0.sender.is_closed() => Err(SendError::Closed),
+            inbox if inbox.waiting() >= inbox.0.max_waiting => Err(SendError::Busy),
+            _ => Ok(()),
+        }
+    }
+
     /// Runs `job` on the thread of `worker`: right after the current callback if this is called in that worker, else
     /// when the worker reads its inbox.
     ///

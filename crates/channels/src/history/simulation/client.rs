@@ -7,7 +7,7 @@ use wingbeat_phoenix::IntoPayload as _;
 
 use super::*;
 use crate::history::Client as Connection;
-use crate::pubsub::{Lane, MemberIndex};
+use crate::pubsub::{Interest, Lane, MemberIndex};
 use crate::serializers::SerializerId;
 
 /// What the server sends.
@@ -26,6 +26,8 @@ struct Link {
     worker: usize,
     member: Member,
     request: HistoryRequest,
+    /// Set while `Channel::join` runs.
+    interest: Option<Interest>,
     /// Set once the worker has handled the join.
     index: Option<MemberIndex>,
     /// Whether the client has got the answer.
@@ -78,6 +80,11 @@ impl Client {
 
     pub(super) fn is_at(&self, node: usize) -> bool {
         self.link.as_ref().is_some_and(|link| link.node == node)
+    }
+
+    /// The node and the worker of the connection.
+    pub(super) fn worker(&self) -> Option<(usize, usize)> {
+        self.link.as_ref().map(|link| (link.node, link.worker))
     }
 
     pub(super) fn is_member(&self, member: MemberId) -> bool {
@@ -133,10 +140,10 @@ impl Client {
         link.frames.extend(at.map(Frame::Heartbeat));
     }
 
-    /// Connects and sends a join. If the client has done so, the worker handles the join.
+    /// Connects and sends a join. If the client has done so, the worker begins the join, or finishes it.
     pub(super) fn join(&mut self, nodes: &mut [Node], world: &mut World) {
         let Some(link) = &mut self.link else { return self.connect(nodes, world) };
-        let Node { feed, workers, .. } = &mut nodes[link.node];
+        let Node { feed, interests, workers, .. } = &mut nodes[link.node];
         let Worker { progress, registry, timer } = &mut workers[link.worker];
         if link.index.is_some() {
             return;
@@ -146,8 +153,12 @@ impl Client {
             return self.link = None;
         }
         let (topic, request) = (&world.topics[self.topic], link.request);
+        let Some(interest) = link.interest.take() else {
+            return link.interest = Some(interests.add(topic, link.worker));
+        };
+        let history = feed.patterns().find(topic).expect("it has one");
         let replay = Replay { feed, progress, registry, topic, member: link.member };
-        link.index = Some(replay.join(feed.patterns().find(topic).expect("it has one"), &request, link, world.now));
+        link.index = Some(replay.join((history, &request), interest, link, world.now));
         if let Some(at) = progress.take_timer() {
             *timer = Some(at);
             world.reach.ahead += 1;
@@ -164,8 +175,18 @@ impl Client {
         let member =
             Member { id: world.new_member(), serializer: SerializerId::all().next().expect("one"), lane: Lane::FAST };
         let frames = (0..world.random.index(2) * 4).map(|_| Frame::Other).collect();
-        self.link =
-            Some(Link { node, worker, member, request, index: None, has_answer: false, frames, is_congested: false });
+        let interest = world.random.chance(50).then(|| nodes[node].interests.add(&world.topics[self.topic], worker));
+        self.link = Some(Link {
+            node,
+            worker,
+            member,
+            request,
+            interest,
+            index: None,
+            has_answer: false,
+            frames,
+            is_congested: false,
+        });
     }
 
     /// Takes the next frame. Returns `false` if there is none.

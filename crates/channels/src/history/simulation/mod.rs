@@ -55,9 +55,11 @@ enum Fault {
     NeverDrains,
     /// A node does not tell the others of entries that the log has lost.
     NoNotice,
+    /// A worker does not move past the messages that it has skipped before it answers a client.
+    NoCatchUp,
 }
 
-const FAULTS: [Fault; 9] = [
+const FAULTS: [Fault; 10] = [
     Fault::ForgetsAuthor,
     Fault::EagerHeartbeat,
     Fault::HidesGap,
@@ -67,6 +69,7 @@ const FAULTS: [Fault; 9] = [
     Fault::NoTimer,
     Fault::NeverDrains,
     Fault::NoNotice,
+    Fault::NoCatchUp,
 ];
 
 /// State that all parts of the simulation share.
@@ -76,7 +79,6 @@ struct World {
     fault: Option<Fault>,
     /// Whether the engine still loses answers.
     has_faults: bool,
-    context: Arc<BroadcastContext>,
     connection: ConnectionId,
     instances: u32,
     topics: [Topic; 2],
@@ -96,10 +98,11 @@ struct Reach {
     lost_ends: u64,
     flushes: u64,
     announced_while_congested: u64,
+    caught_up: u64,
 }
 
 impl Reach {
-    fn counts(self) -> [u64; 7] {
+    fn counts(self) -> [u64; 8] {
         [
             self.heard,
             self.recovered,
@@ -108,6 +111,7 @@ impl Reach {
             self.lost_ends,
             self.flushes,
             self.announced_while_congested,
+            self.caught_up,
         ]
     }
 }
@@ -119,7 +123,6 @@ impl World {
             now: Instant::now(),
             fault,
             has_faults: true,
-            context: Arc::default(),
             connection,
             instances: 0,
             topics: TOPICS.map(Topic::from),
@@ -165,8 +168,8 @@ fn run(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Result<Reac
             20..42 => drop(nodes[node].work(engine.as_mut(), world)),
             42..55 => nodes[node].turn(worker, &mut clients, world),
             55..78 => drop(clients[client].receive(&nodes, world)?),
-            78..90 => clients[client].join(&mut nodes, world),
-            90..93 => clients[client].beat(&nodes, world),
+            78..90 => prepare(client, &mut clients, &nodes, world).join(&mut nodes, world),
+            90..93 => prepare(client, &mut clients, &nodes, world).beat(&nodes, world),
             93..96 => clients[client].cut(&nodes, world),
             96..98 => engine.iter_mut().for_each(|engine| engine.fail(world)),
             _ if world.random.chance(20) && has_engine => {
@@ -189,6 +192,14 @@ fn run(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Result<Reac
     Ok(world.reach)
 }
 
+/// Returns a client, whose worker has caught up in order to answer it.
+fn prepare<'a>(client: usize, clients: &'a mut [Client], nodes: &[Node], world: &mut World) -> &'a mut Client {
+    if let Some((node, worker)) = clients[client].worker().filter(|_| !world.has(Fault::NoCatchUp)) {
+        world.reach.caught_up += u64::from(nodes[node].catch_up(worker, clients));
+    }
+    &mut clients[client]
+}
+
 /// Lets [`QUIET`] pass. Everyone does what is due, and clients without a connection join.
 fn pass_quiet_time(
     mut engine: Option<&mut Engine>,
@@ -199,9 +210,8 @@ fn pass_quiet_time(
     let end = world.now + QUIET;
     while world.now < end {
         world.now += Duration::from_millis(500);
-        for client in &mut *clients {
-            client.join(nodes, world);
-            client.join(nodes, world);
+        for client in 0..clients.len() {
+            (0..3).for_each(|_| prepare(client, clients, nodes, world).join(nodes, world));
         }
         while nodes.iter_mut().any(|node| node.work(engine.as_deref_mut(), world)) {}
         for node in &mut *nodes {
@@ -227,16 +237,16 @@ fn each_client_hears_each_message_once_and_in_order_or_is_told_of_a_gap() {
     }
     let schedules = env("HISTORY_SCHEDULES").unwrap_or(SCHEDULES);
     let threads = thread::available_parallelism().map_or(1, |count| count.get() as u64);
-    let add = |sum: [u64; 7], counts: [u64; 7]| std::array::from_fn(|index| sum[index] + counts[index]);
+    let add = |sum: [u64; 8], counts: [u64; 8]| std::array::from_fn(|index| sum[index] + counts[index]);
     let one = |seed| run(seed, None, connection).unwrap_or_else(|broken| panic!("HISTORY_SEED={seed}: {broken}"));
     let some =
-        |thread: u64| (thread..schedules).step_by(threads as usize).map(|seed| one(seed).counts()).fold([0; 7], add);
+        |thread: u64| (thread..schedules).step_by(threads as usize).map(|seed| one(seed).counts()).fold([0; 8], add);
     let reach = thread::scope(|scope| {
         let running: Vec<_> = (0..threads).map(|thread| scope.spawn(move || some(thread))).collect();
         let results = running.into_iter().map(thread::ScopedJoinHandle::join);
-        results.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).fold([0; 7], add)
+        results.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).fold([0; 8], add)
     });
-    println!("heard, recovered, gaps, ahead, lost ends, flushes, announced while congested: {reach:?}");
+    println!("heard, recovered, gaps, ahead, lost ends, flushes, announced while congested, caught up: {reach:?}");
     assert!(reach.iter().all(|count| *count * 50 > schedules), "something hardly ever happens: {reach:?}");
 }
 

@@ -2,7 +2,7 @@
 //! and sockets.
 
 use super::*;
-use crate::pubsub::{Envelope, LogEntry};
+use crate::pubsub::{Envelope, Interests, LogEntry};
 
 /// How long a read waits for an entry.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -16,6 +16,7 @@ pub(super) struct Worker {
 
 pub(super) struct Node {
     pub(super) feed: Feed,
+    pub(super) interests: Arc<Interests>,
     pub(super) workers: Vec<Worker>,
     /// It reports the number of each message.
     outbox: Outbox<u64>,
@@ -41,12 +42,15 @@ impl Node {
         let own_mark = (!has_engine).then(|| world.random.next() as u32);
         own_mark.into_iter().for_each(|mark| world.truth.add(mark, 0, Vec::new()));
         let patterns = Patterns::new(vec![(TopicPattern::parse("log:*").expect("a pattern"), history)]);
-        let feed = Feed::new(patterns, own_mark, world.context.clone());
+        let context = BroadcastContext::default();
+        let interests = context.interests.clone();
+        let feed = Feed::new(patterns, own_mark, Arc::new(context));
         let workers: Vec<_> = (0..world.random.within(1..4)).map(|_| Worker::default()).collect();
         feed.start(workers.len());
         let outbox = Outbox::new(history.max_age, world.now);
         Self {
             feed,
+            interests,
             workers,
             reader: Reader::new(&outbox, world.now),
             outbox,
@@ -131,11 +135,20 @@ impl Node {
         let Worker { progress, registry, timer } = &mut self.workers[index];
         let mut members = Wires { registry, clients };
         if timer.take_if(|at| *at <= world.now).is_some() && !world.has(Fault::NoTimer) {
+            progress.catch_up(&self.feed, index, &mut members);
             progress.handle_timeout(&self.feed, &mut members, world.now);
             *timer = progress.take_timer();
         } else {
             progress.deliver(&self.feed, (index, None), &mut members);
         }
+    }
+
+    /// A worker moves past the messages that it has skipped. Returns whether there were any.
+    pub(super) fn catch_up(&self, index: usize, clients: &mut [Client]) -> bool {
+        let Worker { progress, registry, .. } = &self.workers[index];
+        let before = progress.delivered(&self.feed);
+        progress.catch_up(&self.feed, index, &mut Wires { registry, clients });
+        progress.delivered(&self.feed) != before
     }
 
     /// Sends a broadcast that is not logged, as those of presence. All clients that have joined must get it.
