@@ -10,8 +10,8 @@ const FIRST: Duration = Duration::from_millis(250);
 /// So many attempts take about 9 s. A node that is not back by then has lost its rooms, so it must not wait long before.
 const QUICK_ATTEMPTS: u32 = 24;
 
-/// Maximum delay, however many attempts have failed.
-const MAX: Duration = Duration::from_secs(8);
+/// Maximum delay, however many attempts have failed. It leaves time to subscribe to all topics within 5 s after an outage.
+const MAX: Duration = Duration::from_secs(2);
 
 /// Returns the delay after `failures` failed attempts in a row. `random` is from 0 to 1.
 pub(crate) fn delay(failures: u32, random: f64) -> Duration {
@@ -33,8 +33,8 @@ mod tests {
             (1, [250, 500]),
             (24, [250, 500]),
             (25, [500, 1_000]),
-            (28, [4_000, 8_000]),
-            (u32::MAX, [4_000, 8_000]),
+            (26, [1_000, 2_000]),
+            (u32::MAX, [1_000, 2_000]),
         ] {
             assert_eq!(range(failures), expected, "after {failures} failures");
         }

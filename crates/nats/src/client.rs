@@ -157,7 +157,7 @@ fn reconnect_delay(attempt: usize) -> Duration {
         0..=1 => 0,
         2..=8 => 1 << attempt,
         9..=36 => 400,
-        _ => 4000,
+        _ => 2000,
     })
 }
 
