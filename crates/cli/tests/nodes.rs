@@ -73,6 +73,8 @@ fn nats_replicas_are_asked_for() {
 fn an_option_without_its_broker_is_an_error() {
     for options in [
         &["--broker-ca", "ca.pem"][..],
+        &["--routing", "by-topic"],
+        &["--routing", "topics", "--nats", "nats://127.0.0.1:1"],
         &["--nats-replicas", "3"],
         &["--nats-replicas", "3", "--redis", "redis://127.0.0.1:1"],
         &["--nats-replicas", "0", "--nats", "nats://127.0.0.1:1"],

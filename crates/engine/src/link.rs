@@ -53,12 +53,12 @@ impl<C> OpenConnection<C> {
 impl<E: Engine> LinkState<E> {
     pub(crate) fn set_current(&self, current: Option<OpenConnection<E::Connection>>) {
         let is_open = current.is_some();
-        // Before the queue opens, because `flush` does not wait if there is no connection.
-        self.current.send_replace(current);
-        self.outbox.set_open(is_open);
         if !is_open && let Some(subscriptions) = &self.subscriptions {
             subscriptions.handle_disconnected();
         }
+        // Before the queue opens, because `flush` does not wait if there is no connection.
+        self.current.send_replace(current);
+        self.outbox.set_open(is_open);
     }
 }
 

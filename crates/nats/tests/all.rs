@@ -6,5 +6,6 @@ mod cluster;
 mod credentials;
 mod leases;
 mod node;
+mod routing;
 mod servers;
 mod stream;

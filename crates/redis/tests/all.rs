@@ -6,5 +6,6 @@ mod leases;
 mod lost_log;
 mod node;
 mod replicas;
+mod routing;
 mod sentinel;
 mod slots;

@@ -10,7 +10,7 @@ use wingbeat_redis::Redis;
 use crate::leases::Owner;
 use crate::node::{Folder, Node, eventually, free_port, host_and_port, run, says};
 
-const KEY: &str = "wingbeat:{default}:log:state";
+pub(crate) const KEY: &str = "wingbeat:{default}:log:state";
 
 /// The permissions of docs/guide/nodes.md.
 const USER: &str = "user shop on >secret ~wingbeat:{shop}:* resetchannels &wingbeat:{shop}:* +@all -@admin -@dangerous";
@@ -22,13 +22,13 @@ fn member(config: &str) -> Option<(Server, u16)> {
     Some((Server::redis(&format!("{cluster}\nrepl-diskless-sync-delay 0\n{USER}\n{config}"))?, bus))
 }
 
-fn id(server: &Server) -> String {
+pub(crate) fn id(server: &Server) -> String {
     run(server, "CLUSTER MYID").expect("an id")
 }
 
 /// Starts a Cluster. The first three servers are primaries, and the first has the slot of [`KEY`]. Any others are its
 /// replicas.
-async fn cluster<const N: usize>() -> Option<[Server; N]> {
+pub(crate) async fn cluster<const N: usize>() -> Option<[Server; N]> {
     let members: Vec<_> = (0..N).map(|_| member("")).collect::<Option<_>>()?;
     for (index, (server, _)) in members.iter().enumerate() {
         run::<()>(server, &format!("CLUSTER SET-CONFIG-EPOCH {}", index + 1)).expect("an epoch");

@@ -4,6 +4,7 @@
 mod lines;
 mod log;
 mod outage;
+mod routing;
 mod server;
 
 use std::sync::Arc;
@@ -12,29 +13,43 @@ use std::time::Duration;
 pub use lines::an_outage_is_two_lines_without_credentials;
 pub use log::{a_log_keeps_its_order, a_log_outlives_a_restart};
 pub use outage::a_node_serves_alone_and_comes_back;
+pub use routing::{
+    a_node_receives_only_its_topics, topics_are_subscribed_again, topics_keep_their_order_with_other_broadcasts,
+};
 pub use server::Server;
 use tokio::time::{sleep, timeout};
 use wingbeat_channels::pubsub::Adapter;
-use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
+use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, Subscription, not_found};
 
 /// Timeout for each step. Only a failing test waits that long.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An endpoint without sockets, and its adapter.
+/// An endpoint and its adapter.
 struct Node<A> {
     adapter: Arc<A>,
     handle: EndpointHandle,
-    _running: Running,
+    running: Running,
 }
 
 impl<A: Adapter> Node<A> {
     fn start(adapter: A) -> Self {
         let adapter = Arc::new(adapter);
         let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-        let endpoint = Endpoint::new(config).with_adapter(adapter.clone());
+        let endpoint = Endpoint::new(config).socket::<routing::AnySocket>("/socket").with_adapter(adapter.clone());
         let handle = endpoint.handle();
         let running = endpoint.start(not_found()).expect("an endpoint starts whether there is an engine or not");
-        Self { adapter, handle, _running: running }
+        Self { adapter, handle, running }
+    }
+
+    /// Subscribes, and waits until the engine has the subscription.
+    async fn subscribe(&self, topic: &str) -> Subscription {
+        let subscription = self.handle.subscribe(topic);
+        timeout(TIMEOUT, self.adapter.flush()).await.expect("a subscription in time");
+        subscription
+    }
+
+    fn say(&self, topic: &str, n: u64) {
+        self.handle.broadcast(topic, "said", serde_json::json!({ "n": n })).expect("a broadcast");
     }
 
     /// Waits until the adapter is connected, or until it is not. It polls, because adapters do not report changes.

@@ -14,7 +14,7 @@ fn broadcast(handle: &EndpointHandle, n: u32) -> Result<(), BroadcastError> {
     handle.broadcast(TOPIC, "said", json!({ "n": n }))
 }
 
-async fn recv(subscription: &mut Subscription) -> u64 {
+pub(super) async fn recv(subscription: &mut Subscription) -> u64 {
     let broadcast = timeout(TIMEOUT, subscription.recv()).await.expect("a broadcast in time").expect("no lag");
     let payload: serde_json::Value = broadcast.payload().parse().expect("JSON");
     payload["n"].as_u64().expect("a number")
@@ -26,8 +26,7 @@ async fn recv(subscription: &mut Subscription) -> u64 {
 /// If a node stops serving, does not report that other nodes miss its broadcasts, or does not reconnect.
 pub async fn a_node_serves_alone_and_comes_back<A: Adapter>(server: &mut Server, connect: impl Fn() -> A) {
     let (one, other) = (Node::start(connect()), Node::start(connect()));
-    let mut subscriptions = [one.handle.subscribe(TOPIC), other.handle.subscribe(TOPIC)];
-    other.adapter.flush().await;
+    let mut subscriptions = [one.subscribe(TOPIC).await, other.subscribe(TOPIC).await];
     broadcast(&one.handle, 1).expect("a broadcast");
     for subscription in &mut subscriptions {
         assert_eq!(recv(subscription).await, 1);

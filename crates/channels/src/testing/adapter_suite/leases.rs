@@ -7,9 +7,10 @@ use std::time::{Duration, SystemTime};
 use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
+use wingbeat_phoenix::Payload;
 
 use super::{Adapter, AdapterError, Cluster, Node, TIMEOUT, TOPIC, expect};
-use crate::pubsub::{BoxFuture, Claim, Leases};
+use crate::pubsub::{BoxFuture, Claim, Envelope, Leases};
 use crate::random::random_bytes;
 
 /// The duration of a lease that does not end during a test.
@@ -175,12 +176,16 @@ async fn a_lease_lasts_from_its_last_renewal<A: Adapter>(short: &Holder<A>, othe
 
 /// Each broadcast comes from another thread, and every second one is for one node.
 pub(super) async fn order_is_kept_across_threads_and_receivers<A: Adapter>(cluster: &Cluster<A>) {
-    let (mut heard, handle) = (cluster.b.subscribe(TOPIC).await, &cluster.a.handle);
+    let (mut heard, sender) = (cluster.b.subscribe(TOPIC).await, &cluster.a.adapter);
     let (numbers, receiver) = (Vec::from_iter(0..200), cluster.b.adapter.node_name());
     for n in &numbers {
+        let payload = Payload::json(&json!({ "n": n })).expect("JSON");
+        let envelope =
+            Envelope::encode(sender.node_name(), TOPIC, "said", payload.borrow(), sender.max_envelope_bytes());
+        let envelope = envelope.expect("a small envelope");
         let send = || match n % 2 {
-            0 => handle.broadcast(TOPIC, "said", json!({ "n": n })),
-            _ => handle.direct_broadcast(receiver, TOPIC, "said", json!({ "n": n })),
+            0 => sender.broadcast(TOPIC, envelope),
+            _ => sender.direct_broadcast(receiver, TOPIC, envelope),
         };
         thread::scope(|scope| drop(scope.spawn(|| send().expect("a broadcast"))));
     }

@@ -1,0 +1,198 @@
+//! Tests of routing by topic: a node receives its topics and no others, also after an outage and beside nodes with
+//! another setting.
+
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
+
+use serde_json::{Value, json};
+use tokio::time::timeout;
+use wingbeat_channels::pubsub::Adapter;
+use wingbeat_channels::{
+    Channel, ConnectInfo, Context, Joined, Outcome, Params, Payload, RawEvent, Refusal, Routes, Socket, Topic,
+};
+
+use super::outage::recv;
+use super::{Node, Server, TIMEOUT};
+use crate::Routing;
+
+const TOPIC: &str = "routed:1";
+
+/// Runs the tests of routing by topic that need only a running engine. `connect` creates the adapter of one node.
+///
+/// # Panics
+/// If a node misses a broadcast of its topics, receives one twice, or receives another topic.
+pub async fn a_node_receives_only_its_topics<A: Adapter>(connect: impl Fn(Routing) -> A) {
+    let [all, switching, one, other] = [Routing::AllNodes, Routing::Switching, Routing::ByTopic, Routing::ByTopic]
+        .map(|routing| Node::start(connect(routing)));
+    nothing_is_lost_after_a_join(&one, &other);
+    a_topic_without_users_is_not_received(&one, &other).await;
+    a_leave_and_a_join_keep_the_subscription(&one, &other).await;
+    both_hear_each_broadcast_once([&all, &switching]).await;
+    both_hear_each_broadcast_once([&switching, &one]).await;
+}
+
+/// Sends to a topic and to one node in turns. Only an engine with one way for all broadcasts passes this.
+///
+/// # Panics
+/// If a broadcast overtakes another.
+pub async fn topics_keep_their_order_with_other_broadcasts<A: Adapter>(connect: impl Fn() -> A) {
+    let (sender, receiver) = (Node::start(connect()), Node::start(connect()));
+    let mut subscription = receiver.subscribe(TOPIC).await;
+    for n in 0..500 {
+        if n % 3 == 0 {
+            let node = receiver.adapter.node_name();
+            sender.handle.direct_broadcast(node, TOPIC, "said", json!({ "n": n })).expect("a broadcast");
+        } else {
+            sender.say(TOPIC, n);
+        }
+    }
+    for n in 0..500 {
+        assert_eq!(recv(&mut subscription).await, n);
+    }
+}
+
+/// Kills the engine of a node with more topics than one request carries, and starts it again.
+///
+/// # Panics
+/// If a join waits during the outage, or a topic is missing when the node says that it is connected.
+pub async fn topics_are_subscribed_again<A: Adapter>(server: &mut Server, connect: impl Fn() -> A) {
+    let (sender, receiver) = (Node::start(connect()), Node::start(connect()));
+    let topics = Vec::from_iter((0..2_500).map(|number| format!("routed:{number}")));
+    let (early, late) = topics.split_at(2_400);
+    let mut subscriptions = Vec::from_iter(early.iter().map(|topic| receiver.handle.subscribe(topic.as_str())));
+    receiver.adapter.flush().await;
+    server.kill();
+    if let Some(subscribed) = receiver.adapter.subscribe("routed:at the end") {
+        timeout(TIMEOUT, subscribed).await.expect("a join waits no longer than the connection lasts");
+    }
+    for node in [&sender, &receiver] {
+        node.connected(false).await;
+    }
+    assert!(receiver.adapter.subscribe("routed:meanwhile").is_none(), "a join does not wait during an outage");
+    subscriptions.extend(late.iter().map(|topic| receiver.handle.subscribe(topic.as_str())));
+    server.start();
+    for node in [&sender, &receiver] {
+        node.connected(true).await;
+    }
+    // A duplicate of the first broadcast would arrive before the second.
+    for n in 0..2 {
+        topics.iter().for_each(|topic| sender.say(topic, n));
+        for subscription in &mut subscriptions {
+            assert_eq!(recv(subscription).await, n);
+        }
+    }
+}
+
+fn nothing_is_lost_after_a_join<A: Adapter>(sender: &Node<A>, receiver: &Node<A>) {
+    let mut client = Client::connect(receiver.running.local_addr());
+    for n in 0..50 {
+        let topic = format!("routed:{{{n}}}. *>ż");
+        client.send(&json!(["1", "1", topic, "phx_join", {}]));
+        assert_eq!(client.receive()[4]["status"], "ok");
+        sender.say(&topic, n);
+        assert_eq!(client.receive(), json!([null, null, topic, "said", { "n": n }]));
+    }
+}
+
+async fn a_topic_without_users_is_not_received<A: Adapter>(sender: &Node<A>, receiver: &Node<A>) {
+    // The endpoint keeps its subscriber, which shows what the adapter delivers.
+    let mut subscription = receiver.subscribe(TOPIC).await;
+    receiver.adapter.unsubscribe(TOPIC);
+    receiver.adapter.flush().await;
+    sender.say(TOPIC, 1);
+    sender.adapter.flush().await;
+    let subscribed = receiver.adapter.subscribe(TOPIC).expect("the engine has no subscription");
+    timeout(TIMEOUT, subscribed).await.expect("a subscription in time");
+    sender.say(TOPIC, 2);
+    assert_eq!(recv(&mut subscription).await, 2);
+    assert!(receiver.adapter.subscribe(TOPIC).is_none(), "a second join does not wait");
+    receiver.adapter.unsubscribe(TOPIC);
+}
+
+async fn a_leave_and_a_join_keep_the_subscription<A: Adapter>(sender: &Node<A>, receiver: &Node<A>) {
+    for n in 0..100 {
+        for _ in 0..n % 5 {
+            drop(receiver.handle.subscribe(TOPIC));
+        }
+        let mut subscription = receiver.subscribe(TOPIC).await;
+        sender.say(TOPIC, n);
+        assert_eq!(recv(&mut subscription).await, n);
+    }
+}
+
+async fn both_hear_each_broadcast_once<A: Adapter>(nodes: [&Node<A>; 2]) {
+    // Each pair has its own topic, so that no broadcast of the pair before is still on its way.
+    let topic = format!("routed:{}", nodes[0].adapter.node_name());
+    let mut subscriptions = [nodes[0].subscribe(&topic).await, nodes[1].subscribe(&topic).await];
+    for (n, sender) in (0..).zip([0, 0, 1, 1, 0]) {
+        nodes[sender].say(&topic, n);
+        for subscription in &mut subscriptions {
+            assert_eq!(recv(subscription).await, n);
+        }
+    }
+}
+
+/// A socket whose clients can join any topic that begins with `routed:`.
+pub(super) struct AnySocket;
+
+impl Socket for AnySocket {
+    type State = ();
+
+    fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<Member>("routed:*");
+    }
+
+    async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
+        Ok(Self)
+    }
+}
+
+struct Member;
+
+impl Channel for Member {
+    type Socket = AnySocket;
+    type In = RawEvent;
+
+    async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        Ok(Self.into())
+    }
+
+    async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome {
+        Outcome::NoReply
+    }
+}
+
+/// A client for messages of less than 126 bytes.
+struct Client(TcpStream);
+
+impl Client {
+    fn connect(address: SocketAddr) -> Self {
+        let mut client = Self(TcpStream::connect(address).expect("the node listens"));
+        client.0.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+        let request = "GET /socket/websocket?vsn=2.0.0 HTTP/1.1\r\nhost: h\r\nconnection: Upgrade\r\n\
+            upgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
+        client.0.write_all(request.as_bytes()).expect("the node reads");
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n") {
+            head.extend(client.read(1));
+        }
+        client
+    }
+
+    fn send(&mut self, message: &Value) {
+        let text = message.to_string();
+        let header = [0x81, 0x80 | text.len() as u8, 0, 0, 0, 0];
+        self.0.write_all(&[&header, text.as_bytes()].concat()).expect("the node reads");
+    }
+
+    fn receive(&mut self) -> Value {
+        let bytes = self.read(2)[1];
+        serde_json::from_slice(&self.read(bytes.into())).expect("JSON")
+    }
+
+    fn read(&mut self, bytes: usize) -> Vec<u8> {
+        let mut input = vec![0; bytes];
+        self.0.read_exact(&mut input).expect("a message in time");
+        input
+    }
+}

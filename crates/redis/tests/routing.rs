@@ -1,0 +1,136 @@
+//! Tests routing by topic with real Redis servers: one server, and the shards of a Redis Cluster.
+
+use std::collections::BTreeSet;
+
+use wingbeat_channels::pubsub::Adapter as _;
+use wingbeat_channels::testing::adapter_suite;
+use wingbeat_engine::TopicKey;
+use wingbeat_engine::testing::{
+    Server, a_node_receives_only_its_topics, topics_are_subscribed_again, topics_keep_their_order_with_other_broadcasts,
+};
+use wingbeat_redis::{Redis, Routing};
+
+use crate::access::RIGHTS;
+use crate::node::{Node, eventually, run, says};
+use crate::slots::{KEY, cluster, id};
+
+fn by_topic(url: &str) -> Redis {
+    Redis::connect(url).with_routing(Routing::ByTopic)
+}
+
+/// The channel of the topic that `Node::reaches` uses.
+fn sharded_channel() -> String {
+    let key = TopicKey::of("room:1").to_string();
+    format!("wingbeat:default:{{{}}}:{key}", &key[..2])
+}
+
+/// Gives the slot of `name`, which has no keys, to the first of the primaries.
+fn move_slot(name: &str, primaries: [&Server; 3]) {
+    let slot: u16 = run(primaries[0], &format!("CLUSTER KEYSLOT {name}")).expect("a slot");
+    let owner = id(primaries[0]);
+    run::<()>(primaries[0], &format!("CLUSTER SETSLOT {slot} NODE {owner}")).expect("it takes the slot");
+    run::<String>(primaries[0], "CLUSTER BUMPEPOCH").expect("its claim is the newest");
+    for server in &primaries[1..] {
+        run::<()>(server, &format!("CLUSTER SETSLOT {slot} NODE {owner}")).expect("the slot has moved");
+    }
+}
+
+#[tokio::test]
+async fn it_does_what_every_adapter_must() {
+    let Some(server) = Server::redis("") else { return };
+    adapter_suite(async |cluster: String, node: String| {
+        by_topic(&server.url()).with_cluster(cluster).with_node_name(node)
+    })
+    .await;
+    topics_keep_their_order_with_other_broadcasts(|| by_topic(&server.url())).await;
+}
+
+#[tokio::test]
+async fn a_node_receives_only_its_topics_with_the_rights_of_the_guide() {
+    let Some(server) = Server::redis(RIGHTS) else { return };
+    let connect = || Redis::connect(server.url()).with_cluster("shop").with_user("shop", "secret");
+    a_node_receives_only_its_topics(|routing| connect().with_routing(routing)).await;
+}
+
+#[tokio::test]
+async fn topics_are_subscribed_again_after_a_restart() {
+    let Some(mut server) = Server::redis("") else { return };
+    let url = server.url();
+    topics_are_subscribed_again(&mut server, || by_topic(&url)).await;
+}
+
+#[tokio::test]
+async fn topics_spread_over_the_shards_of_a_cluster() {
+    let Some([first, second, third]) = cluster().await else { return };
+    for group in 0..=255 {
+        match group % 3 {
+            0 => move_slot(&format!("{group:02x}"), [&second, &first, &third]),
+            1 => move_slot(&format!("{group:02x}"), [&third, &first, &second]),
+            _ => {}
+        }
+    }
+    let connect = || by_topic(&second.url());
+    adapter_suite(async |cluster: String, node: String| connect().with_cluster(cluster).with_node_name(node)).await;
+
+    let connect = || connect().with_cluster("shop").with_user("shop", "secret");
+    assert!(!Node::start(connect()).adapter.is_connected(), "the channels of topics need a permission of their own");
+    for server in [&first, &second, &third] {
+        run::<()>(server, "ACL SETUSER shop &wingbeat:shop:*").expect("a permission");
+    }
+    a_node_receives_only_its_topics(|routing| connect().with_routing(routing)).await;
+
+    let node = Node::start(by_topic(&first.url()));
+    let counts = || {
+        let channels =
+            |server| run::<Vec<String>>(server, "PUBSUB SHARDCHANNELS wingbeat:default:*").expect("channels");
+        [&first, &second, &third].map(|server| channels(server).len())
+    };
+    let before = counts();
+    let subscriptions = Vec::from_iter((0..300).map(|number| node.handle.subscribe(format!("room:{number}"))));
+    node.adapter.flush().await;
+    assert!(counts().iter().all(|count| *count > 70), "{:?}", counts());
+    drop(subscriptions);
+    node.adapter.flush().await;
+    assert!(counts() == before && node.adapter.is_connected(), "{:?}", counts());
+}
+
+#[tokio::test]
+async fn a_topic_follows_its_slot_without_a_reconnect() {
+    let Some([old, new, third]) = cluster().await else { return };
+    let [node, other] = [(); 2].map(|()| Node::start(by_topic(&third.url())));
+    let _member = node.handle.subscribe("room:1");
+    other.reaches(&node).await;
+    let subscribers = || {
+        let clients: String = run(&old, "CLIENT LIST TYPE pubsub").expect("clients");
+        BTreeSet::from_iter(
+            clients
+                .lines()
+                .filter(|line| line.contains(" sub=2 "))
+                .map(|line| line[..line.find(' ').expect("an id")].to_owned()),
+        )
+    };
+    let before = subscribers();
+    move_slot(&sharded_channel(), [&new, &old, &third]);
+    says(&new, &format!("PUBSUB SHARDNUMSUB {}", sharded_channel()), "int(1)").await;
+    other.reaches(&node).await;
+    assert_eq!((before.len(), subscribers()), (2, before));
+}
+
+#[tokio::test]
+async fn topics_follow_the_failover_of_their_shard() {
+    let Some([mut shard, primary, third, replica]) = cluster().await else { return };
+    // So the nodes need the first server only for their topics.
+    move_slot(KEY, [&primary, &shard, &third]);
+    let slot: u16 = run(&primary, &format!("CLUSTER KEYSLOT {KEY}")).expect("a slot");
+    eventually("the replica knows of the move", async || {
+        let nodes: String = run(&replica, "CLUSTER NODES").ok()?;
+        nodes.lines().any(|line| line.starts_with(&id(&primary)) && line.ends_with(&format!(" {slot}"))).then_some(())
+    })
+    .await;
+    let [node, other] = [(); 2].map(|()| Node::start(by_topic(&third.url())));
+    let _member = node.handle.subscribe("room:1");
+    other.reaches(&node).await;
+    shard.kill();
+    says(&replica, &format!("PUBSUB SHARDNUMSUB {}", sharded_channel()), "int(1)").await;
+    other.reaches(&node).await;
+}
