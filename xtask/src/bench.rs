@@ -48,7 +48,7 @@ fn nodes(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {
     let programs = workspace.target.join(PROFILE);
     let mut command = workspace.command(programs.join("nodes"));
     command.args(options);
-    if options.first().is_some_and(|name| ["members", "bystander"].contains(&name.as_str())) {
+    if options.first().is_some_and(|name| ["members", "bystander", "topics"].contains(&name.as_str())) {
         command.arg("--app").arg(programs.join("reference-app"));
     }
     Ok(command.status()?.success())

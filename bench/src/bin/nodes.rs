@@ -1,5 +1,5 @@
 //! Benchmarks of several nodes: messages through NATS and Redis, compared with the engine's own publish and subscribe,
-//! and the number of members that one broadcast reaches.
+//! the number of members that one broadcast reaches, and routing by topic.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 use wingbeat_bench::nodes::members::{self, MembersOptions};
-use wingbeat_bench::nodes::{Engine, bystander, rates};
+use wingbeat_bench::nodes::{Engine, Rounds, bystander, rates, restart, topics};
 
 #[derive(Parser)]
 struct Arguments {
@@ -33,13 +33,25 @@ enum What {
     Members(MembersOptions),
     /// The CPU time that the broadcasts of other nodes cost a node without members.
     Bystander {
-        /// The duration of each measurement in seconds.
-        #[arg(long, default_value_t = 2.0)]
-        seconds: f64,
+        #[command(flatten)]
+        rounds: Rounds,
         /// The path of the reference app, built with the feature `nodes`.
         #[arg(long)]
         app: PathBuf,
     },
+    /// The CPU time of four nodes with many small topics, with and without routing by topic.
+    Topics {
+        #[command(flatten)]
+        rounds: Rounds,
+        /// Broadcasts a second, of all nodes together.
+        #[arg(long, value_delimiter = ',', default_values_t = [2_000, 10_000], value_parser = clap::value_parser!(u32).range(1..))]
+        rates: Vec<u32>,
+        /// The path of the reference app, built with the feature `nodes`.
+        #[arg(long)]
+        app: PathBuf,
+    },
+    /// The time until a node has subscribed to 100,000 topics again, after a restart of the broker.
+    Restart(Rounds),
     /// The clients of one node, which `members` starts.
     #[command(hide = true)]
     Clients { address: SocketAddr, sockets: usize, topics: usize },
@@ -51,9 +63,9 @@ fn main() -> Result<(), rates::Failure> {
             let engines = engine.map_or_else(|| Engine::ALL.to_vec(), |engine| vec![engine]);
             runtime()?.block_on(rates::run(&engines, Duration::from_secs_f64(seconds), bytes))
         }
-        What::Bystander { seconds, app } => {
-            runtime()?.block_on(bystander::run(&Engine::ALL, Duration::from_secs_f64(seconds), &app))
-        }
+        What::Bystander { rounds, app } => runtime()?.block_on(bystander::run(&rounds, &app)),
+        What::Topics { rounds, rates, app } => topics::run(&rounds, &rates, &app),
+        What::Restart(rounds) => runtime()?.block_on(restart::run(&rounds)),
         What::Members(options) => members::run(&options),
         What::Clients { address, sockets, topics } => members::run_clients(address, sockets, topics),
     }

@@ -43,7 +43,7 @@ pub(super) fn join_frame_with(topic: &str, payload: &Value) -> Vec<u8> {
 }
 
 /// The frame that pushes `event` to `topic`.
-pub(super) fn push_frame(topic: &str, event: &str, payload: &Value) -> Vec<u8> {
+pub(crate) fn push_frame(topic: &str, event: &str, payload: &Value) -> Vec<u8> {
     client_frame(Opcode::Text, json!([JOIN_REF, PUSH_REF, topic, event, payload]).to_string().as_bytes())
 }
 

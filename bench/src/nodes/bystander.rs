@@ -1,47 +1,114 @@
-//! Measures a node that has no members: the CPU time that each broadcast of another node costs it.
+//! Measures a node that has no members: the CPU time that each broadcast and each change of presence on another node
+//! costs it. The figures include what the node uses while it is idle.
 
-use std::net::Ipv4Addr;
+use std::io::Write as _;
+use std::net::TcpStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use tokio::time::interval;
-use wingbeat_channels::Payload;
+use tokio::time::{interval, sleep};
+use wingbeat_channels::{EndpointHandle, Payload, Running};
+use wingbeat_engine::Routing;
+use wingbeat_engine::testing::Server;
 
-use super::Engine;
-use super::child::Process;
+use super::app::App;
 use super::rates::{Failure, node};
-use crate::process::Usage;
+use super::{Engine, ROUTINGS, Rounds, median, verdict};
+use crate::load::phoenix::push_frame;
 
 /// Broadcasts for each tick of a millisecond.
-const BURST: u64 = 20;
+const BURST: u32 = 20;
 
-/// Prints a row for each engine, and for topics without and with a history.
-pub async fn run(engines: &[Engine], duration: Duration, app: &Path) -> Result<(), Failure> {
-    println!("| engine | topic | broadcasts a second | CPU us each, in a node without members |");
+/// The number of clients that change their presence in a round, each in a topic of its own.
+const PRESENCES: usize = 1_000;
+
+/// Changes of presence reach the other nodes within this time.
+const PRESENCE_DELAY: Duration = Duration::from_millis(1_600);
+
+/// The most CPU time for a broadcast with routing by topic, in microseconds.
+const GOAL_US: f64 = 0.2;
+
+/// Prints a row for each engine and kind of message, with a column for each routing.
+pub async fn run(rounds: &Rounds, app: &Path) -> Result<(), Failure> {
+    println!("| broker | another node sends | CPU us each, to all nodes | by topic |");
     println!("| --- | --- | --- | --- |");
-    for &engine in engines {
+    let mut goals = Vec::new();
+    for engine in Engine::ALL {
         let Some(server) = engine.start() else { continue };
-        let (bystander, _) =
-            Process::start_app(app, Ipv4Addr::LOCALHOST, &[engine.option(), &server.url(), "--cluster", "default"])?;
-        let (_running, handle) = node(engine, &server)?;
-        handle.ready().await;
-        for (topic, name) in [("room:1", "without history"), ("log:1", "with history")] {
-            let payload = Payload::json(&json!({ "pad": "x".repeat(100) }))?;
-            let (before, since, mut sent) = (Usage::of(bystander.id())?, Instant::now(), 0);
-            let mut clock = interval(Duration::from_millis(1));
-            while since.elapsed() < duration {
-                clock.tick().await;
-                for _ in 0..BURST {
-                    handle.broadcast(topic, "said", payload.clone())?;
+        let [all, by_topic] = ROUTINGS.map(|(routing, name)| Cluster::start(app, engine, &server, routing, name));
+        let mut clusters = [all?, by_topic?];
+        sleep(PRESENCE_DELAY).await;
+        let rows = [
+            ("a broadcast", Some("room:1")),
+            ("a broadcast with history", Some("log:1")),
+            ("a change of presence", None),
+        ];
+        let mut figures = rows.map(|_| [Vec::new(), Vec::new()]);
+        for round in 0..rounds.rounds {
+            for ((_, topic), figures) in rows.iter().zip(&mut figures) {
+                for (cluster, figures) in clusters.iter_mut().zip(figures) {
+                    let before = cluster.bystander.cpu()?;
+                    let count = match topic {
+                        Some(topic) => cluster.broadcast(topic, rounds.duration()).await?,
+                        None => cluster.change_presences(round).await?,
+                    };
+                    figures.push(cluster.bystander.cpu()?.saturating_sub(before).as_secs_f64() * 1e6 / count);
                 }
-                sent += BURST;
             }
-            handle.flush().await;
-            let cpu = Usage::of(bystander.id())?.ran.saturating_sub(before.ran);
-            let per_second = sent as f64 / since.elapsed().as_secs_f64();
-            println!("| {engine:?} | {name} | {per_second:.0} | {:.2} |", cpu.as_secs_f64() * 1e6 / sent as f64);
         }
+        let figures = figures.map(|figures| figures.map(median));
+        for ((name, _), [all, by_topic]) in rows.iter().zip(figures) {
+            println!("| {engine:?} | {name} | {all:.2} | {by_topic:.2} |");
+        }
+        goals.push(figures[0][1] < GOAL_US);
     }
+    verdict(&format!("a broadcast costs less than {GOAL_US} us with routing by topic"), &goals);
     Ok(())
+}
+
+/// The node that is measured, a node that broadcasts, and a node whose clients have presence.
+struct Cluster {
+    bystander: App,
+    handle: EndpointHandle,
+    clients: Vec<TcpStream>,
+    _nodes: (Running, App),
+}
+
+impl Cluster {
+    fn start(app: &Path, engine: Engine, server: &Server, routing: Routing, name: &str) -> Result<Self, Failure> {
+        let (bystander, tracker) = (App::start(app, engine, server, name)?, App::start(app, engine, server, name)?);
+        let (running, handle) = node(engine, server, name, routing)?;
+        let clients = (0..PRESENCES).map(|index| tracker.join(&presence_topic(index))).collect::<Result<_, _>>()?;
+        Ok(Self { bystander, handle, clients, _nodes: (running, tracker) })
+    }
+
+    /// Returns the number of broadcasts.
+    async fn broadcast(&self, topic: &str, duration: Duration) -> Result<f64, Failure> {
+        self.handle.ready().await;
+        let payload = Payload::json(&json!({ "pad": "x".repeat(100) }))?;
+        let (since, mut clock, mut sent) = (Instant::now(), interval(Duration::from_millis(1)), 0);
+        while since.elapsed() < duration {
+            clock.tick().await;
+            for _ in 0..BURST {
+                self.handle.broadcast(topic, "said", payload.clone())?;
+            }
+            sent += BURST;
+        }
+        self.handle.flush().await;
+        Ok(sent.into())
+    }
+
+    /// Returns the number of changes. The clients do not read the few answers.
+    async fn change_presences(&mut self, round: usize) -> Result<f64, Failure> {
+        for (index, client) in self.clients.iter_mut().enumerate() {
+            client.write_all(&push_frame(&presence_topic(index), "status", &json!({ "status": round })))?;
+        }
+        sleep(PRESENCE_DELAY).await;
+        Ok(PRESENCES as f64)
+    }
+}
+
+fn presence_topic(index: usize) -> String {
+    format!("presence:{index}")
 }

@@ -12,6 +12,7 @@ use hdrhistogram::Histogram;
 use serde_json::{Value, json};
 use tokio::time::{interval, sleep};
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, History, Payload, Running, not_found};
+use wingbeat_engine::Routing;
 use wingbeat_engine::testing::Server;
 
 use super::Engine;
@@ -143,21 +144,28 @@ impl Run {
 }
 
 /// Starts a node without sockets.
-pub(super) fn node(engine: Engine, server: &Server) -> Result<(Running, EndpointHandle), Failure> {
+pub(super) fn node(
+    engine: Engine,
+    server: &Server,
+    cluster: &str,
+    routing: Routing,
+) -> Result<(Running, EndpointHandle), Failure> {
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-    let endpoint = engine.connect(Endpoint::new(config).with_history("log:*", History::new()), server);
+    let endpoint = Endpoint::new(config)
+        .with_history("log:*", History::new())
+        .with_adapter(engine.adapter(server, cluster, routing));
     let handle = endpoint.handle();
     Ok((endpoint.start(not_found())?, handle))
 }
 
 async fn nodes(engine: Engine, server: &Server, topic: &str, run: Arc<Run>) -> Result<Measurement, Failure> {
-    let (_sender, handle) = node(engine, server)?;
+    let (_sender, handle) = node(engine, server, "default", Routing::AllNodes)?;
     let mut others = Vec::new();
     for index in 0..run.received.len() {
         let (running, other) = if run.is_single {
             (None, handle.clone())
         } else {
-            let (running, other) = node(engine, server)?;
+            let (running, other) = node(engine, server, "default", Routing::AllNodes)?;
             (Some(running), other)
         };
         other.ready().await;

@@ -10,7 +10,7 @@ mod flood;
 mod history;
 mod inspector;
 mod markdown;
-mod measurements;
+pub(crate) mod measurements;
 mod phoenix;
 mod presence;
 mod programs;

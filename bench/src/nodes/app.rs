@@ -1,0 +1,44 @@
+//! A node of the reference app with one worker, whose CPU time is measured.
+
+use std::io::{self, Write as _};
+use std::net::{Ipv4Addr, TcpStream};
+use std::path::Path;
+use std::time::Duration;
+
+use wingbeat_engine::testing::Server;
+
+use super::Engine;
+use super::child::Process;
+use crate::load::channels::SOCKET_PATH;
+use crate::load::phoenix::{Answer, join_frame};
+use crate::load::target::Target;
+use crate::process::{Usage, raise_open_files};
+
+/// A running node. It is killed when this value is dropped.
+pub(super) struct App {
+    process: Process,
+    target: Target,
+}
+
+impl App {
+    /// Starts a node with this routing, which is also the name of its cluster.
+    pub(super) fn start(app: &Path, engine: Engine, server: &Server, routing: &str) -> io::Result<Self> {
+        raise_open_files()?;
+        let options = [engine.option(), &server.url(), "--cluster", routing, "--routing", routing, "--threads", "1"];
+        let (process, address) = Process::start_app(app, Ipv4Addr::LOCALHOST, &options)?;
+        Ok(Self { process, target: Target { address: address.parse().map_err(io::Error::other)?, pid: None } })
+    }
+
+    /// Connects a client that joins `topic`.
+    pub(super) fn join(&self, topic: &str) -> io::Result<TcpStream> {
+        let mut client = self.target.open(SOCKET_PATH, 1)?.remove(0);
+        client.write_all(&join_frame(topic))?;
+        Answer::receive(&mut client)?.check_reply(topic, None)?;
+        Ok(client)
+    }
+
+    /// The CPU time that the node has used.
+    pub(super) fn cpu(&self) -> io::Result<Duration> {
+        Ok(Usage::of(self.process.id())?.ran)
+    }
+}

@@ -1,0 +1,104 @@
+//! Measures a node that routes many topics: their memory, and the time from a restart of the broker until the node has
+//! subscribed to all of them again.
+
+use std::process;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+use tokio::time::{sleep, timeout};
+use wingbeat_channels::pubsub::Adapter;
+use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
+use wingbeat_engine::Routing;
+use wingbeat_engine::testing::Server;
+
+use super::rates::{Failure, node};
+use super::{Engine, Rounds, median, verdict};
+use crate::process::resident_bytes;
+
+const TOPICS: usize = 100_000;
+
+/// After each restart, a broadcast of another node checks every topic whose number is a multiple of this.
+const SAMPLE: usize = 100;
+
+const GOAL: Duration = Duration::from_secs(5);
+
+/// Only a failure takes that long.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Prints a row for each engine. The broker is away for the duration of a round.
+pub async fn run(rounds: &Rounds) -> Result<(), Failure> {
+    println!("| broker | topics | bytes a topic | subscribed again after s | slowest round |");
+    println!("| --- | --- | --- | --- | --- |");
+    // All start before the first round, because a later one would use the memory that a round has freed.
+    let mut subscribers = Vec::new();
+    for engine in Engine::ALL {
+        let Some(server) = engine.start() else { continue };
+        subscribers.push((Subscriber::start(engine, server).await?, Vec::new()));
+    }
+    for _ in 0..rounds.rounds {
+        for (subscriber, seconds) in &mut subscribers {
+            seconds.push(timeout(TIMEOUT, subscriber.restart(rounds.duration())).await??.as_secs_f64());
+        }
+    }
+    let mut goals = Vec::new();
+    for (Subscriber { engine, topic_bytes, .. }, seconds) in subscribers {
+        let (slowest, seconds) = (seconds.iter().copied().fold(0.0, f64::max), median(seconds));
+        println!("| {engine:?} | {TOPICS} | {topic_bytes} | {seconds:.2} | {slowest:.2} |");
+        goals.push(seconds <= GOAL.as_secs_f64());
+    }
+    verdict(&format!("all topics are subscribed again within {GOAL:?}"), &goals);
+    Ok(())
+}
+
+/// A node whose adapter has subscribed to all topics, and its broker.
+struct Subscriber {
+    engine: Engine,
+    server: Server,
+    handle: EndpointHandle,
+    topic_bytes: u64,
+    _running: Running,
+}
+
+impl Subscriber {
+    async fn start(engine: Engine, server: Server) -> Result<Self, Failure> {
+        let adapter: Arc<dyn Adapter> = engine.adapter(&server, "default", Routing::ByTopic);
+        let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
+        let endpoint = Endpoint::new(config).with_adapter(adapter.clone());
+        let (handle, running) = (endpoint.handle(), endpoint.start(not_found())?);
+        let before = resident_bytes(process::id())?;
+        (0..TOPICS).for_each(|index| drop(adapter.subscribe(&topic(index))));
+        adapter.flush().await;
+        let topic_bytes = resident_bytes(process::id())?.saturating_sub(before) / TOPICS as u64;
+        Ok(Self { engine, server, handle, topic_bytes, _running: running })
+    }
+
+    /// Returns the time from the start of the broker until the node has its subscriptions.
+    async fn restart(&mut self, away: Duration) -> Result<Duration, Failure> {
+        self.server.kill();
+        self.until_available(false).await;
+        sleep(away).await;
+        let since = Instant::now();
+        self.server.start();
+        self.until_available(true).await;
+        let took = since.elapsed();
+        let (_running, sender) = node(self.engine, &self.server, "default", Routing::ByTopic)?;
+        for topic in (0..TOPICS).step_by(SAMPLE).map(topic) {
+            // The adapter already counts a user of the topic, so this sends nothing to the broker.
+            let mut subscription = self.handle.subscribe(topic.as_str());
+            sender.broadcast(topic, "said", json!({}))?;
+            subscription.recv().await?;
+        }
+        Ok(took)
+    }
+
+    async fn until_available(&self, is_available: bool) {
+        while self.handle.is_broker_available() != is_available {
+            sleep(Duration::from_millis(5)).await;
+        }
+    }
+}
+
+fn topic(index: usize) -> String {
+    format!("room:{index}")
+}

@@ -1,0 +1,101 @@
+//! Measures the CPU time of four nodes with many small topics, with and without routing by topic. Each topic has two
+//! members: in half of the topics they are on one node, in the others on two. Members broadcast at a fixed rate, and
+//! each delivery is checked.
+
+use std::io::{self, Write as _};
+use std::net::TcpStream;
+use std::path::Path;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+use wingbeat_engine::testing::Server;
+
+use super::app::App;
+use super::rates::Failure;
+use super::{Engine, ROUTINGS, Rounds, median, verdict};
+use crate::load::phoenix::{Answer, push_frame};
+
+const NODES: usize = 4;
+
+const TOPICS: usize = 2_000;
+
+/// The members read a broadcast after so many more were sent, so that reading does not hold up the rate.
+const IN_FLIGHT: usize = 200;
+
+/// The most CPU time with routing by topic, as a share of that without it.
+const GOAL: f64 = 0.6;
+
+/// Prints a row for each engine and rate.
+pub fn run(rounds: &Rounds, rates: &[u32], app: &Path) -> Result<(), Failure> {
+    println!("| broker | broadcasts a second | CPU us each, to all nodes | by topic | ratio |");
+    println!("| --- | --- | --- | --- | --- |");
+    let mut goals = Vec::new();
+    for engine in Engine::ALL {
+        let Some(server) = engine.start() else { continue };
+        let [all, by_topic] = ROUTINGS.map(|(_, name)| Cluster::start(app, engine, &server, name));
+        let (mut all, mut by_topic) = (all?, by_topic?);
+        for &rate in rates {
+            let mut figures = Vec::new();
+            for _ in 0..rounds.rounds {
+                let (without, with) =
+                    (all.measure(rate, rounds.duration())?, by_topic.measure(rate, rounds.duration())?);
+                figures.push([without, with, with / without]);
+            }
+            let [without, with, ratio] =
+                [0, 1, 2].map(|column| median(figures.iter().map(|row| row[column]).collect()));
+            println!("| {engine:?} | {rate} | {without:.1} | {with:.1} | {ratio:.2} |");
+            goals.push(ratio <= GOAL);
+        }
+    }
+    verdict(&format!("routing by topic takes at most {GOAL} of the CPU time"), &goals);
+    Ok(())
+}
+
+struct Cluster {
+    nodes: Vec<App>,
+    members: Vec<[TcpStream; 2]>,
+    /// The number of broadcasts so far.
+    sent: usize,
+}
+
+impl Cluster {
+    fn start(app: &Path, engine: Engine, server: &Server, routing: &str) -> io::Result<Self> {
+        let nodes = (0..NODES).map(|_| App::start(app, engine, server, routing)).collect::<io::Result<Vec<_>>>()?;
+        let join = |index: usize| {
+            let [first, second] =
+                [index, index + index / NODES % 2].map(|node| nodes[node % NODES].join(&topic(index)));
+            Ok([first?, second?])
+        };
+        Ok(Self { members: (0..TOPICS).map(join).collect::<io::Result<_>>()?, nodes, sent: 0 })
+    }
+
+    /// Returns the CPU time of all nodes for a broadcast, in microseconds.
+    fn measure(&mut self, rate: u32, duration: Duration) -> io::Result<f64> {
+        let count = (duration.as_secs_f64() * f64::from(rate)) as usize;
+        let (payload, before, since) = (json!({ "pad": "x".repeat(100) }), self.cpu()?, Instant::now());
+        for step in 0..count + IN_FLIGHT {
+            if step < count {
+                sleep((Duration::from_secs(step as u64) / rate).saturating_sub(since.elapsed()));
+                // The members take turns, because the server would close a silent connection.
+                let (index, member) = ((self.sent + step) % TOPICS, (self.sent + step) / TOPICS % 2);
+                self.members[index][member].write_all(&push_frame(&topic(index), "shout", &payload))?;
+            }
+            if let Some(step) = step.checked_sub(IN_FLIGHT) {
+                for member in &mut self.members[(self.sent + step) % TOPICS] {
+                    Answer::receive(member)?.check_event("shout")?;
+                }
+            }
+        }
+        self.sent += count;
+        Ok(self.cpu()?.saturating_sub(before).as_secs_f64() * 1e6 / count as f64)
+    }
+
+    fn cpu(&self) -> io::Result<Duration> {
+        self.nodes.iter().map(App::cpu).sum()
+    }
+}
+
+fn topic(index: usize) -> String {
+    format!("room:{index}")
+}
