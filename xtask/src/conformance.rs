@@ -104,7 +104,7 @@ pub(crate) fn phoenix(workspace: &Workspace) -> Result<Tally, Failure> {
 }
 
 /// Tests with many clients in Node.js: cut connections, several nodes. `--all` uses as many clients as a real server
-/// has.
+/// has, and repeats some tests with routing by topic.
 pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
     install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
     install::proxies(workspace)?;
@@ -112,10 +112,13 @@ pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut npm = workspace.command("npm");
     npm.args(["test", "--silent"]).current_dir(workspace.root.join("conformance/nodes"));
     npm.env("WINGBEAT_REFERENCE_APP", app).env("WINGBEAT_BINARY", binary);
-    if workspace.is_thorough {
-        npm.env("WINGBEAT_ALL", "1");
+    if !workspace.is_thorough {
+        return Ok(Tally::of(&workspace.run(&mut npm)?));
     }
-    Ok(Tally::of(&workspace.run(&mut npm)?))
+    let output = workspace.run(npm.env("WINGBEAT_ALL", "1"))?;
+    npm.env_remove("WINGBEAT_ALL").env("WINGBEAT_ROUTING", "by-topic");
+    npm.args(["--", "deploy.test.js", "failures.test.js", "rooms/deploy.test.js", "rooms/joins.test.js"]);
+    Ok(Tally::of(&(output + &workspace.run(&mut npm)?)))
 }
 
 /// Runs the clients of Supabase in Node, Chromium and Python.

@@ -46,6 +46,9 @@ enum What {
         /// Broadcasts a second, of all nodes together.
         #[arg(long, value_delimiter = ',', default_values_t = [2_000, 10_000], value_parser = clap::value_parser!(u32).range(1..))]
         rates: Vec<u32>,
+        /// Sends to all nodes with this reference app of another checkout, built with the feature `nodes`.
+        #[arg(long, value_name = "APP")]
+        baseline: Option<PathBuf>,
         /// The path of the reference app, built with the feature `nodes`.
         #[arg(long)]
         app: PathBuf,
@@ -64,7 +67,9 @@ fn main() -> Result<(), rates::Failure> {
             runtime()?.block_on(rates::run(&engines, Duration::from_secs_f64(seconds), bytes))
         }
         What::Bystander { rounds, app } => runtime()?.block_on(bystander::run(&rounds, &app)),
-        What::Topics { rounds, rates, app } => topics::run(&rounds, &rates, &app),
+        What::Topics { rounds, rates, baseline, app } => {
+            topics::run(&rounds, &rates, &app, baseline.as_ref().unwrap_or(&app))
+        }
         What::Restart(rounds) => runtime()?.block_on(restart::run(&rounds)),
         What::Members(options) => members::run(&options),
         What::Clients { address, sockets, topics } => members::run_clients(address, sockets, topics),

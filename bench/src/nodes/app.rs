@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use wingbeat_engine::testing::Server;
 
-use super::Engine;
 use super::child::Process;
+use super::{Engine, ROUTINGS};
 use crate::load::channels::SOCKET_PATH;
 use crate::load::phoenix::{Answer, join_frame};
 use crate::load::target::Target;
@@ -24,7 +24,12 @@ impl App {
     /// Starts a node with this routing, which is also the name of its cluster.
     pub(super) fn start(app: &Path, engine: Engine, server: &Server, routing: &str) -> io::Result<Self> {
         raise_open_files()?;
-        let options = [engine.option(), &server.url(), "--cluster", routing, "--routing", routing, "--threads", "1"];
+        let url = server.url();
+        let mut options = vec![engine.option(), &url, "--cluster", routing, "--threads", "1"];
+        // The app of an earlier version has only the default.
+        if routing != ROUTINGS[0].1 {
+            options.extend(["--routing", routing]);
+        }
         let (process, address) = Process::start_app(app, Ipv4Addr::LOCALHOST, &options)?;
         Ok(Self { process, target: Target { address: address.parse().map_err(io::Error::other)?, pid: None } })
     }

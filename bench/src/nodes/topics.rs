@@ -26,15 +26,15 @@ const IN_FLIGHT: usize = 200;
 /// The most CPU time with routing by topic, as a share of that without it.
 const GOAL: f64 = 0.6;
 
-/// Prints a row for each engine and rate.
-pub fn run(rounds: &Rounds, rates: &[u32], app: &Path) -> Result<(), Failure> {
+/// Prints a row for each engine and rate. `baseline` is the app that sends to all nodes.
+pub fn run(rounds: &Rounds, rates: &[u32], app: &Path, baseline: &Path) -> Result<(), Failure> {
     println!("| broker | broadcasts a second | CPU us each, to all nodes | by topic | ratio |");
     println!("| --- | --- | --- | --- | --- |");
     let mut goals = Vec::new();
     for engine in Engine::ALL {
         let Some(server) = engine.start() else { continue };
-        let [all, by_topic] = ROUTINGS.map(|(_, name)| Cluster::start(app, engine, &server, name));
-        let (mut all, mut by_topic) = (all?, by_topic?);
+        let mut all = Cluster::start(baseline, engine, &server, ROUTINGS[0].1)?;
+        let mut by_topic = Cluster::start(app, engine, &server, ROUTINGS[1].1)?;
         for &rate in rates {
             let mut figures = Vec::new();
             for _ in 0..rounds.rounds {
