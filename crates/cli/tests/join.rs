@@ -145,6 +145,13 @@ fn presences_are_printed_and_in_the_prompt() {
     assert_eq!(lines.next().as_deref(), Some("+ bob"));
     bob.press("status {\"status\":\"away\"}\r");
     bob.see("= status ok {}");
+    // The diff of the status may come up to 50 ms after its reply, but not after that of a later join.
+    let mut carol = wingbeat(&["join", &url, "presence:hall", "--params", &hall("carol")]).spawn().expect("the binary");
+    bob.see("[ada, bob, carol] > ");
+    assert_eq!(lines.next().as_deref(), Some("+ carol"));
+    drop(carol.stdin.take());
+    assert_eq!(Ended::of(carol).status, Some(0));
+    assert_eq!(lines.next().as_deref(), Some("- carol"));
     bob.press("/who\r");
     bob.see(r#"bob [{"status":"away"}]"#);
     bob.press("/ping\r");
