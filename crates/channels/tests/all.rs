@@ -6,6 +6,7 @@ mod support;
 #[cfg(feature = "axum")]
 mod api;
 mod assigns;
+mod broker_subscriptions;
 mod callbacks;
 mod calling;
 #[cfg(feature = "testing")]
@@ -21,6 +22,7 @@ mod expiry;
 mod full_inbox;
 mod history;
 mod intercept;
+mod interests;
 #[cfg(feature = "testing")]
 mod kit;
 #[cfg(feature = "testing")]

@@ -124,7 +124,7 @@ mod tests {
         behind.1.take_items(0, None);
         entries.push(LogEntry { offset: 2, entry });
         read(behind, &entries);
-        assert!(matches!(behind.1.take_items(0, None).pop_front(), Some(Item::Gap(_))));
+        assert!(matches!(behind.1.take_items(0, None).pop_back(), Some(Item::Gap(_))));
         assert!(behind.0.take_losses().is_empty(), "a notice is no message of another release");
     }
 }

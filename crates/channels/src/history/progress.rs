@@ -185,8 +185,12 @@ impl Progress {
     }
 
     fn move_to(&self, position: Position, feed: &Feed, members: &mut impl Members) {
+        let before = self.delivered.get();
         self.pass(position, feed, members);
-        self.delivered.set(Some(position));
+        // In a callback, sending a gap first runs the worker's own jobs, which may deliver later messages.
+        if self.delivered.get() == before {
+            self.delivered.set(Some(position));
+        }
     }
 
     fn deliver_message(&self, broadcast: &Broadcast, feed: &Feed, members: &mut impl Members) {

@@ -166,16 +166,16 @@ fn a_queue_of_the_history_with_little_room_takes_all_and_a_full_one_stops_all() 
     let node = Node::start(with_history(config()));
     let mut clients = [(); 2].map(|()| node.join(MIXED));
     let stopped = stop_worker(&node);
+    // A queue that is not empty also gets the messages of other topics.
+    node.handle.broadcast("room:kept", "said", json!({ "n": 0 })).expect("room");
+    expect_batch(&mut clients[0], KEPT, 1);
     // The queue takes 256 MiB. Nobody is in this topic, so the bytes are never copied or touched.
     let almost_all = Payload::Binary(vec![0; (256 << 20) - 100].into());
     node.handle.broadcast("room:kept:other", "e", almost_all).expect("room");
-    // The other worker has taken its copy once it delivers a later message.
-    node.handle.broadcast("room:a", "said", json!({ "n": 0 })).expect("room");
-    expect_batch(&mut clients[0], PLAIN, 1);
     assert_eq!(outcome(&node.post("/api/batch", &batch(MIXED, 60))), ok());
     expect_unavailable(&node.post("/api/batch", &batch(MIXED, 2)));
     drop(stopped);
-    expect_batch(&mut clients[1], PLAIN, 1);
+    expect_batch(&mut clients[1], KEPT, 1);
     clients.iter_mut().for_each(|client| expect_batch(client, MIXED, 60));
     expect_nothing_more(&node, &mut clients);
 }
