@@ -1,5 +1,6 @@
 //! Runs the loads without channels against the floor and our echo server. Each load compares answers byte by byte
-//! before and after its measurement, so this tests the generator and both servers.
+//! before and after its measurement, so this tests the generator and both servers. The loads for small
+//! topics run against the reference app.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -13,7 +14,9 @@ use wingbeat_bench::load::payload::Payload;
 use wingbeat_bench::load::slow::SlowLoad;
 use wingbeat_bench::load::storm::StormLoad;
 use wingbeat_bench::load::target::Target;
+use wingbeat_bench::load::topics::{self, CommandLoad, Members, TopicKind};
 use wingbeat_bench::load::windows::Pace;
+use wingbeat_conformance::reference_app;
 
 const DURATION: Duration = Duration::from_millis(100);
 
@@ -164,4 +167,34 @@ fn floods_are_answered_and_leave_memory_as_it_is() {
         let flooded = load.run(&target).unwrap_or_else(|error| panic!("{flood:?}: {error}"));
         assert!(flooded.grown_bytes < most, "{flood:?}: {flooded}");
     }
+}
+
+#[test]
+fn small_topics_get_every_broadcast_and_command() {
+    let app = reference_app::start(([127, 0, 0, 1], 0).into(), Some(3)).expect("the app starts");
+    // Without a process: threads of other tests would end while the load reads their figures.
+    let target = Target { address: app.local_addr(), pid: None };
+    for kind in [TopicKind::Plain, TopicKind::History, TopicKind::Presence] {
+        let mut members = Members::join(&target, kind, 20).unwrap_or_else(|error| panic!("{kind:?}: {error}"));
+        let mut deliveries = |rate| match members.broadcast(rate, DURATION) {
+            Ok(measured) => measured.report.messages,
+            Err(error) => panic!("{kind:?}, rate {rate:?}: {error}"),
+        };
+        assert_eq!(deliveries(Some(495.0)), 2 * 50, "{kind:?}");
+        assert!(deliveries(None) > 0, "{kind:?}");
+    }
+    for command in [topics::Command::BroadcastToNobody, topics::Command::Kick, topics::Command::Disconnect] {
+        let measured = CommandLoad { command, rate: 5000.0, duration: DURATION }.run(&target);
+        assert!(measured.unwrap_or_else(|error| panic!("{command:?}: {error}")).report.messages > 0);
+    }
+}
+
+#[test]
+fn members_of_small_topics_refuse_a_broadcast_that_they_did_not_expect() {
+    let app = reference_app::start(([127, 0, 0, 1], 0).into(), Some(1)).expect("the app starts");
+    let target = Target { address: app.local_addr(), pid: None };
+    let mut first = Members::join(&target, TopicKind::Plain, 1).expect("two members join");
+    let _second = Members::join(&target, TopicKind::Plain, 1).expect("two more broadcast in the same topic");
+    let error = first.broadcast(Some(1.0), DURATION).expect_err("the numbers differ");
+    assert!(error.to_string().starts_with("expected broadcast 2 on room:000000, got "), "{error}");
 }

@@ -18,6 +18,7 @@ pub mod rooms;
 pub mod slow;
 pub mod storm;
 pub mod target;
+pub mod topics;
 pub mod windows;
 
 mod bursts;

@@ -20,6 +20,7 @@ pub mod rooms;
 mod server;
 mod slow;
 mod table;
+mod topics;
 mod verdict;
 
 use std::io;
@@ -55,6 +56,8 @@ pub enum Name {
     History,
     /// Many clients that join one topic with presence, compared with Phoenix.
     Presence,
+    /// Many small topics, with 1 to 32 workers on one core: CPU time and wake-ups per broadcast.
+    Topics,
     /// Clients that receive as fast as they can, compared with another crate.
     Client,
     /// An echo server with the inspector, compared with one without.
@@ -64,7 +67,7 @@ pub enum Name {
 }
 
 impl Name {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::Echo,
         Self::Fanout,
         Self::Idle,
@@ -73,6 +76,7 @@ impl Name {
         Self::Channels,
         Self::History,
         Self::Presence,
+        Self::Topics,
         Self::Client,
         Self::Inspector,
     ];
@@ -160,6 +164,9 @@ impl Suite {
             if name == Name::Presence {
                 presence::run(self, placement)?;
             }
+            if name == Name::Topics {
+                topics::run(self, placement.with_one_thread())?;
+            }
             if let Some(comparison) = self.comparison(name)? {
                 has_succeeded &= comparison.run(self, placement)?;
             }
@@ -177,7 +184,14 @@ impl Suite {
                 comparison.with_lean_peers().with_variants(&raw::VARIANTS).judged_by(verdict::idle)
             }
             Name::Channels => Comparison::channels("channels", self, channels::cells(self.duration))?,
-            Name::Slow | Name::Flood | Name::History | Name::Presence | Name::Client | Name::Inspector | Name::All => {
+            Name::Slow
+            | Name::Flood
+            | Name::History
+            | Name::Presence
+            | Name::Topics
+            | Name::Client
+            | Name::Inspector
+            | Name::All => {
                 return Ok(None);
             }
         }))

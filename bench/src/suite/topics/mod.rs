@@ -1,0 +1,108 @@
+//! Many topics with two members, on servers with 1 to 32 workers that share one core. The kernel distributes the
+//! members between the workers. A broadcast should cost the same with any number of workers.
+//!
+//! The connections of all servers together would exceed a common limit of open files. So each round starts the servers
+//! for one number of workers after the other.
+
+mod results;
+
+use std::io;
+use std::time::Duration;
+
+use super::programs::{self, Kind, Program};
+use super::server::{Placement, Server};
+use super::table::Table;
+use super::{Suite, verdict};
+use crate::load::topics::{Command, CommandLoad, Members, TopicKind, TopicReport};
+use results::Results;
+
+const TOPICS: usize = 2000;
+const WORKERS: [usize; 4] = [1, 2, 8, 32];
+/// Broadcasts per second in the cells with a fixed rate.
+const BROADCAST_RATE: f64 = 2000.0;
+/// Commands per second. A `disconnect` and the new handshake must fit between two of them.
+const COMMAND_RATE: f64 = 1000.0;
+
+/// Neighbours with the same kind of topic share their servers and members.
+const CELLS: [Cell; 9] = [
+    Cell::new("plain, fixed rate", TopicKind::Plain, Traffic::FixedRate, Limit::CpuRatio(1.5)),
+    Cell::new("plain, full rate", TopicKind::Plain, Traffic::FullRate, Limit::None),
+    Cell::new("no members", TopicKind::Plain, Traffic::Command(Command::BroadcastToNobody), Limit::NoWakeUp),
+    Cell::new("kick", TopicKind::Plain, Traffic::Command(Command::Kick), Limit::None),
+    Cell::new("disconnect", TopicKind::Plain, Traffic::Command(Command::Disconnect), Limit::None),
+    Cell::new("history, fixed rate", TopicKind::History, Traffic::FixedRate, Limit::CpuRatio(2.0)),
+    Cell::new("history, full rate", TopicKind::History, Traffic::FullRate, Limit::None),
+    Cell::new("presence, fixed rate", TopicKind::Presence, Traffic::FixedRate, Limit::CpuRatio(2.0)),
+    Cell::new("presence, full rate", TopicKind::Presence, Traffic::FullRate, Limit::None),
+];
+
+#[derive(Clone, Copy, Debug)]
+struct Cell {
+    name: &'static str,
+    topics: TopicKind,
+    traffic: Traffic,
+    limit: Limit,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Traffic {
+    FixedRate,
+    FullRate,
+    /// The members stay idle.
+    Command(Command),
+}
+
+/// The goal of a cell with the most workers.
+#[derive(Clone, Copy, Debug)]
+enum Limit {
+    None,
+    /// The largest CPU time relative to two workers.
+    CpuRatio(f64),
+    /// Threads wake no more often than with one worker, which the HTTP request wakes.
+    NoWakeUp,
+}
+
+impl Cell {
+    const fn new(name: &'static str, topics: TopicKind, traffic: Traffic, limit: Limit) -> Self {
+        Self { name, topics, traffic, limit }
+    }
+
+    fn measure(&self, server: &Server, members: &mut Members, duration: Duration) -> io::Result<TopicReport> {
+        match self.traffic {
+            Traffic::FixedRate => members.broadcast(Some(BROADCAST_RATE), duration),
+            Traffic::FullRate => members.broadcast(None, duration),
+            Traffic::Command(command) => CommandLoad { command, rate: COMMAND_RATE, duration }.run(&server.target()),
+        }
+    }
+}
+
+pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
+    let ours = Program::new(Kind::Ours, "wingbeat", programs::reference_app(suite)?);
+    let programs: Vec<_> = [ours].into_iter().chain(programs::baseline(suite, "reference-app")).collect();
+    let table = Table::without_header("topics", suite.format);
+    let cells: Vec<_> = CELLS.into_iter().filter(|cell| cell.name.contains(&suite.only)).collect();
+    let mut goals = Vec::new();
+    results::print_header(suite.format);
+    for cells in cells.chunk_by(|one, next| one.topics == next.topics) {
+        let mut results: Vec<_> = cells.iter().copied().map(Results::new).collect();
+        for workers in WORKERS.repeat(suite.rounds) {
+            let mut servers = Vec::new();
+            for program in &programs {
+                let program = program.with(&program.name, &["--threads", &workers.to_string()]);
+                let server = Server::start(&program, placement)?;
+                servers.push((program.kind, Members::join(&server.target(), cells[0].topics, TOPICS)?, server));
+            }
+            for (cell, results) in cells.iter().zip(&mut results) {
+                for (kind, members, server) in &mut servers {
+                    results.push(*kind, workers, cell.measure(server, members, suite.duration)?);
+                }
+            }
+        }
+        for results in results {
+            results.print(&table, suite.format);
+            goals.extend(results.goals());
+        }
+    }
+    table.judge(&goals, &verdict::summary(&goals));
+    Ok(())
+}
