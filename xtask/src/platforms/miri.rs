@@ -5,26 +5,21 @@ use super::toolchain::{Toolchain, succeeds};
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
-/// Packages, and their modules with `unsafe`. Miri cannot make the system call of `send_queue.rs`.
-const MODULES: &[(&str, &[&str])] =
-    &[("wingbeat-websocket", &["mask::", "utf8::", "utf8_check::"]), ("wingbeat-inspector", &["uncached::"])];
+/// The modules of `wingbeat-websocket` with `unsafe`. Miri cannot make the system call of `send_queue.rs`.
+const MODULES: [&str; 3] = ["mask::", "utf8::", "utf8_check::"];
 
 /// Runs the tests, but only with `--all`.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut tally = Tally::default();
     if !workspace.is_thorough {
-        return Ok(tally);
+        return Ok(Tally::default());
     }
     if !succeeds(workspace, "rustup", &["component", "add", "--toolchain", "nightly", "miri", "rust-src"]) {
         skipped("Miri", "it needs a nightly toolchain of rustup");
-        return Ok(tally);
+        return Ok(Tally::default());
     }
-    for (package, modules) in MODULES {
-        let test = ["miri", "test", "--quiet", "--lib", "--locked", "-p", package, "--"];
-        let mut miri = Toolchain::Rustup("nightly".to_owned()).cargo(workspace, &test);
-        // Miri finds only those features of the processor that are enabled here.
-        miri.env("RUSTFLAGS", "-C target-feature=+avx2");
-        tally += Tally::of(&workspace.run(miri.args(*modules))?);
-    }
-    Ok(tally)
+    let test = ["miri", "test", "--quiet", "--lib", "--locked", "-p", "wingbeat-websocket", "--"];
+    let mut miri = Toolchain::Rustup("nightly".to_owned()).cargo(workspace, &test);
+    // Miri finds only those features of the processor that are enabled here.
+    miri.env("RUSTFLAGS", "-C target-feature=+avx2");
+    Ok(Tally::of(&workspace.run(miri.args(MODULES))?))
 }

@@ -15,7 +15,6 @@ mod remote;
 mod ring;
 mod secrets;
 mod tape;
-mod uncached;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};

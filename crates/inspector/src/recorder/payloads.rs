@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use super::ring::ALLOCATION_BYTES;
-use super::uncached;
 
 /// Payloads of at least this size have a chunk of their own.
 const LONG_BYTES: usize = 2 << 10;
@@ -64,13 +63,13 @@ impl Payloads {
         }
         if len >= LONG_BYTES {
             self.long.add(len);
-            return self.long.push(payload, uncached::append);
+            return self.long.push(payload);
         }
         let (used, capacity) = self.short.queue.back().map_or((0, 0), |last| (last.bytes.len(), last.bytes.capacity()));
         if used + len > capacity {
             self.short.add((2 * capacity).clamp(MIN_CHUNK_BYTES, MAX_CHUNK_BYTES).max(len));
         }
-        self.short.push(payload, Vec::extend_from_slice)
+        self.short.push(payload)
     }
 
     /// Removes the oldest payload, which is at `place`. Its memory is freed with the last payload of its chunk.
@@ -125,11 +124,11 @@ impl Chunks {
     }
 
     /// Appends `payload` to the last chunk, which must have room for it.
-    fn push(&mut self, payload: &[u8], append: impl FnOnce(&mut Vec<u8>, &[u8])) -> Place {
+    fn push(&mut self, payload: &[u8]) -> Place {
         let index = self.queue.len() - 1;
         let Chunk { bytes, payloads } = &mut self.queue[index];
         let offset = bytes.len() as u32;
-        append(bytes, payload);
+        bytes.extend_from_slice(payload);
         *payloads += 1;
         Place { chunk: self.first.wrapping_add(index as u32), offset, len: payload.len() as u32 }
     }
