@@ -10,7 +10,8 @@ const FIRST: Duration = Duration::from_millis(250);
 /// So many attempts take about 9 s. A node that is not back by then has lost its rooms, so it must not wait long before.
 const QUICK_ATTEMPTS: u32 = 24;
 
-/// Maximum delay, however many attempts have failed. It leaves time to subscribe to all topics within 5 s after an outage.
+/// Maximum delay, however many attempts have failed. It leaves time to subscribe to all topics within 5 s
+/// after an outage.
 const MAX: Duration = Duration::from_secs(2);
 
 /// Returns the delay after `failures` failed attempts in a row. `random` is from 0 to 1.

@@ -191,8 +191,8 @@ impl<E: Engine> Driver<E> {
             }
         };
         tokio::select! {
-            // A refused subscription also ends the session, but only its own error says that it was refused. The queue is
-            // last, because it can be busy all the time.
+            // A refused subscription also ends the session, but only its own error says that it was refused. The
+            // queue is last, because it can be busy all the time.
             biased;
             error = subscribe => Some(error),
             reason = session.ended() => Some(ConnectError::Unreachable(reason.into())),
