@@ -319,7 +319,8 @@ impl<C: Channel> Context<C> {
     /// Subscribes this channel to another topic, until the channel ends or [unsubscribes](Self::unsubscribe).
     /// Broadcasts to that topic arrive in [`handle_info`](Channel::handle_info) as a [`Broadcast`](crate::Broadcast)
     /// (row A17). A channel that subscribes twice gets them twice (row P2). It may also subscribe to its own topic.
-    /// `join` may call this.
+    /// `join` may call this. If the adapter routes by topic, broadcasts of other nodes arrive once the broker has the
+    /// subscription; [`flush`](crate::EndpointHandle::flush) waits for that.
     ///
     /// # Errors
     /// The channel already has [`MountOptions::max_subscriptions`](crate::MountOptions::max_subscriptions), or the

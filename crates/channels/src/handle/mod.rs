@@ -191,8 +191,9 @@ impl EndpointHandle {
         self.pubsub().is_broker_available()
     }
 
-    /// Waits until the adapter has sent all broadcasts of this node. Call it at the end of the program, after the
-    /// connections are closed. Stops waiting, with a warning, if the broker confirms no broadcast for 5 seconds.
+    /// Waits until the adapter has sent all broadcasts and subscriptions of this node. Call it at the end of the
+    /// program, after the connections are closed. Stops waiting, with a warning, if the broker confirms no broadcast for
+    /// 5 seconds.
     pub async fn flush(&self) {
         self.pubsub().flush().await;
     }
@@ -272,7 +273,8 @@ impl EndpointHandle {
     }
 
     /// Subscribes to `topic` until the returned [`Subscription`] is dropped (rows P1, P3). Subscriptions are
-    /// independent: two to the same topic both get every message (row P2).
+    /// independent: two to the same topic both get every message (row P2). If the adapter routes by topic, broadcasts of
+    /// other nodes arrive once the broker has the subscription; [`flush`](Self::flush) waits for that.
     #[must_use = "dropping a subscription ends it"]
     pub fn subscribe(&self, topic: impl Into<Topic>) -> Subscription {
         self.pubsub().subscribe(topic.into(), None)

@@ -84,7 +84,7 @@ pub trait Adapter: Send + Sync + 'static {
         true
     }
 
-    /// Waits until the engine has all broadcasts so far, or they are lost. Default: does not wait.
+    /// Waits until the engine has all broadcasts and subscriptions so far, or they are lost. Default: does not wait.
     fn flush(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
     }
