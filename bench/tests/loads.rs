@@ -13,6 +13,7 @@ use wingbeat_bench::load::payload::Payload;
 use wingbeat_bench::load::slow::SlowLoad;
 use wingbeat_bench::load::storm::StormLoad;
 use wingbeat_bench::load::target::Target;
+use wingbeat_bench::load::tls::HandshakeLoad;
 use wingbeat_bench::load::windows::Pace;
 
 const DURATION: Duration = Duration::from_millis(100);
@@ -108,6 +109,34 @@ fn what_is_published_reaches_the_subscribers_of_all_threads() {
             }
         }
     }
+}
+
+#[test]
+fn echoes_broadcasts_and_handshakes_run_over_tls() {
+    let (_server, target) = Server::start_with(SERVERS[1], &["--threads", "1", "--lane", "tls"]);
+    for (size, connections, window) in [(20, 40, 16), (16_384, 5, 1), (1 << 20, 2, 8)] {
+        let pace = Pace { window, duration: DURATION, rate: None };
+        let load = EchoLoad { path: "/".into(), size, payload: Payload::Binary, connections, pace };
+        load.run_over_tls(&target).unwrap_or_else(|error| panic!("{load:?}: {error}"));
+    }
+    let fanout = |size| FanoutLoad {
+        subscribe_path: "/sub".into(),
+        publish_path: "/pub".into(),
+        size,
+        payload: Payload::Json,
+        subscribers: 20,
+        sends_first: false,
+        window: 16,
+        duration: DURATION,
+    };
+    for is_compressed in [false, true] {
+        let report = fanout(4096).run_over_tls(&target, is_compressed).expect("the load runs");
+        assert_eq!(report.messages % (20 * 16), 0, "whole bursts only");
+    }
+    let error = fanout(64).run_over_tls(&target, true).expect_err("small messages are not compressed");
+    assert!(error.to_string().starts_with("expected a compressed message"), "{error}");
+    HandshakeLoad { path: "/".into(), duration: DURATION }.run(&target).expect("handshakes");
+    assert!(HandshakeLoad { path: "/nowhere".into(), duration: DURATION }.run(&target).is_err());
 }
 
 #[test]

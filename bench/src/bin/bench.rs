@@ -46,7 +46,7 @@ struct Arguments {
     #[arg(long)]
     app: Option<PathBuf>,
     /// Another server for cells without channels: "NAME=PROGRAM ARGUMENTS". The program must accept `--listen ADDRESS`
-    /// and print `listening on ADDRESS`.
+    /// and print `listening on ADDRESS`. For `tls` it must speak TLS, with an ECDSA key on P-256.
     #[arg(long, value_parser = other)]
     other: Vec<Other>,
     /// A folder with the programs `echo` and `reference-app` of another version of Wingbeat. Each cell is then compared

@@ -1,7 +1,7 @@
 //! Wingbeat's server for benchmarks without channels. `/` and `/echo` send messages back, and `/deflate` does so with
-//! compression. Messages to `/pub` go to all clients on `/sub`, and to those on `/slow` as fast as they read;
-//! `/dropped` tells how many were dropped. The loads use these paths, and the suite reads the address from the first
-//! line of output.
+//! compression. Messages to `/pub` go to all clients on `/sub`, compressed if they offer it, and to those on `/slow` as
+//! fast as they read; `/dropped` tells how many were dropped. The loads use these paths, and the suite reads the
+//! address from the first line of output.
 
 use std::cell::RefCell;
 use std::error::Error;
@@ -184,7 +184,7 @@ fn serve(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
         };
     }
     let server = server
-        .handler("/sub", options.clone(), |_| Ok(Subscriber::default()))
+        .handler("/sub", options.clone().with_deflate(DeflateConfig::default()), |_| Ok(Subscriber::default()))
         .handler("/deflate", deflating, |_| Ok(Echo))
         .handler("/slow", slow, |_| Ok(Subscriber::default()))
         .handler("/dropped", options.clone(), |_| Ok(Counter))

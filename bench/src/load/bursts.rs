@@ -9,6 +9,7 @@ use hdrhistogram::Histogram;
 use mio::{Events, Poll};
 
 use super::flow::{DiscardBuffer, Flow, RepeatedFrame};
+use super::link::Link;
 use super::report::{Meter, Report, histogram};
 use super::target::Target;
 
@@ -27,9 +28,9 @@ pub(super) enum RunLength {
 }
 
 /// A measurement of bursts.
-pub(super) struct Bursts {
+pub(super) struct Bursts<L = net::TcpStream> {
     /// All connections, the receivers first.
-    pub(super) streams: Vec<net::TcpStream>,
+    pub(super) streams: Vec<L>,
     /// The number of receivers.
     pub(super) receivers: usize,
     /// The index of the sender. It may also be a receiver.
@@ -42,10 +43,10 @@ pub(super) struct Bursts {
     pub(super) delivery_len: usize,
 }
 
-impl Bursts {
+impl<L: Link> Bursts<L> {
     /// Runs the measurement, and returns the connections with nothing in flight. The report counts deliveries; its
     /// latency is the time from the start of a burst to its last receipt.
-    pub(super) fn run(self, target: &Target, run_length: RunLength) -> io::Result<(Report, Vec<net::TcpStream>)> {
+    pub(super) fn run(self, target: &Target, run_length: RunLength) -> io::Result<(Report, Vec<L>)> {
         let poll = Poll::new()?;
         let mut flows = Vec::with_capacity(self.streams.len());
         for (index, stream) in self.streams.into_iter().enumerate() {
@@ -70,9 +71,9 @@ impl Bursts {
     }
 }
 
-struct Run {
+struct Run<L> {
     poll: Poll,
-    flows: Vec<Flow>,
+    flows: Vec<Flow<L>>,
     receivers: usize,
     sender: usize,
     frames: RepeatedFrame,
@@ -83,7 +84,7 @@ struct Run {
     latency: Histogram<u64>,
 }
 
-impl Run {
+impl<L: Link> Run<L> {
     fn measure(&mut self, run_length: RunLength, target: &Target) -> io::Result<Report> {
         let mut events = Events::with_capacity(MAX_EVENTS);
         if let RunLength::Time(_) = run_length {

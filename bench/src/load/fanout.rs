@@ -1,15 +1,19 @@
 //! Fan-out: one connection publishes messages to all subscribers, and continues when each has received them.
 
-use std::io::{self, Write};
-use std::net;
+use std::io::{self, Error, ErrorKind, Read};
 use std::time::Duration;
+
+use flate2::{Decompress, FlushDecompress};
 
 use super::bursts::{Bursts, RunLength};
 use super::echo;
 use super::flow::expect;
+use super::frame::server_frame_len;
+use super::link::Link;
 use super::payload::Payload;
 use super::report::Report;
 use super::target::Target;
+use super::tls;
 
 /// A fan-out measurement.
 #[derive(Clone, Debug)]
@@ -37,13 +41,40 @@ impl FanoutLoad {
     /// Runs the measurement. One message before and one after it are compared byte by byte. The report counts
     /// deliveries; its latency is the time from the start of a burst to its last receipt.
     pub fn run(&self, target: &Target) -> io::Result<Report> {
+        let subscribers = target.open(&self.subscribe_path, self.subscribers)?;
+        let publisher = target.open_from(&self.publish_path, self.subscribers, 1)?;
+        self.run_on(target, subscribers, publisher, false)
+    }
+
+    /// The same as [`run`](Self::run), over TLS. If `is_compressed`, the subscribers offer permessage-deflate, and the
+    /// server must compress its messages to them.
+    pub fn run_over_tls(&self, target: &Target, is_compressed: bool) -> io::Result<Report> {
+        let path = &self.subscribe_path;
+        let request = if is_compressed { target.deflating_request(path) } else { target.request(path) };
+        let subscribers = tls::open(target, &request, 0, self.subscribers)?;
+        let publisher = tls::open(target, &target.request(&self.publish_path), self.subscribers, 1)?;
+        self.run_on(target, subscribers, publisher, is_compressed)
+    }
+
+    fn run_on<L: Link>(
+        &self,
+        target: &Target,
+        mut streams: Vec<L>,
+        mut publisher: Vec<L>,
+        is_compressed: bool,
+    ) -> io::Result<Report> {
         let frame = self.payload.client_frame(self.size);
-        let delivery = self.payload.server_frame(self.size);
-        let mut streams = target.open(&self.subscribe_path, self.subscribers)?;
+        let mut delivery = self.payload.server_frame(self.size);
         if self.sends_first {
             echo::check(&mut streams, &frame, &delivery)?;
         }
-        streams.extend(target.open_from(&self.publish_path, self.subscribers, 1)?);
+        if is_compressed {
+            publisher[0].write_all(&frame)?;
+            for subscriber in &mut streams {
+                delivery = read_compressed(subscriber, &self.payload.bytes(self.size))?;
+            }
+        }
+        streams.append(&mut publisher);
         check(&mut streams, &frame, &delivery)?;
         let bursts = Bursts {
             streams,
@@ -60,9 +91,36 @@ impl FanoutLoad {
 }
 
 /// Sends one message from the last connection, and compares it byte by byte on all others.
-pub(super) fn check(streams: &mut [net::TcpStream], frame: &[u8], delivery: &[u8]) -> io::Result<()> {
+pub(super) fn check(streams: &mut [impl Link], frame: &[u8], delivery: &[u8]) -> io::Result<()> {
     let Some((publisher, subscribers)) = streams.split_last_mut() else { return Ok(()) };
     let mut received = Vec::new();
     publisher.write_all(frame)?;
     subscribers.iter_mut().try_for_each(|subscriber| expect(subscriber, delivery, &mut received))
+}
+
+/// Receives a frame, and fails unless it is a compressed message that inflates to `payload` (RFC 7692 §7.2.2).
+fn read_compressed(stream: &mut impl Read, payload: &[u8]) -> io::Result<Vec<u8>> {
+    const RSV1: u8 = 0x40;
+    let mut frame = Vec::new();
+    let len = loop {
+        let mut byte = [0];
+        stream.read_exact(&mut byte)?;
+        frame.extend(byte);
+        if let Some(len) = server_frame_len(&frame) {
+            break len;
+        }
+    };
+    if frame[0] & RSV1 == 0 {
+        return Err(Error::new(ErrorKind::InvalidData, "expected a compressed message, got an uncompressed one"));
+    }
+    let header_len = frame.len();
+    stream.take((len - header_len) as u64).read_to_end(&mut frame)?;
+    let deflated = [&frame[header_len..], &[0, 0, 0xff, 0xff]].concat();
+    let mut inflated = Vec::with_capacity(payload.len() + 1);
+    Decompress::new(false).decompress_vec(&deflated, &mut inflated, FlushDecompress::Sync)?;
+    if inflated == payload {
+        Ok(frame)
+    } else {
+        Err(Error::new(ErrorKind::InvalidData, "a compressed message does not inflate to what was published"))
+    }
 }

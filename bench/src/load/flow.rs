@@ -2,15 +2,16 @@
 //! looks at received bytes: it divides their number by the length of an answer, so all answers must have the same
 //! length.
 
-use std::io::{self, ErrorKind, Read, Write};
-use std::net;
+use std::io::{self, ErrorKind, Read};
+use std::net::TcpStream;
+use std::os::fd::AsRawFd;
 
-use mio::net::TcpStream;
+use mio::unix::SourceFd;
 use mio::{Interest, Registry, Token};
-use rustix::net::{RecvFlags, recv};
 
-/// The most bytes that one call discards.
-const MAX_DISCARDED_BYTES: usize = 8 << 20;
+pub(super) use super::link::DiscardBuffer;
+use super::link::Link;
+
 /// The approximate size of a buffer with repeated frames. A larger one would push other data out of the CPU cache.
 const REPEATED_BYTES: usize = 512 << 10;
 
@@ -29,20 +30,10 @@ impl RepeatedFrame {
     }
 }
 
-/// A buffer to which nothing is written: the kernel discards received bytes (MSG_TRUNC).
-#[derive(Debug)]
-pub(super) struct DiscardBuffer(Vec<u8>);
-
-impl DiscardBuffer {
-    pub(super) fn new() -> Self {
-        Self(vec![0; MAX_DISCARDED_BYTES])
-    }
-}
-
 /// A connection that sends copies of one frame, and receives frames of equal length.
 #[derive(Debug)]
-pub(super) struct Flow {
-    stream: TcpStream,
+pub(super) struct Flow<L = TcpStream> {
+    stream: L,
     /// Bytes that are due but not sent yet.
     unsent: usize,
     /// The position of the next byte to send within its frame.
@@ -51,31 +42,17 @@ pub(super) struct Flow {
     partial_bytes: usize,
 }
 
-impl Flow {
-    pub(super) fn new(stream: net::TcpStream, registry: &Registry, token: usize) -> io::Result<Self> {
-        stream.set_nonblocking(true)?;
-        let mut stream = TcpStream::from_std(stream);
-        registry.register(&mut stream, Token(token), Interest::READABLE | Interest::WRITABLE)?;
+impl<L: Link> Flow<L> {
+    pub(super) fn new(stream: L, registry: &Registry, token: usize) -> io::Result<Self> {
+        stream.socket().set_nonblocking(true)?;
+        let interest = Interest::READABLE | Interest::WRITABLE;
+        registry.register(&mut SourceFd(&stream.socket().as_raw_fd()), Token(token), interest)?;
         Ok(Self { stream, unsent: 0, frame_offset: 0, partial_bytes: 0 })
     }
 
     /// Discards the available input, and returns how many frames of `frame_len` bytes were completed.
     pub(super) fn receive(&mut self, discard_buffer: &mut DiscardBuffer, frame_len: usize) -> io::Result<usize> {
-        let mut received = 0;
-        loop {
-            match recv(&self.stream, discard_buffer.0.as_mut_slice(), RecvFlags::TRUNC).map_err(io::Error::from) {
-                Ok((_, 0)) => return Err(ErrorKind::UnexpectedEof.into()),
-                Ok((_, discarded)) => {
-                    received += discarded;
-                    if discarded < MAX_DISCARDED_BYTES {
-                        break;
-                    }
-                }
-                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
-                Err(error) => return Err(error),
-            }
-        }
-        self.partial_bytes += received;
+        self.partial_bytes += self.stream.discard(discard_buffer)?;
         let whole = self.partial_bytes / frame_len;
         self.partial_bytes %= frame_len;
         Ok(whole)
@@ -109,20 +86,22 @@ impl Flow {
                 Err(error) => return Err(error),
             }
         }
-        Ok(())
+        match self.stream.flush() {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(()),
+            flushed => flushed,
+        }
     }
 
     /// Returns the stream in blocking mode, for another check.
-    pub(super) fn into_stream(mut self, registry: &Registry) -> io::Result<net::TcpStream> {
-        registry.deregister(&mut self.stream)?;
-        let stream = net::TcpStream::from(self.stream);
-        stream.set_nonblocking(false)?;
-        Ok(stream)
+    pub(super) fn into_stream(self, registry: &Registry) -> io::Result<L> {
+        registry.deregister(&mut SourceFd(&self.stream.socket().as_raw_fd()))?;
+        self.stream.socket().set_nonblocking(false)?;
+        Ok(self.stream)
     }
 }
 
 /// Receives as many bytes as `expected` has, and fails if they differ.
-pub(super) fn expect(stream: &mut net::TcpStream, expected: &[u8], received: &mut Vec<u8>) -> io::Result<()> {
+pub(super) fn expect(stream: &mut impl Read, expected: &[u8], received: &mut Vec<u8>) -> io::Result<()> {
     received.resize(expected.len(), 0);
     stream.read_exact(received)?;
     if received == expected {

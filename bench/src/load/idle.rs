@@ -11,7 +11,8 @@ use serde::Serialize;
 use super::echo::check;
 use super::payload::Payload;
 use super::target::Target;
-use super::transports::{Multiplexed, open_tls};
+use super::tls;
+use super::transports::Multiplexed;
 use crate::process::resident_bytes;
 
 /// The memory must stay the same for this time before it counts.
@@ -90,7 +91,9 @@ impl IdleLoad {
                 Ok(streams)
             }),
             Lane::Tls => measure_twice((self.from, self.to), read, |already, count| {
-                open_tls(target, &self.path, already, count, echo)
+                let mut streams = tls::open(target, &target.request(&self.path), already, count)?;
+                check(&mut streams, &frame, &answer)?;
+                Ok(streams)
             }),
             Lane::Http2(per_connection) => {
                 let mut multiplexed = Multiplexed::new(per_connection)?;

@@ -18,9 +18,11 @@ pub mod rooms;
 pub mod slow;
 pub mod storm;
 pub mod target;
+pub mod tls;
 pub mod windows;
 
 mod bursts;
 mod flow;
+mod link;
 pub(crate) mod phoenix;
 mod transports;

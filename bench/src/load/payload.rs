@@ -16,6 +16,8 @@ pub enum Payload {
     Nonascii,
     /// Binary data.
     Binary,
+    /// ASCII text like a list of JSON objects. It compresses to about a quarter.
+    Json,
 }
 
 impl Payload {
@@ -24,6 +26,7 @@ impl Payload {
         match self {
             Self::Ascii => (0..size).map(|index| b'a' + (index % 26) as u8).collect(),
             Self::Binary => (0..size).map(|index| (index * 151 + 17) as u8).collect(),
+            Self::Json => json(size),
             Self::Nonascii => {
                 let mut text = String::with_capacity(size);
                 for char in "Grüße, 世界! Привет 🎉 ".chars().cycle() {
@@ -40,7 +43,7 @@ impl Payload {
 
     fn opcode(self) -> Opcode {
         match self {
-            Self::Ascii | Self::Nonascii => Opcode::Text,
+            Self::Ascii | Self::Nonascii | Self::Json => Opcode::Text,
             Self::Binary => Opcode::Binary,
         }
     }
@@ -56,6 +59,17 @@ impl Payload {
     }
 }
 
+/// Objects with equal keys and scattered numbers, cut off after `size` bytes.
+fn json(size: usize) -> Vec<u8> {
+    let object = |index: u32| {
+        let number = index.wrapping_mul(2_654_435_761);
+        let (user, cents, state) =
+            (number % 9973, number % 100_003, ["open", "filled", "cancelled"][number as usize % 3]);
+        format!(r#"{{"id":"{number:08x}","user":"user-{user}","price_cents":{cents},"state":"{state}"}},"#)
+    };
+    (1..).flat_map(|index| object(index).into_bytes()).take(size).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -64,7 +78,7 @@ mod tests {
     fn payloads_have_their_size_and_are_text_where_they_say_so() {
         for size in [0, 1, 2, 3, 20, 64, 1000, 1024, 16_384] {
             assert!(std::str::from_utf8(&Payload::Nonascii.bytes(size)).is_ok(), "{size} bytes");
-            for kind in [Payload::Ascii, Payload::Nonascii, Payload::Binary] {
+            for kind in [Payload::Ascii, Payload::Nonascii, Payload::Binary, Payload::Json] {
                 assert_eq!(kind.bytes(size).len(), size);
             }
         }

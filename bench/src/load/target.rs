@@ -42,9 +42,7 @@ impl Target {
 
     /// The same as [`open`](Self::open), with permessage-deflate.
     pub fn open_deflating(&self, path: &str, count: usize) -> io::Result<Vec<TcpStream>> {
-        let plain = self.request(path);
-        let request = plain.replace("\r\n\r\n", "\r\nSec-WebSocket-Extensions: permessage-deflate\r\n\r\n");
-        self.open_with(&request, count, |index| self.connect(index))
+        self.open_with(&self.deflating_request(path), count, |index| self.connect(index))
     }
 
     /// The same as [`open`](Self::open), with this size for the kernel's receive buffer.
@@ -110,6 +108,12 @@ impl Target {
             self.address
         )
     }
+
+    /// A request that offers permessage-deflate. Without context takeover, equal messages give equal frames.
+    pub(super) fn deflating_request(&self, path: &str) -> String {
+        let offer = "\r\nSec-WebSocket-Extensions: permessage-deflate; server_no_context_takeover\r\n\r\n";
+        self.request(path).replace("\r\n\r\n", offer)
+    }
 }
 
 /// Checks the response to [`Target::request`]. Returns false if `head` is incomplete.
@@ -124,7 +128,8 @@ pub fn check_response(head: &[u8]) -> io::Result<bool> {
     Err(Error::new(ErrorKind::InvalidData, format!("the server does not upgrade: {text}")))
 }
 
-fn read_response(stream: &mut TcpStream) -> io::Result<()> {
+/// Receives the response to [`Target::request`], and checks it.
+pub(super) fn read_response(stream: &mut impl Read) -> io::Result<()> {
     let mut head = Vec::new();
     let mut chunk = [0; 1024];
     while !check_response(&head)? {

@@ -1,107 +1,18 @@
-//! Opens idle connections over TLS and HTTP/2, and has one message echoed on each. The client accepts every
-//! certificate, so it is only for measurements.
+//! Opens idle WebSockets over HTTP/2, and has one message echoed on each.
 
-use std::io::{self, Error, ErrorKind, Read, Write};
-use std::net::TcpStream;
-use std::sync::Arc;
+use std::io::{self, Error, ErrorKind};
 
 use bytes::{Bytes, BytesMut};
 use h2::client::{Builder, SendRequest};
 use h2::ext::Protocol;
 use h2::{RecvStream, SendStream};
 use http::{Method, Request, Version};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, SignatureScheme, StreamOwned};
 use tokio::runtime::Runtime;
 
-use super::target::{Target, check_response};
-
-/// A connection over TLS.
-pub(super) type Secure = StreamOwned<ClientConnection, TcpStream>;
-
-/// Opens connections one after the other. On each it sends `frame` and expects `answer`.
-pub(super) fn open_tls(
-    target: &Target,
-    path: &str,
-    already: usize,
-    count: usize,
-    (frame, answer): (&[u8], &[u8]),
-) -> io::Result<Vec<Secure>> {
-    let config = Arc::new(client_config()?);
-    let name = ServerName::try_from("localhost").map_err(Error::other)?;
-    let open = |index| {
-        let session = ClientConnection::new(config.clone(), name.clone()).map_err(Error::other)?;
-        let mut stream = StreamOwned::new(session, target.connect(index)?);
-        stream.write_all(target.request(path).as_bytes())?;
-        let (mut head, mut chunk) = (Vec::new(), [0; 1024]);
-        while !check_response(&head)? {
-            match stream.read(&mut chunk)? {
-                0 => return Err(ErrorKind::UnexpectedEof.into()),
-                received => head.extend_from_slice(&chunk[..received]),
-            }
-        }
-        stream.write_all(frame)?;
-        let mut received = vec![0; answer.len()];
-        stream.read_exact(&mut received)?;
-        checked(&received, answer)?;
-        Ok(stream)
-    };
-    (already..already + count).map(open).collect()
-}
+use super::target::Target;
 
 fn checked(received: &[u8], answer: &[u8]) -> io::Result<()> {
     if received == answer { Ok(()) } else { Err(Error::new(ErrorKind::InvalidData, "the echo is another")) }
-}
-
-/// Accepts every certificate, because the server creates its own at each start.
-fn client_config() -> io::Result<ClientConfig> {
-    let provider = Arc::new(ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
-    let config = config
-        .map_err(Error::other)?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider)));
-    Ok(config.with_no_client_auth())
-}
-
-#[derive(Debug)]
-struct AcceptAnyCertificate(Arc<CryptoProvider>);
-
-impl ServerCertVerifier for AcceptAnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signature, &self.0.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signature, &self.0.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.signature_verification_algorithms.supported_schemes()
-    }
 }
 
 /// WebSockets over HTTP/2 without TLS. The client must know that the server supports it (RFC 9113 §3.3).

@@ -5,13 +5,13 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::io::{self, ErrorKind};
-use std::net;
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use mio::{Events, Poll};
 
 use super::flow::{DiscardBuffer, Flow, RepeatedFrame};
+use super::link::Link;
 use super::report::{Meter, Report, histogram};
 use super::target::Target;
 
@@ -37,22 +37,22 @@ pub struct Pace {
 
 /// Sends the frames in `frames` (one for each connection, or one for all), whose answers have `answer_len` bytes.
 /// Returns some of the connections with nothing in flight.
-pub(super) fn run(
+pub(super) fn run<L: Link>(
     target: &Target,
     pace: Pace,
-    streams: Vec<net::TcpStream>,
+    streams: Vec<L>,
     frames: Vec<RepeatedFrame>,
     answer_len: usize,
-) -> io::Result<(Report, Vec<net::TcpStream>)> {
+) -> io::Result<(Report, Vec<L>)> {
     let mut run = Run::new(pace, streams, frames, answer_len)?;
     let report = run.measure(pace.duration, target)?;
     run.drain()?;
     Ok((report, run.into_streams()?))
 }
 
-struct Run {
+struct Run<L> {
     poll: Poll,
-    flows: Vec<Flow>,
+    flows: Vec<Flow<L>>,
     /// The planned time of the message in flight, for a window of 1.
     intended: Vec<Instant>,
     /// Connections that wait for the time of their next message.
@@ -68,13 +68,8 @@ struct Run {
     latency: Histogram<u64>,
 }
 
-impl Run {
-    fn new(
-        pace: Pace,
-        streams: Vec<net::TcpStream>,
-        frames: Vec<RepeatedFrame>,
-        answer_len: usize,
-    ) -> io::Result<Self> {
+impl<L: Link> Run<L> {
+    fn new(pace: Pace, streams: Vec<L>, frames: Vec<RepeatedFrame>, answer_len: usize) -> io::Result<Self> {
         let poll = Poll::new()?;
         let flows = streams
             .into_iter()
@@ -202,7 +197,7 @@ impl Run {
         Ok(())
     }
 
-    fn into_streams(self) -> io::Result<Vec<net::TcpStream>> {
+    fn into_streams(self) -> io::Result<Vec<L>> {
         let flows = self.flows.into_iter().take(CHECKED_AFTERWARDS);
         flows.map(|flow| flow.into_stream(self.poll.registry())).collect()
     }

@@ -9,7 +9,7 @@ use super::programs::{self, Kind, PEERS, Program};
 use super::server::{Placement, Server};
 use super::table::Table;
 use super::verdict::{self, Goal};
-use super::{Format, Suite, markdown};
+use super::{Format, Suite, markdown, tls};
 use crate::load::idle::Lane;
 use crate::load::target::Target;
 
@@ -40,12 +40,17 @@ impl Comparison {
         if suite.peers != Peers::None {
             programs.extend(programs::build_peers()?);
         }
-        let others = suite.others.iter();
-        programs.extend(others.map(|other| Program {
-            arguments: other.arguments.clone(),
-            ..Program::new(Kind::CommandLine, other.name.clone(), other.program.clone())
-        }));
+        programs.extend(others(suite));
         Ok(Self { name, programs, cells, judge: |_| Vec::new(), markdown: markdown::print })
+    }
+
+    /// Compares servers over TLS: our echo server, and servers from the command line.
+    pub(super) fn tls(suite: &Suite) -> io::Result<Self> {
+        let ours = Program::new(Kind::Ours, OURS, programs::build("echo", &["wingbeat-bench/servers"])?);
+        let versions = [ours].into_iter().chain(programs::baseline(suite, "echo"));
+        let versions = versions.map(|program| program.with(&program.name, &["--lane", "tls"]));
+        let (programs, cells) = (versions.chain(others(suite)).collect(), tls::cells(suite.duration));
+        Ok(Self { name: "tls", programs, cells, judge: tls::goals, markdown: tls::print_markdown })
     }
 
     /// Compares servers with channels: the floor and the reference app.
@@ -165,4 +170,12 @@ impl Comparison {
         let server = Server::start(&self.programs[index], placement)?;
         Ok((server.target(), Some(server)))
     }
+}
+
+/// The servers from the command line.
+fn others(suite: &Suite) -> impl Iterator<Item = Program> {
+    suite.others.iter().map(|other| Program {
+        arguments: other.arguments.clone(),
+        ..Program::new(Kind::CommandLine, other.name.clone(), other.program.clone())
+    })
 }

@@ -107,7 +107,7 @@ fn print_memory(measured: &[CellResult]) {
     }
 }
 
-fn names(measured: &[CellResult], kind: Kind) -> Vec<String> {
+pub(super) fn names(measured: &[CellResult], kind: Kind) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     for server_result in measured.iter().flat_map(|measured| measured.of_kind(kind)) {
         if !names.contains(&server_result.server) {
@@ -121,6 +121,6 @@ fn row<'a>(rows: &'a [Row], server: &str) -> Option<&'a Row> {
     rows.iter().find(|row| row.server == server)
 }
 
-fn print_line(columns: impl IntoIterator<Item = String>) {
+pub(super) fn print_line(columns: impl IntoIterator<Item = String>) {
     println!("| {} |", columns.into_iter().collect::<Vec<_>>().join(" | "));
 }

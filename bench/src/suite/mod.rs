@@ -20,6 +20,7 @@ pub mod rooms;
 mod server;
 mod slow;
 mod table;
+mod tls;
 mod verdict;
 
 use std::io;
@@ -43,6 +44,8 @@ pub enum Name {
     Echo,
     /// Messages from one connection to many, without channels.
     Fanout,
+    /// Echo, fan-out, compressed fan-out and handshakes over TLS, compared with the servers of `--other`.
+    Tls,
     /// Memory per idle connection.
     Idle,
     /// Clients that do not read, next to others that do.
@@ -64,9 +67,10 @@ pub enum Name {
 }
 
 impl Name {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::Echo,
         Self::Fanout,
+        Self::Tls,
         Self::Idle,
         Self::Slow,
         Self::Flood,
@@ -172,6 +176,7 @@ impl Suite {
         Ok(Some(match name {
             Name::Echo => Comparison::raw("echo", self, raw::echo(self.duration))?.judged_by(verdict::echo),
             Name::Fanout => Comparison::raw("fanout", self, raw::fanout(self.duration))?.judged_by(verdict::fanout),
+            Name::Tls => Comparison::tls(self)?,
             Name::Idle => {
                 let comparison = Comparison::raw("idle", self, raw::idle())?;
                 comparison.with_lean_peers().with_variants(&raw::VARIANTS).judged_by(verdict::idle)

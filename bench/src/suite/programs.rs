@@ -43,7 +43,7 @@ pub(super) enum Kind {
     Baseline,
     /// Another crate.
     Peer,
-    /// A server from the command line. Measured in the same cells as Wingbeat, but not judged.
+    /// A server from the command line. Measured in the same cells as Wingbeat. Only goals over TLS refer to it.
     CommandLine,
     /// A result from another machine, printed for comparison.
     Recorded,

@@ -128,7 +128,8 @@ pub(super) fn raw_fanout(size: usize, subscribers: usize, window: usize, duratio
     FanoutLoad { subscribe_path, publish_path, size, payload, subscribers, sends_first, window, duration }
 }
 
-fn name(size: usize, kind: &str, connections: usize, window: usize) -> String {
+/// The name of a cell.
+pub(super) fn name(size: usize, kind: &str, connections: usize, window: usize) -> String {
     format!("{}{kind} x {connections} x {window}", bytes(size))
 }
 

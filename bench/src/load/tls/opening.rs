@@ -1,0 +1,140 @@
+//! The handshakes of TLS and WebSocket. Several connections are at each step, so the server need not wait for the
+//! generator.
+
+use std::collections::VecDeque;
+use std::io::{self, Error, Write};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rustls::client::Resumption;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{CryptoProvider, ring};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, SignatureScheme};
+
+use super::records::TlsLink;
+use crate::load::target::{Target, read_response};
+
+/// The number of connections that wait for each of the server's two answers.
+const WAITING: usize = 16;
+
+/// Connections that are being opened.
+pub(super) struct Openings {
+    target: Target,
+    request: String,
+    config: Arc<ClientConfig>,
+    /// These have sent their ClientHello.
+    greeting: VecDeque<Opening>,
+    /// These have sent their request.
+    requesting: VecDeque<Opening>,
+}
+
+struct Opening {
+    session: ClientConnection,
+    socket: TcpStream,
+    since: Instant,
+}
+
+/// An open WebSocket.
+pub(super) struct Opened {
+    pub(super) link: TlsLink,
+    /// The time from connect to the response.
+    pub(super) took: Duration,
+}
+
+impl Openings {
+    pub(super) fn new(target: &Target, request: &str) -> io::Result<Self> {
+        let (greeting, requesting) = (VecDeque::new(), VecDeque::new());
+        Ok(Self { target: *target, request: request.into(), config: Arc::new(client_config()?), greeting, requesting })
+    }
+
+    /// Begins connection number `index` of this process. If enough others wait, finishes the oldest.
+    pub(super) fn begin(&mut self, index: usize) -> io::Result<Option<Opened>> {
+        let name = ServerName::try_from("localhost").map_err(Error::other)?;
+        let mut session = ClientConnection::new(self.config.clone(), name).map_err(Error::other)?;
+        let (since, mut socket) = (Instant::now(), self.target.connect(index)?);
+        session.write_tls(&mut socket)?;
+        self.greeting.push_back(Opening { session, socket, since });
+        if self.greeting.len() > WAITING {
+            self.send_request()?;
+        }
+        if self.requesting.len() > WAITING { self.take_response() } else { Ok(None) }
+    }
+
+    /// Finishes the oldest connection; `None` if all are finished.
+    pub(super) fn finish(&mut self) -> io::Result<Option<Opened>> {
+        self.send_request()?;
+        self.take_response()
+    }
+
+    fn send_request(&mut self) -> io::Result<()> {
+        let Some(mut opening) = self.greeting.pop_front() else { return Ok(()) };
+        // The session holds the request back, and sends it with its last message of the handshake.
+        opening.session.writer().write_all(self.request.as_bytes())?;
+        opening.session.complete_io(&mut opening.socket)?;
+        self.requesting.push_back(opening);
+        Ok(())
+    }
+
+    fn take_response(&mut self) -> io::Result<Option<Opened>> {
+        let Some(Opening { mut session, mut socket, since }) = self.requesting.pop_front() else { return Ok(None) };
+        read_response(&mut rustls::Stream::new(&mut session, &mut socket))?;
+        let secrets = session.dangerous_extract_secrets().map_err(Error::other)?;
+        Ok(Some(Opened { link: TlsLink::new(socket, secrets)?, took: since.elapsed() }))
+    }
+}
+
+fn client_config() -> io::Result<ClientConfig> {
+    let provider = CryptoProvider {
+        cipher_suites: vec![ring::cipher_suite::TLS13_AES_128_GCM_SHA256],
+        kx_groups: vec![ring::kx_group::X25519],
+        ..ring::default_provider()
+    };
+    let builder = ClientConfig::builder_with_provider(Arc::new(provider));
+    let builder = builder.with_protocol_versions(&[&rustls::version::TLS13]).map_err(Error::other)?;
+    let mut config = builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAny)).with_no_client_auth();
+    config.resumption = Resumption::disabled();
+    config.enable_secret_extraction = true;
+    Ok(config)
+}
+
+/// Accepts every certificate, because the server creates its own at each start. Accepts every signature, because
+/// checking it takes longer than making it, and the generator would be the bottleneck.
+#[derive(Debug)]
+struct AcceptAny;
+
+impl ServerCertVerifier for AcceptAny {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        vec![SignatureScheme::ECDSA_NISTP256_SHA256]
+    }
+}
