@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::echo::check;
+use super::http2::Multiplexed;
 use super::payload::Payload;
 use super::target::Target;
 use super::tls;
-use super::transports::Multiplexed;
 use crate::process::resident_bytes;
 
 /// The memory must stay the same for this time before it counts.

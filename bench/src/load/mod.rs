@@ -23,6 +23,6 @@ pub mod windows;
 
 mod bursts;
 mod flow;
+mod http2;
 mod link;
 pub(crate) mod phoenix;
-mod transports;
