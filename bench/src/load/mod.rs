@@ -19,6 +19,7 @@ pub mod slow;
 pub mod storm;
 pub mod target;
 pub mod tls;
+pub mod topics;
 pub mod windows;
 
 mod bursts;
