@@ -18,10 +18,12 @@ pub mod rooms;
 pub mod slow;
 pub mod storm;
 pub mod target;
+pub mod tls;
 pub mod topics;
 pub mod windows;
 
 mod bursts;
 mod flow;
+mod http2;
+mod link;
 pub(crate) mod phoenix;
-mod transports;
