@@ -10,13 +10,12 @@ use wingbeat_websocket::{CloseCode, Limits, Message, MessageKind, Opcode, encode
 use crate::closed::Cause;
 use crate::connection::deadlines::{NEVER, ticks};
 use crate::connection::fragments::HANDLER;
-use crate::connection::sending::Corked;
+use crate::connection::sending::{Corked, Sender};
 use crate::connection::{Connection, ConnectionMut, Phase};
 use crate::handle::ConnectionHandle;
 use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
 use crate::output::answers::{HEADER_BYTES, try_append_frame};
-use crate::output::policy::Policy;
 use crate::send_error::SendError;
 use crate::worker::inbox::has_commands;
 use crate::worker::turn::{Slot, Turn};
@@ -116,7 +115,7 @@ impl Context<'_> {
     /// As [`send`](Self::send).
     pub fn send_with(&mut self, message: Message<'_>, compression: Compression) -> Result<(), SendError> {
         let mut connection = self.prepare();
-        connection.make_room(message.as_bytes().len() + HEADER_BYTES, Policy::Keep)?;
+        connection.make_room(message.as_bytes().len() + HEADER_BYTES, Sender::Handler)?;
         connection.send_compressed(message, compression)
     }
 
@@ -128,7 +127,7 @@ impl Context<'_> {
     /// As [`send`](Self::send).
     pub fn send_unchecked_text(&mut self, text: &[u8]) -> Result<(), SendError> {
         let mut connection = self.prepare();
-        connection.make_room(text.len() + HEADER_BYTES, Policy::Keep)?;
+        connection.make_room(text.len() + HEADER_BYTES, Sender::Handler)?;
         connection.write_corked(1, |_, cork| encode_server_frame(Opcode::Text, text, cork));
         Ok(())
     }
@@ -144,7 +143,7 @@ impl Context<'_> {
     /// # Errors
     /// As [`send`](Self::send).
     pub fn send_encoded(&mut self, message: &EncodedMessage) -> Result<(), SendError> {
-        self.prepare().send_encoded(message, Policy::Keep, &mut Corked::default())
+        self.prepare().send_encoded(message, Sender::Handler, &mut Corked::default())
     }
 
     /// Sends the text that `write` appends to a buffer. `write` must not change what the buffer already contains, and
@@ -175,7 +174,7 @@ impl Context<'_> {
             return Ok(state.answers.push_with(kind, &mut state.cork, write));
         }
         let mut connection = self.prepare();
-        connection.make_room(HEADER_BYTES, Policy::Keep)?;
+        connection.make_room(HEADER_BYTES, Sender::Handler)?;
         if connection.pool.is_some() {
             return send_compressed_with(&mut connection, kind, write);
         }

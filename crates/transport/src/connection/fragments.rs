@@ -12,8 +12,8 @@ use bytes::Bytes;
 use wingbeat_websocket::{self as websocket, CloseCode, Message};
 
 use crate::closed::Cause;
-use crate::connection::sending::Corked;
-use crate::connection::{Connection, ConnectionMut, Phase, RoomNotifier};
+use crate::connection::sending::{Corked, Sender};
+use crate::connection::{Connection, ConnectionMut, RoomNotifier};
 use crate::output::PAUSE_OUTPUT_BYTES;
 use crate::output::answers::HEADER_BYTES;
 use crate::output::policy::{Dropped, Policy};
@@ -29,7 +29,7 @@ pub(crate) const HANDLER: FragmentSenderId = 0;
 #[derive(Debug, Default)]
 pub(crate) struct UnfinishedMessage {
     by: FragmentSenderId,
-    held: VecDeque<(Bytes, Policy)>,
+    held: VecDeque<(Bytes, Sender<'static>)>,
     held_bytes: usize,
     waiting: Vec<RoomNotifier>,
 }
@@ -64,9 +64,7 @@ impl ConnectionMut<'_> {
 
     /// Checks whether a fragment may be sent now. A fragment is never refused for its size alone.
     fn make_room_for_fragment(&mut self, by: FragmentSenderId, bytes: usize) -> Result<(), SendError> {
-        if self.connection.phase != Phase::Open {
-            return Err(SendError::Closed);
-        }
+        self.check_open()?;
         if self.fragment_sender().is_some_and(|sender| sender != by) {
             return Err(SendError::MessageNotFinished);
         }
@@ -83,9 +81,7 @@ impl ConnectionMut<'_> {
         if !fits(self.connection) && !self.connection.output.is_blocked {
             self.write();
         }
-        if self.connection.phase != Phase::Open {
-            return Err(SendError::Closed);
-        }
+        self.check_open()?;
         if !fits(self.connection) {
             self.connection.congested = true;
             return Err(SendError::NoRoom);
@@ -104,8 +100,8 @@ impl ConnectionMut<'_> {
         connection.is_streaming = false;
         let Some(message) = connection.rare.as_mut().and_then(|rare| rare.unfinished.take()) else { return };
         connection.wait(message.waiting);
-        for (frame, policy) in message.held {
-            let _ = self.send_frame(&frame, policy, &mut Corked::default());
+        for (frame, sender) in message.held {
+            let _ = self.send_frame(&frame, sender, &mut Corked::default());
         }
         if self.connection.has_room() {
             self.connection.settle_waiting(Ok(()));
@@ -124,16 +120,23 @@ impl ConnectionMut<'_> {
 
     /// Keeps a frame until the message that is being sent in fragments has ended.
     #[cold]
-    pub(crate) fn hold_back(&mut self, frame: &Bytes, policy: Policy) -> Result<(), SendError> {
+    pub(crate) fn hold_back(&mut self, frame: &Bytes, sender: Sender<'_>) -> Result<(), SendError> {
+        self.check_open()?;
+        // The limits of a group are known only during its broadcast, so those of the connection apply.
+        let sender = match sender {
+            Sender::Handler => Sender::Handler,
+            Sender::Waiting => Sender::Waiting,
+            Sender::Group(_) | Sender::Other => Sender::Other,
+        };
         let limits = self.connection.options.output_limits();
         let Some(message) = &mut self.connection.rare_mut().unfinished else { return Err(SendError::Closed) };
         let bytes = message.held_bytes + frame.len();
         if message.held.is_empty() || bytes <= limits.max_bytes && message.held.len() < limits.max_messages {
             message.held_bytes = bytes;
-            message.held.push_back((frame.clone(), policy));
+            message.held.push_back((frame.clone(), sender));
             return Ok(());
         }
-        if let Policy::Drop { group, .. } = policy {
+        if let Policy::Drop { group, .. } = sender.policy(self.connection) {
             self.count_dropped(Dropped { group, messages: 1 });
             return Err(SendError::Dropped);
         }

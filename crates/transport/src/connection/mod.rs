@@ -245,20 +245,6 @@ impl Connection {
         length <= most || self.output.lasting_bytes() <= most
     }
 
-    /// Whether `bytes` more can be sent without further checks.
-    #[inline]
-    pub(crate) fn takes_at_once(&self, bytes: usize) -> bool {
-        !self.is_streaming && self.output.takes_at_once(bytes, self.options.output_limits())
-    }
-
-    /// Whether a frame of `bytes` can be appended to the output uncompressed and without further checks.
-    #[inline]
-    pub(crate) fn takes_plainly(&self, bytes: usize) -> bool {
-        let is_plain =
-            self.phase == Phase::Open && self.pool.is_none() && !(self.output.is_blocked | self.is_streaming);
-        is_plain && self.output.len() + bytes <= self.options.max_output_bytes
-    }
-
     /// Adds senders that wait until the output has room.
     pub(crate) fn wait(&mut self, waiting: impl IntoIterator<Item = RoomNotifier>) {
         self.waiting.extend(waiting);

@@ -1,5 +1,6 @@
 //! Adds messages to the output of a connection, and applies its limits if the peer does not read.
 
+use std::fmt;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -7,11 +8,11 @@ use wingbeat_websocket::deflate::Compression;
 use wingbeat_websocket::{CloseCode, Message, Opcode, encode_server_frame, encode_server_header};
 
 use crate::closed::Cause;
-use crate::connection::{ConnectionMut, Phase};
+use crate::connection::{Connection, ConnectionMut, Phase};
 use crate::message::EncodedMessage;
 use crate::output::SHARED_FROM_BYTES;
 use crate::output::answers::HEADER_BYTES;
-use crate::output::policy::{Dropped, Policy, Verdict};
+use crate::output::policy::{Policy, Shedding, Verdict};
 use crate::send_error::SendError;
 
 /// The maximum payload of a control frame, in bytes (RFC 6455 §5.5).
@@ -24,133 +25,120 @@ const LARGE_BYTES: usize = 64 << 10;
 /// only until the cork is cleared, so do not keep it beyond one broadcast.
 pub(crate) type Corked = Option<Range<u32>>;
 
-/// Messages that are already encoded, and may be sent to other connections, too.
-impl ConnectionMut<'_> {
-    /// Sends a small frame if that needs no further checks, and returns whether it did. A broadcast mostly consists of
-    /// this function.
-    #[inline(always)]
-    pub(crate) fn send_plainly(&mut self, frame: &Bytes, corked: &mut Corked) -> bool {
-        let is_taken = self.connection.takes_plainly(frame.len());
-        if is_taken {
-            self.append_corked(frame, corked);
-        }
-        is_taken
+/// Who sends a message. The sender decides what happens to it if the peer does not read. This type fits into two
+/// registers; a larger one costs instructions for each member of a broadcast.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Sender<'a> {
+    /// The connection's own handler, or a task that replies for it.
+    Handler,
+    /// A task that waits for room before it sends again.
+    Waiting,
+    /// A group with its own limits.
+    Group(&'a Group<'a>),
+    /// Any other sender.
+    Other,
+}
+
+/// The group of a message at one connection.
+pub(crate) struct Group<'a> {
+    pub(crate) number: u32,
+    /// Asks the application for the limits, so it is called only if they are needed.
+    pub(crate) shedding: &'a dyn Fn() -> Shedding,
+}
+
+impl fmt::Debug for Group<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Group").field("number", &self.number).finish_non_exhaustive()
+    }
+}
+
+impl Sender<'_> {
+    /// Whether the policy allows dropping the message. Does not ask for the limits of a group.
+    fn may_drop(self, connection: &Connection) -> bool {
+        matches!(self, Self::Group(_)) || matches!(self.policy(connection), Policy::Drop { .. })
     }
 
+    pub(crate) fn policy(self, connection: &Connection) -> Policy {
+        match self {
+            Self::Handler => Policy::Keep,
+            Self::Waiting => Policy::Await,
+            Self::Group(group) => Policy::Drop { group: group.number, shedding: (group.shedding)() },
+            Self::Other => connection.options.when_full.into(),
+        }
+    }
+}
+
+/// Messages that are already encoded, and may be sent to other connections, too.
+impl ConnectionMut<'_> {
     /// Sends the message, compressed for the connection's window if that makes it smaller. `plain` is the range of the
     /// cork with the uncompressed frame.
+    #[inline(always)]
     pub(crate) fn send_encoded(
         &mut self,
         message: &EncodedMessage,
-        policy: Policy,
+        sender: Sender<'_>,
         plain: &mut Corked,
     ) -> Result<(), SendError> {
-        let Some(frame) = self.deflate(message) else { return self.send_frame(message.as_frame(), policy, plain) };
-        // This frame does not refer to earlier messages, and after the reset later messages do not refer to it. So it
-        // can be dropped.
-        self.send_frame(frame, policy, &mut Corked::default())?;
-        self.connection.protocol.reset_deflater();
-        Ok(())
+        // A broadcast mostly consists of this case. It has the same effect as the general one below.
+        let frame = message.as_frame();
+        if self.connection.pool.is_none() && frame.len() < SHARED_FROM_BYTES && self.takes_at_once(frame.len(), sender)
+        {
+            self.append_corked(frame, plain);
+            return Ok(());
+        }
+        self.send_encoded_slowly(message, sender, plain)
     }
 
-    /// As [`send_encoded`](Self::send_encoded), for a message of a group. `policy` is called only if it is needed.
-    pub(crate) fn send_grouped(
+    #[inline(never)]
+    fn send_encoded_slowly(
         &mut self,
         message: &EncodedMessage,
-        policy: impl FnOnce() -> Policy,
+        sender: Sender<'_>,
         plain: &mut Corked,
     ) -> Result<(), SendError> {
-        let Some(frame) = self.deflate(message) else {
-            return self.send_grouped_frame(message.as_frame(), policy, plain);
-        };
-        self.send_grouped_frame(frame, policy, &mut Corked::default())?;
+        let connection = &*self.connection;
+        let bits = connection.protocol.send_window_bits().filter(|_| connection.compression != Compression::Never);
+        let frame = bits.and_then(|bits| message.deflated(bits, self.turn.pools.get(connection.pool?)));
+        let Some(frame) = frame else { return self.send_frame(message.as_frame(), sender, plain) };
+        // This frame does not refer to earlier messages, and after the reset later messages do not refer to it. So it
+        // can be dropped.
+        self.send_frame(frame, sender, &mut Corked::default())?;
         self.connection.protocol.reset_deflater();
         Ok(())
     }
 
-    /// The compressed frame for the connection's window; `None` if the message must be sent uncompressed.
+    /// Adds a frame to the output, as a copy in the cork or as a reference. A copy in the cork takes no memory of the
+    /// connection. A reference takes less memory if the socket does not accept the frame, and can still be dropped.
     #[inline]
-    fn deflate<'m>(&mut self, message: &'m EncodedMessage) -> Option<&'m Bytes> {
-        let connection = &*self.connection;
-        let pool = connection.pool?;
-        let bits = connection.protocol.send_window_bits().filter(|_| connection.compression != Compression::Never)?;
-        message.deflated(bits, self.turn.pools.get(pool))
-    }
-
-    pub(crate) fn send_frame(&mut self, frame: &Bytes, policy: Policy, corked: &mut Corked) -> Result<(), SendError> {
-        if self.connection.phase != Phase::Open {
-            return Err(SendError::Closed);
-        }
-        if self.connection.is_streaming {
-            return self.hold_back(frame, policy);
-        }
-        if matches!(policy, Policy::Drop { .. }) && !self.connection.takes_at_once(frame.len()) {
-            self.write_for_room(frame.len())?;
-            if self.connection.output.is_blocked {
-                return self.enqueue(frame, policy);
-            }
-        }
-        self.make_room(frame.len(), policy)?;
-        self.append_frame(frame, policy, corked);
-        Ok(())
-    }
-
-    #[inline]
-    fn send_grouped_frame(
+    pub(crate) fn send_frame(
         &mut self,
         frame: &Bytes,
-        policy: impl FnOnce() -> Policy,
+        sender: Sender<'_>,
         corked: &mut Corked,
     ) -> Result<(), SendError> {
-        let connection = &*self.connection;
-        if connection.phase != Phase::Open {
-            return Err(SendError::Closed);
+        if self.connection.is_streaming {
+            return self.hold_back(frame, sender);
         }
-        if connection.is_streaming {
-            let policy = connection.options.when_full.into();
-            return self.hold_back(frame, policy);
-        }
-        let output = &connection.output;
-        if !output.is_blocked && !output.takes_grouped_at_once(frame.len(), connection.options.output_limits()) {
-            self.write();
-            if self.connection.phase != Phase::Open {
-                return Err(SendError::Closed);
-            }
-        }
-        if self.connection.output.is_blocked {
-            return self.enqueue(frame, policy());
-        }
-        if frame.len() < SHARED_FROM_BYTES {
+        self.make_room(frame.len(), sender)?;
+        let is_blocked = self.connection.output.is_blocked;
+        let is_droppable = sender.may_drop(self.connection);
+        let shared_from_bytes = match sender {
+            _ if is_blocked && is_droppable => 0,
+            Sender::Handler | Sender::Other if !is_blocked && !is_droppable => LARGE_BYTES,
+            _ => SHARED_FROM_BYTES,
+        };
+        if frame.len() < shared_from_bytes {
             self.append_corked(frame, corked);
-        } else {
-            self.append_frame(frame, policy(), corked);
+            return Ok(());
         }
-        Ok(())
-    }
-
-    /// Queues a frame because the socket accepts no data. The frame is not copied into the cork, so it can still be
-    /// dropped.
-    #[cold]
-    fn enqueue(&mut self, frame: &Bytes, policy: Policy) -> Result<(), SendError> {
-        let (connection, mut dropped) = (&mut *self.connection, Vec::new());
-        let limits = connection.options.output_limits();
-        let verdict = connection.output.enqueue(frame.clone(), policy, limits, &mut dropped);
-        self.settle_verdict(verdict, dropped)?;
-        self.note_congestion();
-        Ok(())
-    }
-
-    /// Appends a frame for which there is room, as a copy in the cork or as a reference. A copy in the cork takes no
-    /// memory of the connection. A reference takes less memory if the socket does not accept the frame, and the frame
-    /// can then still be dropped.
-    #[inline]
-    fn append_frame(&mut self, frame: &Bytes, policy: Policy, corked: &mut Corked) {
-        let is_kept = policy == Policy::Keep && !self.connection.output.is_blocked;
-        if frame.len() < if is_kept { LARGE_BYTES } else { SHARED_FROM_BYTES } {
-            return self.append_corked(frame, corked);
-        }
+        let policy = sender.policy(self.connection);
         self.connection.output.push_shared(frame.clone(), policy);
-        self.touch();
+        if is_blocked && is_droppable {
+            self.note_congestion();
+        } else {
+            self.touch();
+        }
+        Ok(())
     }
 
     #[inline(always)]
@@ -168,37 +156,44 @@ impl ConnectionMut<'_> {
 
 /// Room in the output queue.
 impl ConnectionMut<'_> {
-    /// Makes room for `bytes` that are about to be written to the cork. If that is impossible for a message that must
-    /// not be dropped, closes the connection.
+    /// Makes room for a message of `bytes`. If that is impossible, drops the message, or closes the connection if the
+    /// message must not be dropped.
     #[inline]
-    pub(crate) fn make_room(&mut self, bytes: usize, policy: Policy) -> Result<(), SendError> {
-        if self.connection.phase != Phase::Open {
-            return Err(SendError::Closed);
-        }
-        if self.connection.takes_at_once(bytes) { Ok(()) } else { self.make_room_slowly(bytes, policy) }
+    pub(crate) fn make_room(&mut self, bytes: usize, sender: Sender<'_>) -> Result<(), SendError> {
+        if self.takes_at_once(bytes, sender) { Ok(()) } else { self.make_room_slowly(bytes, sender) }
     }
 
+    /// Whether a message of `bytes` can be added without a write, and without a look at the sender's policy.
+    #[inline(always)]
+    fn takes_at_once(&self, bytes: usize, sender: Sender<'_>) -> bool {
+        let connection = &*self.connection;
+        let (output, limits) = (&connection.output, connection.options.output_limits());
+        connection.phase == Phase::Open
+            && !connection.is_streaming
+            && match sender {
+                Sender::Group(_) => output.takes_grouped_at_once(bytes, limits),
+                _ => output.takes_at_once(bytes, limits),
+            }
+    }
+
+    /// Makes room with a write. If the socket does not accept all output, applies the sender's policy.
     #[cold]
-    fn make_room_slowly(&mut self, bytes: usize, policy: Policy) -> Result<(), SendError> {
+    fn make_room_slowly(&mut self, bytes: usize, sender: Sender<'_>) -> Result<(), SendError> {
+        self.check_open()?;
         if self.connection.is_streaming {
             return Err(SendError::MessageNotFinished);
         }
-        self.write_for_room(bytes)?;
-        let (connection, mut dropped) = (&mut *self.connection, Vec::new());
-        let verdict = connection.output.make_room(bytes, policy, connection.options.output_limits(), &mut dropped);
-        self.settle_verdict(verdict, dropped)
-    }
-
-    /// Writes the output, unless the socket is known to accept no data and there is room anyway.
-    fn write_for_room(&mut self, bytes: usize) -> Result<(), SendError> {
-        let connection = &*self.connection;
-        if !connection.output.is_blocked || !connection.output.fits(bytes, connection.options.output_limits()) {
+        let (output, limits) = (&self.connection.output, self.connection.options.output_limits());
+        // With a blocked socket, a write only moves the output out of the cork, and notes congestion.
+        if !output.is_blocked || !(matches!(sender, Sender::Group(_)) || output.fits(bytes, limits)) {
             self.write();
+            self.check_open()?;
         }
-        if self.connection.phase == Phase::Open { Ok(()) } else { Err(SendError::Closed) }
-    }
-
-    fn settle_verdict(&mut self, verdict: Verdict, dropped: Vec<Dropped>) -> Result<(), SendError> {
+        if !self.connection.output.is_blocked {
+            return Ok(());
+        }
+        let (policy, mut dropped) = (sender.policy(self.connection), Vec::new());
+        let verdict = self.connection.output.make_room(bytes, policy, limits, &mut dropped);
         dropped.into_iter().for_each(|dropped| self.count_dropped(dropped));
         match verdict {
             Verdict::Taken => Ok(()),
@@ -210,6 +205,11 @@ impl ConnectionMut<'_> {
             }
         }
     }
+
+    /// Fails once the connection is closing: no message may follow a Close (RFC 6455 §5.5.1).
+    pub(crate) fn check_open(&self) -> Result<(), SendError> {
+        if self.connection.phase == Phase::Open { Ok(()) } else { Err(SendError::Closed) }
+    }
 }
 
 /// Messages and control frames that are encoded for this connection only.
@@ -217,7 +217,7 @@ impl ConnectionMut<'_> {
     /// Sends a message of the connection's own handler.
     pub(crate) fn send(&mut self, message: Message<'_>) -> Result<(), SendError> {
         let payload = message.as_bytes();
-        self.make_room(payload.len() + HEADER_BYTES, Policy::Keep)?;
+        self.make_room(payload.len() + HEADER_BYTES, Sender::Handler)?;
         if self.connection.pool.is_some() {
             return self.send_compressed(message, self.connection.compression);
         }
@@ -276,7 +276,7 @@ impl ConnectionMut<'_> {
         if self.connection.is_streaming {
             self.make_room_in_message(|connection| connection.output.fits(bytes, connection.options.output_limits()))?;
         } else {
-            self.make_room(bytes, Policy::Keep)?;
+            self.make_room(bytes, Sender::Handler)?;
         }
         self.write_corked(0, |_, cork| encode_server_frame(opcode, payload, cork));
         Ok(())

@@ -8,14 +8,13 @@ use wingbeat_websocket::CloseCode;
 
 use crate::closed::{Cause, Closed};
 use crate::connection::RoomNotifier;
-use crate::connection::sending::Corked;
+use crate::connection::sending::{Corked, Sender};
 use crate::connection::timers::End;
 use crate::connection::turn_state::Event;
 use crate::context::Context;
 use crate::handler::Handler;
 use crate::id::ConnectionId;
 use crate::message::EncodedMessage;
-use crate::output::policy::Policy;
 use crate::worker::inbox::{Command, Job, has_commands, put_back_commands, take_command, take_commands};
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::Activity;
@@ -90,7 +89,7 @@ impl Turn {
             Command::Reply { to, message } => {
                 self.relieve_cork();
                 if let Some(mut connection) = self.find(to) {
-                    let _ = connection.send_encoded(&message, Policy::Keep, &mut Corked::default());
+                    let _ = connection.send_encoded(&message, Sender::Handler, &mut Corked::default());
                 }
             }
             Command::Close { to, code, reason } => {
@@ -115,8 +114,8 @@ impl Turn {
     fn send_command(&mut self, to: ConnectionId, message: &EncodedMessage, written: Option<RoomNotifier>) {
         self.relieve_cork();
         let Some(mut connection) = self.find(to) else { return };
-        let policy = if written.is_some() { Policy::Await } else { connection.options.when_full.into() };
-        let sent = connection.send_encoded(message, policy, &mut Corked::default());
+        let sender = if written.is_some() { Sender::Waiting } else { Sender::Other };
+        let sent = connection.send_encoded(message, sender, &mut Corked::default());
         if let Some(written) = written {
             if !connection.output.has_little(connection.options.output_limits()) {
                 // Only a write shows whether there is room for another message.

@@ -6,6 +6,7 @@
 //! executed afterwards.
 
 use std::any::{Any, TypeId};
+use std::cell::LazyCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use wingbeat_websocket::{CloseCode, Opcode};
 
 use crate::closed::Cause;
 use crate::connection::quota::ConnectionPermit;
-use crate::connection::sending::Corked;
+use crate::connection::sending::{Corked, Group, Sender};
 use crate::connection::turn_state::TurnState;
 use crate::connection::{Connection, ConnectionMut};
 use crate::context::Context;
@@ -23,8 +24,7 @@ use crate::handler::{Handler, Info};
 use crate::id::{ConnectionId, WorkerId};
 use crate::message::EncodedMessage;
 use crate::options::SocketOptions;
-use crate::output::SHARED_FROM_BYTES;
-use crate::output::policy::{Policy, Shedding};
+use crate::output::policy::Shedding;
 use crate::send_error::SendError;
 use crate::stream::Stream;
 use crate::system::Poller;
@@ -151,15 +151,10 @@ impl Turn {
     /// same way.
     pub fn send_many(&mut self, ids: impl IntoIterator<Item = ConnectionId>, message: &EncodedMessage) -> usize {
         self.prepare();
-        let is_small = message.as_frame().len() < SHARED_FROM_BYTES;
         let (mut plain, mut sent) = (Corked::default(), 0);
         for id in ids {
             let Some(mut connection) = self.find(id) else { continue };
-            let is_sent = is_small && connection.send_plainly(message.as_frame(), &mut plain) || {
-                let policy = connection.options.when_full.into();
-                connection.send_encoded(message, policy, &mut plain).is_ok()
-            };
-            sent += usize::from(is_sent);
+            sent += usize::from(connection.send_encoded(message, Sender::Other, &mut plain).is_ok());
         }
         sent
     }
@@ -174,11 +169,13 @@ impl Turn {
         shedding: impl Fn() -> Shedding,
     ) -> usize {
         self.prepare();
-        let (mut plain, mut asked, mut sent) = (Corked::default(), None, 0);
-        for (id, group) in to {
+        let asked = LazyCell::new(shedding);
+        let shedding = || *asked;
+        let (mut plain, mut sent) = (Corked::default(), 0);
+        for (id, number) in to {
             let Some(mut connection) = self.find(id) else { continue };
-            let policy = || Policy::Drop { group, shedding: *asked.get_or_insert_with(&shedding) };
-            sent += usize::from(connection.send_grouped(message, policy, &mut plain).is_ok());
+            let group = Group { number, shedding: &shedding };
+            sent += usize::from(connection.send_encoded(message, Sender::Group(&group), &mut plain).is_ok());
         }
         sent
     }
