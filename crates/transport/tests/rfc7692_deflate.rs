@@ -127,6 +127,31 @@ fn a_broadcast_is_compressed_once_for_each_window_size() {
     assert_eq!(peers[6].inflated_messages(), 0);
 }
 
+/// With a copy for each receiver, the worker's buffer would fill, and the worker would write before the end of the turn.
+#[test]
+fn compressed_broadcasts_of_a_turn_leave_in_one_write() {
+    let (server, events) = probe_server(deflating(), silent);
+    let mut peers: Vec<_> = (0..12).map(|_| open(&server, PLAIN)).collect();
+    let ids: Vec<_> = peers.iter().map(|_| events.opened().id()).collect();
+    let text: String = (0..2500_u32).map(|at| format!("{:08x}", at.wrapping_mul(2_654_435_761))).collect();
+    let (message, (sender, results)) = (EncodedMessage::text(&text), channel());
+    let job = move |turn: &mut Turn| {
+        let send = |_| {
+            turn.send_many(ids.iter().copied(), &message);
+            turn.waiting_bytes(ids[0]).expect("it is open")
+        };
+        sender.send((0..12).map(send).collect::<Vec<_>>()).expect("somebody waits");
+    };
+    let workers = server.running().workers();
+    workers.run(workers.ids().next().expect("one"), job).expect("a worker");
+    let waiting = results.recv_timeout(PATIENCE).expect("the job runs");
+    assert!((9_000..16_000).contains(&waiting[0]), "a compressed frame has {} bytes", waiting[0]);
+    assert_eq!(waiting[11], 12 * waiting[0], "{waiting:?}");
+    for peer in &mut peers {
+        (0..12).for_each(|_| assert_eq!(peer.recv_text(), text));
+    }
+}
+
 #[test]
 fn a_long_broadcast_is_shared_compressed_too() {
     let (server, events) = probe_server(deflating(), silent);

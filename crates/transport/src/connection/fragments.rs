@@ -12,7 +12,7 @@ use bytes::Bytes;
 use wingbeat_websocket::{self as websocket, CloseCode, Message};
 
 use crate::closed::Cause;
-use crate::connection::sending::{Corked, Sender};
+use crate::connection::sending::Sender;
 use crate::connection::{Connection, ConnectionMut, RoomNotifier};
 use crate::output::PAUSE_OUTPUT_BYTES;
 use crate::output::answers::HEADER_BYTES;
@@ -101,7 +101,7 @@ impl ConnectionMut<'_> {
         let Some(message) = connection.rare.as_mut().and_then(|rare| rare.unfinished.take()) else { return };
         connection.wait(message.waiting);
         for (frame, sender) in message.held {
-            let _ = self.send_frame(&frame, sender, &mut Corked::default());
+            let _ = self.send_frame(&frame, sender, &mut None);
         }
         if self.connection.has_room() {
             self.connection.settle_waiting(Ok(()));

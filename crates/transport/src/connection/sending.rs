@@ -21,9 +21,15 @@ pub(crate) const MAX_CONTROL_BYTES: usize = 125;
 /// Payloads of at least this size are usually not copied into the cork.
 const LARGE_BYTES: usize = 64 << 10;
 
-/// The range of the cork with a frame that is sent to many connections; `None` until it is copied there. It is valid
-/// only until the cork is cleared, so do not keep it beyond one broadcast.
-pub(crate) type Corked = Option<Range<u32>>;
+/// The ranges of the cork with the frames of a message that is sent to many connections; `None` until a frame is copied
+/// there. They are valid only until the cork is cleared, so do not keep them beyond one broadcast.
+#[derive(Default)]
+pub(crate) struct Corked {
+    plain: Option<Range<u32>>,
+    /// The frame that is compressed for a window of `bits`. Nearly all clients have the same window.
+    deflated: Option<Range<u32>>,
+    bits: u8,
+}
 
 /// Who sends a message. The sender decides what happens to it if the peer does not read. This type fits into two
 /// registers; a larger one costs instructions for each member of a broadcast.
@@ -70,23 +76,22 @@ impl Sender<'_> {
 
 /// Messages that are already encoded, and may be sent to other connections, too.
 impl ConnectionMut<'_> {
-    /// Sends the message, compressed for the connection's window if that makes it smaller. `plain` is the range of the
-    /// cork with the uncompressed frame.
+    /// Sends the message, compressed for the connection's window if that makes it smaller.
     #[inline(always)]
     pub(crate) fn send_encoded(
         &mut self,
         message: &EncodedMessage,
         sender: Sender<'_>,
-        plain: &mut Corked,
+        corked: &mut Corked,
     ) -> Result<(), SendError> {
         // A broadcast mostly consists of this case. It has the same effect as the general one below.
         let frame = message.as_frame();
         if self.connection.pool.is_none() && frame.len() < SHARED_FROM_BYTES && self.takes_at_once(frame.len(), sender)
         {
-            self.append_corked(frame, plain);
+            self.append_corked(frame, &mut corked.plain);
             return Ok(());
         }
-        self.send_encoded_slowly(message, sender, plain)
+        self.send_encoded_slowly(message, sender, corked)
     }
 
     #[inline(never)]
@@ -94,15 +99,20 @@ impl ConnectionMut<'_> {
         &mut self,
         message: &EncodedMessage,
         sender: Sender<'_>,
-        plain: &mut Corked,
+        corked: &mut Corked,
     ) -> Result<(), SendError> {
         let connection = &*self.connection;
         let bits = connection.protocol.send_window_bits().filter(|_| connection.compression != Compression::Never);
         let frame = bits.and_then(|bits| message.deflated(bits, self.turn.pools.get(connection.pool?)));
-        let Some(frame) = frame else { return self.send_frame(message.as_frame(), sender, plain) };
+        let Some((frame, bits)) = frame.zip(bits) else {
+            return self.send_frame(message.as_frame(), sender, &mut corked.plain);
+        };
+        if std::mem::replace(&mut corked.bits, bits) != bits {
+            corked.deflated = None;
+        }
         // This frame does not refer to earlier messages, and after the reset later messages do not refer to it. So it
         // can be dropped.
-        self.send_frame(frame, sender, &mut Corked::default())?;
+        self.send_frame(frame, sender, &mut corked.deflated)?;
         self.connection.protocol.reset_deflater();
         Ok(())
     }
@@ -114,7 +124,7 @@ impl ConnectionMut<'_> {
         &mut self,
         frame: &Bytes,
         sender: Sender<'_>,
-        corked: &mut Corked,
+        corked: &mut Option<Range<u32>>,
     ) -> Result<(), SendError> {
         if self.connection.is_streaming {
             return self.hold_back(frame, sender);
@@ -142,7 +152,7 @@ impl ConnectionMut<'_> {
     }
 
     #[inline(always)]
-    fn append_corked(&mut self, frame: &Bytes, corked: &mut Corked) {
+    fn append_corked(&mut self, frame: &Bytes, corked: &mut Option<Range<u32>>) {
         let cork = &mut self.turn.cork;
         let range = corked.get_or_insert_with(|| {
             let start = cork.len() as u32;

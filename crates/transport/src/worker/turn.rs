@@ -151,10 +151,10 @@ impl Turn {
     /// same way.
     pub fn send_many(&mut self, ids: impl IntoIterator<Item = ConnectionId>, message: &EncodedMessage) -> usize {
         self.prepare();
-        let (mut plain, mut sent) = (Corked::default(), 0);
+        let (mut corked, mut sent) = (Corked::default(), 0);
         for id in ids {
             let Some(mut connection) = self.find(id) else { continue };
-            sent += usize::from(connection.send_encoded(message, Sender::Other, &mut plain).is_ok());
+            sent += usize::from(connection.send_encoded(message, Sender::Other, &mut corked).is_ok());
         }
         sent
     }
@@ -171,11 +171,11 @@ impl Turn {
         self.prepare();
         let asked = LazyCell::new(shedding);
         let shedding = || *asked;
-        let (mut plain, mut sent) = (Corked::default(), 0);
+        let (mut corked, mut sent) = (Corked::default(), 0);
         for (id, number) in to {
             let Some(mut connection) = self.find(id) else { continue };
             let group = Group { number, shedding: &shedding };
-            sent += usize::from(connection.send_encoded(message, Sender::Group(&group), &mut plain).is_ok());
+            sent += usize::from(connection.send_encoded(message, Sender::Group(&group), &mut corked).is_ok());
         }
         sent
     }
