@@ -84,11 +84,15 @@ impl ConnectionMut<'_> {
         sender: Sender<'_>,
         corked: &mut Corked,
     ) -> Result<(), SendError> {
-        // A broadcast mostly consists of this case. It has the same effect as the general one below.
-        let frame = message.as_frame();
-        if self.connection.pool.is_none() && frame.len() < SHARED_FROM_BYTES && self.takes_at_once(frame.len(), sender)
+        // A broadcast mostly consists of this case: an earlier receiver has put a small frame into the cork.
+        let bytes = message.as_frame().len();
+        if let Some(range) = &corked.plain
+            && self.connection.pool.is_none()
+            && bytes < SHARED_FROM_BYTES
+            && self.takes_at_once(bytes, sender)
         {
-            self.append_corked(frame, &mut corked.plain);
+            self.connection.output.push_corked(range.clone(), 1);
+            self.touch();
             return Ok(());
         }
         self.send_encoded_slowly(message, sender, corked)
@@ -138,29 +142,23 @@ impl ConnectionMut<'_> {
             _ => SHARED_FROM_BYTES,
         };
         if frame.len() < shared_from_bytes {
-            self.append_corked(frame, corked);
-            return Ok(());
+            let cork = &mut self.turn.cork;
+            let range = corked.get_or_insert_with(|| {
+                let start = cork.len() as u32;
+                cork.extend_from_slice(frame);
+                start..cork.len() as u32
+            });
+            self.connection.output.push_corked(range.clone(), 1);
+        } else {
+            let policy = sender.policy(self.connection);
+            self.connection.output.push_shared(frame.clone(), policy);
         }
-        let policy = sender.policy(self.connection);
-        self.connection.output.push_shared(frame.clone(), policy);
         if is_blocked && is_droppable {
             self.note_congestion();
         } else {
             self.touch();
         }
         Ok(())
-    }
-
-    #[inline(always)]
-    fn append_corked(&mut self, frame: &Bytes, corked: &mut Option<Range<u32>>) {
-        let cork = &mut self.turn.cork;
-        let range = corked.get_or_insert_with(|| {
-            let start = cork.len() as u32;
-            cork.extend_from_slice(frame);
-            start..cork.len() as u32
-        });
-        self.connection.output.push_corked(range.clone(), 1);
-        self.touch();
     }
 }
 
