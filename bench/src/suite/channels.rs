@@ -16,7 +16,7 @@ use crate::load::storm::StormLoad;
 use crate::load::windows::Pace;
 
 /// The JSON payload of a push, in bytes.
-const ECHO_BYTES: usize = 64;
+pub(super) const ECHO_BYTES: usize = 64;
 /// Connections, window, and the limit of CPU time per push and reply.
 const ECHO: [(usize, usize, Limit); 3] = [(100, 1, ECHO_ALONE), (1000, 1, ECHO_ALONE), (100, 16, ECHO_QUEUED)];
 const ECHO_ALONE: Limit = limit("CPU per push and reply, one in flight, in floors", Measure::CpuRatio, 1.5);

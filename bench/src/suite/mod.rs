@@ -2,6 +2,7 @@
 //! round measures every server once (A B A B ..), so that noise from other programs affects all alike. Results are
 //! medians of the ratios within each round.
 
+mod awaiting;
 mod cells;
 mod channels;
 mod client;
@@ -162,6 +163,9 @@ impl Suite {
             }
             if let Some(comparison) = self.comparison(name)? {
                 has_succeeded &= comparison.run(self, placement)?;
+            }
+            if name == Name::Channels {
+                awaiting::run(self, placement)?;
             }
         }
         Ok(has_succeeded)

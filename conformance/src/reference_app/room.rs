@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde_json::json;
 use wingbeat_channels::{Channel, Context, Info, Joined, Outcome, Payload, RawEvent, Reason, Refusal, Reply, Topic};
 
+use super::awaiting;
 use super::sockets::AppSocket;
 
 /// One client in one room.
@@ -42,6 +43,9 @@ impl<S: AppSocket> Channel for Room<S> {
         }
         match event.as_str() {
             "echo" => return Outcome::ok(payload),
+            "echo_yield" => return awaiting::after_yield(payload).await,
+            "echo_task" => return awaiting::after_task(payload).await,
+            "echo_timer" => return awaiting::after_timer(payload).await,
             "shout" => cx.broadcast("shout", payload),
             "from" => cx.broadcast_from("from", payload),
             "fail" => return Outcome::error(json!({ "reason": "no" })),
