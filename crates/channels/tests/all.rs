@@ -6,6 +6,7 @@ mod support;
 #[cfg(feature = "axum")]
 mod api;
 mod assigns;
+mod awaiting;
 mod callbacks;
 mod calling;
 #[cfg(feature = "testing")]

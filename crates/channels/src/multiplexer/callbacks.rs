@@ -155,5 +155,9 @@ impl<S: Socket> OpenSocket<S> {
             }
         }
         self.open_mailbox(&topic, mailbox, cx);
+        // The next callback may wait only for tasks that are ready. Its reply then shares a write with this one.
+        if self.slots.find(&topic).is_some_and(|index| matches!(self.slots[index].stage, Stage::Busy(_))) {
+            cx.hold_output();
+        }
     }
 }

@@ -28,6 +28,7 @@ use crate::server::publisher::Publisher;
 use crate::server::shutdown::{Order, Shutdown};
 use crate::server::spin::Spin;
 use crate::system::{Acceptor, Event, Events, Input};
+use crate::worker::held_output::Holds;
 use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::{Activity, Watchdog};
@@ -52,6 +53,7 @@ pub(crate) struct EventLoop {
     inbox: Inbox,
     publisher: Publisher,
     shutdown: Rc<Shutdown>,
+    holds: Rc<Holds>,
     /// `None` for the worker of a test, whose clock jumps.
     pub(crate) pauses: Option<Pauses>,
 }
@@ -73,6 +75,7 @@ impl EventLoop {
             buffer: vec![0; config.read_buffer_bytes.max(config.max_head_bytes + MIN_READ_BYTES)],
             inbox: turn.workers.inbox(turn.worker()).clone(),
             shutdown: turn.local(),
+            holds: turn.local(),
             acceptors: Acceptors::new(acceptors, turn.poller.registry())?,
             turn,
             handshakes,
@@ -202,6 +205,7 @@ impl EventLoop {
         self.turn.watchdog.note(Activity::Other, 0);
         self.turn.flush(WRITES_PER_BATCH);
         self.turn.carry_out();
+        self.holds.release_later(&self.turn);
         let ended = clock::now();
         if let Some(pauses) = &mut self.pauses {
             self.turn.state.deadlines.skip(pauses.end_batch(begun, ended));

@@ -1,6 +1,7 @@
 //! A worker: the connections of one thread, and what happens to them during a turn.
 
 pub(crate) mod callbacks;
+pub(crate) mod held_output;
 pub(crate) mod inbox;
 pub(crate) mod messages;
 pub(crate) mod task_guard;

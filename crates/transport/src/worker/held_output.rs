@@ -1,0 +1,101 @@
+//! Output that waits for more output, so that both leave in one write.
+//!
+//! A write costs several times as much as a message. If tasks answer a peer's messages one after another, each answer
+//! comes in a turn of its own, and would need its own write. So a handler can hold its output until the tasks that are
+//! ready have run. Every hold ends by itself, and waits for no timer and no socket.
+
+use std::cell::RefCell;
+
+use crate::connection::{ConnectionMut, Phase};
+use crate::context::Context;
+use crate::worker::turn::Turn;
+
+/// How often the ready tasks run again before a hold ends. A task that asks another one needs two more passes: one for
+/// the other task, and one to take the answer.
+const MORE_PASSES: usize = 2;
+
+/// Of this many holds of a connection, one is refused. So a peer gets answers even if it never stops asking.
+const HOLDS_PER_WRITE: u8 = 32;
+
+/// Output of more bytes than this is worth a write of its own.
+const MAX_HELD_BYTES: usize = 16 << 10;
+
+/// The holds of one worker. Connections are named by their index in the slab. If a new connection has taken the index,
+/// the worst result is an early write.
+#[derive(Default)]
+pub(crate) struct Holds {
+    /// How often each connection's output was held. A count wraps around, and identifies the newest hold.
+    counts: RefCell<Vec<u8>>,
+    /// The holds of this turn, each with its count.
+    new: RefCell<Vec<(u32, u8)>>,
+}
+
+impl Context<'_> {
+    /// For `wingbeat-channels`: a task that the handler has just started may soon cause more output. The present output
+    /// is written with the next output that is not held, at the latest when the ready tasks have run.
+    #[doc(hidden)]
+    pub fn hold_output(&mut self) {
+        let holds = self.turn().local::<Holds>();
+        holds.add(self.connection());
+    }
+}
+
+impl Holds {
+    /// Call this at the end of a turn. It ends the holds of this turn after the ready tasks have run.
+    ///
+    /// Tokio runs tasks in the order in which they became ready, so the new task comes after those of the turn, however
+    /// many they are. Its job follows their commands in the inbox. Another order would only cost writes.
+    #[inline]
+    pub(crate) fn release_later(&self, turn: &Turn) {
+        if self.new.borrow().is_empty() {
+            return;
+        }
+        let (held, workers, worker) = (self.new.take(), turn.workers.clone(), turn.worker());
+        tokio::spawn(async move {
+            for _ in 0..MORE_PASSES {
+                tokio::task::yield_now().await;
+            }
+            // This fails only if the worker has ended.
+            let _ = workers.run_always(worker, move |turn| turn.local::<Self>().release(&held, turn));
+        });
+    }
+
+    fn add(&self, ConnectionMut { connection, turn, index }: ConnectionMut<'_>) {
+        let is_under_pressure = connection.output.is_blocked || connection.congested || connection.is_waited_for;
+        let is_small = (1..=MAX_HELD_BYTES).contains(&connection.output.len());
+        if connection.phase != Phase::Open || is_under_pressure || !is_small {
+            return;
+        }
+        let count = self.count(index as usize);
+        if count.is_multiple_of(HOLDS_PER_WRITE) {
+            return ConnectionMut { connection, turn, index }.touch();
+        }
+        // The cork is cleared at the end of the turn.
+        connection.output.copy_from_cork(&turn.cork);
+        connection.touched = false;
+        self.new.borrow_mut().push((index, count));
+    }
+
+    /// Counts a hold, and returns the new count.
+    fn count(&self, index: usize) -> u8 {
+        let mut counts = self.counts.borrow_mut();
+        if counts.len() <= index {
+            counts.resize(index + 1, 0);
+        }
+        counts[index] = counts[index].wrapping_add(1);
+        counts[index]
+    }
+
+    /// Writes the output at the end of this turn, unless a later hold has replaced the one in `held`.
+    fn release(&self, held: &[(u32, u8)], turn: &mut Turn) {
+        let counts = self.counts.borrow();
+        for &(index, count) in held {
+            if counts[index as usize] == count
+                && let Some(mut connection) = turn.connection(index)
+                && !connection.output.is_empty()
+            {
+                connection.touch();
+            }
+        }
+    }
+}
