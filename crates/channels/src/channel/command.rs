@@ -12,5 +12,5 @@ pub(crate) enum ChannelCommand {
     /// Tells a channel that its alarm went off.
     HandleAlarm(FiredAlarm),
     /// Returns a channel whose callback ran as a task.
-    Finish(Finished),
+    Finish(Box<Finished>),
 }

@@ -1,6 +1,10 @@
 //! Runs a callback that has to wait as a task, with its time limits. The multiplexer gets exactly one report about each
-//! task, however it ends: without it, the topic would stay busy forever.
+//! such callback, however it ends: without it, the topic would stay busy forever.
+//!
+//! A new task costs more than a short callback. So a task stays until its report is handled, and takes the channel's
+//! next callback if that has waited in the mailbox.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::future::{pending, ready};
 use std::sync::Arc;
@@ -19,6 +23,7 @@ use crate::reason::Reason;
 
 tokio::task_local! {
     static IS_DISMISSED: Arc<AtomicBool>;
+    static SPARE: Cell<Option<SpareTask>>;
 }
 
 /// Whether the current callback finishes its work for a client that was [dismissed](Reason::is_dismissal) meanwhile.
@@ -37,6 +42,8 @@ pub(crate) struct Finished {
     cancelled: oneshot::Receiver<Cancel>,
     /// Its guard makes a shutdown wait until the report is handled.
     grace: Grace,
+    /// Gives the task another callback, and this report for it. Dropping this ends the task.
+    next: Option<oneshot::Sender<(Activation, Box<Self>)>>,
 }
 
 /// Why a channel has to end, and what it should handle before.
@@ -50,8 +57,8 @@ impl Cancel {
 }
 
 impl Finished {
-    pub(crate) fn take(mut self) -> (u32, Done) {
-        (self.instance, self.done.take().unwrap_or(Done::Terminated))
+    pub(crate) fn take_done(&mut self) -> Done {
+        self.done.take().unwrap_or(Done::Terminated)
     }
 }
 
@@ -70,11 +77,17 @@ impl Drop for Finished {
 /// Sends the report to the multiplexer even if the task is dropped. Without it, the topic would wait forever.
 struct Report {
     connection: ConnectionHandle,
-    finished: Option<Finished>,
+    finished: Option<Box<Finished>>,
 }
 
 impl Drop for Report {
     fn drop(&mut self) {
+        self.send();
+    }
+}
+
+impl Report {
+    fn send(&mut self) {
         if let Some(finished) = self.finished.take() {
             // Sent even if the worker's inbox is full: there is only one report per activation. If the worker has
             // stopped, the report is dropped, which ends the channel.
@@ -109,13 +122,10 @@ impl Task {
     ) -> Self {
         let (cancel, cancelled) = oneshot::channel();
         let guard = grace.guard.clone();
-        let mut report = Report { connection, finished: Some(Finished { instance, done: None, cancelled, grace }) };
+        let finished = Box::new(Finished { instance, done: None, cancelled, grace, next: None });
+        let report = Report { connection, finished: Some(finished) };
         let is_dismissed = Arc::<AtomicBool>::default();
-        guard.spawn(IS_DISMISSED.scope(is_dismissed.clone(), async move {
-            if let Some(finished) = &mut report.finished {
-                finished.done = Some(run(activation, &mut finished.cancelled, limit, &finished.grace).await);
-            }
-        }));
+        guard.spawn(IS_DISMISSED.scope(is_dismissed.clone(), run_all(activation, report, limit)));
         Self { cancel: Some(cancel), is_dismissed }
     }
 
@@ -135,6 +145,43 @@ impl Task {
         if let Some(cancel) = self.cancel.take() {
             let _ = cancel.send(Cancel { reason, queued });
         }
+    }
+}
+
+/// A task whose callback has returned. Only the same join may use it again: if the task was cancelled or dismissed,
+/// that join runs no further callback.
+pub(crate) struct SpareTask {
+    pub(crate) task: Task,
+    pub(crate) finished: Box<Finished>,
+}
+
+impl SpareTask {
+    /// Lets [`resume`](Self::resume) use this task during `handle`, which must handle only its connection. An unused task
+    /// ends. As a field of the socket, this would make every idle client larger.
+    pub(crate) fn offer(self, handle: impl FnOnce()) {
+        SPARE.sync_scope(Cell::new(Some(self)), handle);
+    }
+
+    /// Continues `activation` in the offered task, or returns it if the channel `instance` has no such task.
+    pub(crate) fn resume(instance: u32, activation: Activation) -> Result<Task, Activation> {
+        let Ok(Some(Self { task, mut finished })) = SPARE.try_with(Cell::take) else { return Err(activation) };
+        let Some(next) = finished.next.take().filter(|_| finished.instance == instance) else { return Err(activation) };
+        next.send((activation, finished)).map(|()| task).map_err(|(activation, _)| activation)
+    }
+}
+
+/// Runs a callback, and then those that [`SpareTask::resume`] passes on.
+async fn run_all(mut activation: Activation, mut report: Report, limit: TimeLimit) {
+    while let Some(finished) = &mut report.finished {
+        finished.done = Some(run(activation, &mut finished.cancelled, limit, &finished.grace).await);
+        if !matches!((limit, &finished.done), (TimeLimit::None, Some(Done::Handled(..)))) {
+            return;
+        }
+        let (sender, next) = oneshot::channel();
+        finished.next = Some(sender);
+        report.send();
+        let Ok((callback, finished)) = next.await else { return };
+        (activation, report.finished) = (callback, Some(finished));
     }
 }
 

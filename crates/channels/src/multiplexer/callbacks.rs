@@ -6,11 +6,11 @@ use std::task::Poll;
 use wingbeat_phoenix::{Message, Name, Outgoing, Ref};
 use wingbeat_transport as transport;
 
-use super::mailbox::Notification;
+use super::mailbox::{Mailbox, Notification};
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Activity, Busy, Stage};
 use crate::callback::poll_once;
-use crate::channel::{Activation, Actor, AlarmKind, Done, Finished, Outcome, Reply, TimeLimit};
+use crate::channel::{Activation, Actor, AlarmKind, Done, Finished, Outcome, Reply, SpareTask, TimeLimit};
 use crate::reason::Reason;
 use crate::socket::Socket;
 
@@ -89,8 +89,13 @@ impl<S: Socket> OpenSocket<S> {
             Poll::Pending => {
                 let instance = join.instance;
                 let activity = Activity::Handling(join, message_ref.map(Ref::to_buf));
-                let mut busy =
-                    self.continue_as_task((&self.slots[index].topic, instance), activity, activation, TimeLimit::None);
+                let channel = (&self.slots[index].topic, instance);
+                let mut busy = match SpareTask::resume(instance, activation) {
+                    Ok(task) => {
+                        Box::new(Busy { instance, activity, task, mailbox: Mailbox::default(), callback_bytes: 0 })
+                    }
+                    Err(activation) => self.continue_as_task(channel, activity, activation, TimeLimit::None),
+                };
                 busy.callback_bytes = message.map_or(0, |(_, bytes)| bytes);
                 self.slots[index].stage = Stage::Busy(busy);
             }
@@ -135,12 +140,12 @@ impl<S: Socket> OpenSocket<S> {
     }
 
     /// Handles the result of a task, and then the messages that have waited for it.
-    pub(super) fn handle_finished(&mut self, finished: Finished, cx: &mut transport::Context<'_>) {
+    pub(super) fn handle_finished(&mut self, mut finished: Box<Finished>, cx: &mut transport::Context<'_>) {
         let Some(index) = self.slots.find_instance(finished.instance) else { return };
         let Stage::Busy(busy) = self.slots.take(index) else { return };
-        let (instance, done) = finished.take();
+        let (instance, done) = (finished.instance, finished.take_done());
         let topic = self.slots[index].topic.clone();
-        let Busy { activity, mailbox, .. } = *busy;
+        let Busy { activity, task, mailbox, .. } = *busy;
         match activity {
             Activity::Joining(joining) => {
                 self.slots.remove(index);
@@ -154,7 +159,10 @@ impl<S: Socket> OpenSocket<S> {
                 self.settle_end(index, instance, activity, done, cx);
             }
         }
-        self.open_mailbox(&topic, mailbox, cx);
+        if mailbox.is_empty() {
+            return self.open_mailbox(&topic, mailbox, cx);
+        }
+        SpareTask { task, finished }.offer(|| self.open_mailbox(&topic, mailbox, cx));
         // The next callback may wait only for tasks that are ready. Its reply then shares a write with this one.
         if self.slots.find(&topic).is_some_and(|index| matches!(self.slots[index].stage, Stage::Busy(_))) {
             cx.hold_output();

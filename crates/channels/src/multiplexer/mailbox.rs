@@ -141,9 +141,10 @@ impl Mailbox {
     fn put(&mut self, item: MailboxItem) {
         match &item {
             MailboxItem::Message(message) => {
+                let (bytes, leaves) = counts(message);
                 self.messages += 1;
-                self.bytes += message.len();
-                self.leaves += usize::from(is(message, events::LEAVE));
+                self.bytes += bytes;
+                self.leaves += leaves;
             }
             MailboxItem::Notification(_, Notification::Alarm(_) | Notification::Failure) => {}
             MailboxItem::Notification(_, notification) => {
@@ -158,9 +159,10 @@ impl Mailbox {
         let item = self.items.pop_front()?;
         match &item {
             MailboxItem::Message(message) => {
+                let (bytes, leaves) = counts(message);
                 self.messages -= 1;
-                self.bytes -= message.len();
-                self.leaves -= usize::from(is(message, events::LEAVE));
+                self.bytes -= bytes;
+                self.leaves -= leaves;
             }
             MailboxItem::Notification(_, Notification::Alarm(_) | Notification::Failure) => {}
             MailboxItem::Notification(_, notification) => {
@@ -191,6 +193,12 @@ impl Mailbox {
     pub(super) fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
+}
+
+/// What a message adds to the bytes and to the leaves of a mailbox.
+fn counts(message: &MessageBuf) -> (usize, usize) {
+    let message = message.to_message("");
+    (message.len(), usize::from(message.event.as_str() == Some(events::LEAVE)))
 }
 
 fn is(message: &MessageBuf, event: &str) -> bool {
