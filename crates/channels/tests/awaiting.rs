@@ -5,29 +5,33 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::{Value, json};
+use tokio::sync::Notify;
 use tokio::task::yield_now;
 use wingbeat_channels::{
-    Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, RawEvent, Refusal, Routes,
-    Running, Socket, Topic, not_found,
+    Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, Outcome, Params, Payload, RawEvent,
+    Reason, Refusal, Routes, Running, Socket, Topic, not_found,
 };
 use wingbeat_transport::{ConnectionId, Direction, Frame, Observer};
 
 use crate::support::Client;
 
-/// The number of frames that sockets have accepted.
 #[derive(Default)]
-struct Written(AtomicUsize);
+struct App {
+    /// The number of frames that sockets have accepted.
+    written: AtomicUsize,
+    gate: Notify,
+}
 
-impl Observer for Written {
+impl Observer for App {
     fn handle_frame(&self, _: ConnectionId, frame: &Frame<'_>) {
-        self.0.fetch_add(usize::from(frame.direction == Direction::Sent), Ordering::Relaxed);
+        self.written.fetch_add(usize::from(frame.direction == Direction::Sent), Ordering::Relaxed);
     }
 }
 
 struct Anybody;
 
 impl Socket for Anybody {
-    type State = Arc<Written>;
+    type State = Arc<App>;
 
     fn channels(routes: &mut Routes<Self>) {
         routes.channel::<Awaiting>("t");
@@ -35,6 +39,10 @@ impl Socket for Anybody {
 
     async fn connect(_: &Params, _: &ConnectInfo<Self::State>) -> Result<Self, Refusal> {
         Ok(Self)
+    }
+
+    fn id(&self) -> Option<String> {
+        Some("anybody".into())
     }
 }
 
@@ -65,6 +73,14 @@ impl Channel for Awaiting {
                 yield_now().await;
                 cx.broadcast("after", json!({}));
             }
+            "task_id" => {
+                yield_now().await;
+                return Outcome::ok(json!(tokio::task::id().to_string()));
+            }
+            "gate" => {
+                cx.state().gate.notified().await;
+                cx.push("late", json!({}));
+            }
             "sleep" => std::future::pending().await,
             "spin" => loop {
                 yield_now().await;
@@ -76,24 +92,39 @@ impl Channel for Awaiting {
             other => panic!("no clause for {other}"),
         }
         // The reply to the join does not count.
-        Outcome::ok(json!(cx.state().0.load(Ordering::Relaxed) - 1))
+        Outcome::ok(json!(cx.state().written.load(Ordering::Relaxed) - 1))
+    }
+
+    async fn terminate(&mut self, reason: Reason, cx: &mut Context<Self>) {
+        cx.push("bye", json!({ "is_kicked": reason == Reason::Kicked }));
     }
 }
 
+struct Server {
+    handle: EndpointHandle,
+    app: Arc<App>,
+    _running: Running,
+}
+
 /// Joins, and pushes all `events` in one write. Their refs count from 0.
-fn push(events: &[&str]) -> (Client, Running) {
-    let written = Arc::<Written>::default();
+fn push(events: &[&str]) -> (Client, Server) {
+    let app = Arc::<App>::default();
     let endpoint = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1))
-        .with_state(written.clone())
+        .with_state(app.clone())
         .socket::<Anybody>("/socket")
-        .with_server(|server| server.with_observer(written));
+        .with_server(|server| server.with_observer(app.clone()));
+    let handle = endpoint.handle();
     let running = endpoint.start(not_found()).expect("a loopback port");
     let mut client = Client::connect(running.local_addr(), "/socket/websocket?vsn=2.0.0");
     client.join("1", "t");
+    send(&mut client, events);
+    (client, Server { handle, app, _running: running })
+}
+
+fn send(client: &mut Client, events: &[&str]) {
     let pushes: Vec<_> =
         events.iter().zip(0..).map(|(event, n)| format!(r#"["1","{n}","t","{event}",{{}}]"#)).collect();
     client.send_all(&pushes.iter().map(String::as_str).collect::<Vec<_>>());
-    (client, running)
 }
 
 fn receive(client: &mut Client) -> Value {
@@ -111,15 +142,18 @@ fn written_before(client: &mut Client, n: usize) -> usize {
 #[test]
 fn replies_share_a_write_while_callbacks_wait_only_for_ready_tasks() {
     for event in ["yield", "task"] {
-        let (mut client, _running) = push(&[event; 16]);
-        let written: Vec<_> = (0..16).map(|n| written_before(&mut client, n)).collect();
-        assert_eq!(written, [0; 16], "{event}");
+        let (mut client, _server) = push(&[]);
+        for round in 0..10 {
+            send(&mut client, &[event; 16]);
+            let written: Vec<_> = (0..16).map(|n| written_before(&mut client, n)).collect();
+            assert_eq!(written, [16 * round; 16], "{event}");
+        }
     }
 }
 
 #[test]
 fn at_most_32_replies_share_a_write() {
-    let (mut client, _running) = push(&["yield"; 70]);
+    let (mut client, _server) = push(&["yield"; 70]);
     for n in 0..70 {
         assert_eq!(written_before(&mut client, n), n / 32 * 32, "reply {n}");
     }
@@ -127,7 +161,7 @@ fn at_most_32_replies_share_a_write() {
 
 #[test]
 fn large_output_does_not_wait_for_the_next_reply() {
-    let (mut client, _running) = push(&["large", "yield"]);
+    let (mut client, _server) = push(&["large", "yield"]);
     assert_eq!(receive(&mut client)[3], "large");
     written_before(&mut client, 0);
     assert_eq!(written_before(&mut client, 1), 2);
@@ -137,7 +171,7 @@ fn large_output_does_not_wait_for_the_next_reply() {
 fn replies_do_not_wait_for_a_callback_that_takes_long() {
     // With `spin`, the worker is never idle.
     for endless in ["sleep", "spin"] {
-        let (mut client, _running) = push(&["yield", "task", endless]);
+        let (mut client, _server) = push(&["yield", "task", endless]);
         written_before(&mut client, 0);
         written_before(&mut client, 1);
     }
@@ -145,8 +179,26 @@ fn replies_do_not_wait_for_a_callback_that_takes_long() {
 
 #[test]
 fn held_replies_keep_their_order_with_pushes_broadcasts_and_errors() {
-    let (mut client, _running) = push(&["talk", "yield", "talk", "crash"]);
-    for event in ["before", "after", "phx_reply", "phx_reply", "before", "after", "phx_reply", "phx_error"] {
+    let (mut client, _server) = push(&["talk", "yield", "talk", "crash"]);
+    for event in ["before", "after", "phx_reply", "phx_reply", "before", "after", "phx_reply", "bye", "phx_error"] {
         assert_eq!(receive(&mut client)[3], event);
     }
+}
+
+#[test]
+fn queued_callbacks_share_a_task() {
+    let (mut client, _server) = push(&["task_id"; 3]);
+    let [first, second, third] = [(); 3].map(|()| receive(&mut client)[4]["response"].clone());
+    assert!(first.is_string() && first == second && second == third, "{first}, {second}, {third}");
+}
+
+#[test]
+fn a_kick_reaches_a_callback_in_a_shared_task() {
+    let (mut client, server) = push(&["yield", "gate"]);
+    written_before(&mut client, 0);
+    server.handle.kick("anybody", "t").expect("the worker lives");
+    assert_eq!(receive(&mut client)[3], "phx_close");
+    server.app.gate.notify_one();
+    // The push and the reply of the callback are dropped.
+    client.expect(&[r#"["1",null,"t","bye",{"is_kicked":true}]"#]);
 }

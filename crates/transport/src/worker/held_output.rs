@@ -14,7 +14,7 @@ use crate::worker::turn::Turn;
 /// the other task, and one to take the answer.
 const MORE_PASSES: usize = 2;
 
-/// Of this many holds of a connection, one is refused. So a peer gets answers even if it never stops asking.
+/// At most this many turns share a write. So a peer gets answers even if it never stops asking.
 const HOLDS_PER_WRITE: u8 = 32;
 
 /// Output of more bytes than this is worth a write of its own.
@@ -66,7 +66,7 @@ impl Holds {
         if connection.phase != Phase::Open || is_under_pressure || !is_small {
             return;
         }
-        let count = self.count(index as usize);
+        let count = self.count(index as usize, connection.output.corked_only().is_some());
         if count.is_multiple_of(HOLDS_PER_WRITE) {
             return ConnectionMut { connection, turn, index }.touch();
         }
@@ -76,14 +76,19 @@ impl Holds {
         self.new.borrow_mut().push((index, count));
     }
 
-    /// Counts a hold, and returns the new count.
-    fn count(&self, index: usize) -> u8 {
+    /// Counts a hold, and returns the new count. The first hold after a write skips to the next multiple of
+    /// [`HOLDS_PER_WRITE`], because a count that began at 0 again would name two holds.
+    fn count(&self, index: usize, is_first: bool) -> u8 {
         let mut counts = self.counts.borrow_mut();
         if counts.len() <= index {
             counts.resize(index + 1, 0);
         }
-        counts[index] = counts[index].wrapping_add(1);
-        counts[index]
+        let count = &mut counts[index];
+        if is_first {
+            *count = count.checked_next_multiple_of(HOLDS_PER_WRITE).unwrap_or(0);
+        }
+        *count = count.wrapping_add(1);
+        *count
     }
 
     /// Writes the output at the end of this turn, unless a later hold has replaced the one in `held`.
