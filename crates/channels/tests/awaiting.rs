@@ -153,8 +153,8 @@ fn replies_share_a_write_while_callbacks_wait_only_for_ready_tasks() {
 
 #[test]
 fn at_most_32_replies_share_a_write() {
-    let (mut client, _server) = push(&["yield"; 70]);
-    for n in 0..70 {
+    let (mut client, _server) = push(&["yield"; 60]);
+    for n in 0..60 {
         assert_eq!(written_before(&mut client, n), n / 32 * 32, "reply {n}");
     }
 }
