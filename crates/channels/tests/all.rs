@@ -7,6 +7,7 @@ mod support;
 mod api;
 mod assigns;
 mod awaiting;
+mod broker_subscriptions;
 mod callbacks;
 mod calling;
 #[cfg(feature = "testing")]
@@ -22,6 +23,7 @@ mod expiry;
 mod full_inbox;
 mod history;
 mod intercept;
+mod interests;
 #[cfg(feature = "testing")]
 mod kit;
 #[cfg(feature = "testing")]
