@@ -6,6 +6,7 @@ mod support;
 #[cfg(feature = "axum")]
 mod api;
 mod assigns;
+mod awaiting;
 mod broker_subscriptions;
 mod callbacks;
 mod calling;
