@@ -139,6 +139,7 @@ const PURE_FILES: &[&str] = &[
     "crates/channels/src/token/etf",
     "crates/channels/src/token/payload.rs",
     "crates/client/src/backoff.rs",
+    "crates/engine/src/interest.rs",
     "crates/inspector/src/decode",
     "crates/inspector/src/format",
     "crates/inspector/src/query",

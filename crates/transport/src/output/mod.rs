@@ -3,8 +3,8 @@
 //! A worker has one *cork*: a buffer for everything that is sent in a turn, back to back. A connection only remembers
 //! its range of the cork. So a small message costs a copy and two additions, several broadcasts in a row are one range,
 //! and all receivers of a broadcast share the same range. Only when the socket accepts no more data does a connection
-//! copy its output into memory of its own, the *backlog*. Then [`Output::enqueue`] decides which messages are queued
-//! and which are dropped.
+//! copy its output into memory of its own, the *backlog*. Then [`Output::make_room`] decides which messages are
+//! queued and which are dropped.
 
 pub(crate) mod answers;
 mod backlog;
@@ -114,23 +114,8 @@ impl Output {
 
 /// Adding messages.
 impl Output {
-    /// Queues `frame` if there is room, or if `policy` allows making room. Adds what was dropped to `dropped`, possibly
-    /// this message itself.
-    pub(crate) fn enqueue(
-        &mut self,
-        frame: Bytes,
-        policy: Policy,
-        limits: OutputLimits,
-        dropped: &mut Vec<Dropped>,
-    ) -> Verdict {
-        let verdict = self.make_room(frame.len(), policy, limits, dropped);
-        if verdict == Verdict::Taken {
-            self.push_shared(frame, policy);
-        }
-        verdict
-    }
-
-    /// As [`enqueue`](Self::enqueue), for a frame of `bytes` that the caller then adds.
+    /// Decides whether the caller may add a frame of `bytes`: if there is room, or if `policy` allows making room. Adds
+    /// what was dropped to `dropped`, possibly this message itself.
     pub(crate) fn make_room(
         &mut self,
         bytes: usize,

@@ -11,6 +11,17 @@ use crate::output::backlog::{OWNED_BYTES, Segment};
 use crate::output::policy::WhenFull;
 use crate::system::Socket;
 
+impl Output {
+    /// Adds `frame` if it gets room, as a connection does whose socket accepts no data.
+    fn enqueue(&mut self, frame: Bytes, policy: Policy, limits: OutputLimits, dropped: &mut Vec<Dropped>) -> Verdict {
+        let verdict = self.make_room(frame.len(), policy, limits, dropped);
+        if verdict == Verdict::Taken {
+            self.push_shared(frame, policy);
+        }
+        verdict
+    }
+}
+
 const UNLIMITED: OutputLimits = OutputLimits { max_bytes: usize::MAX, max_messages: usize::MAX };
 
 /// Two ends of a loopback connection. The server's end does not block.
