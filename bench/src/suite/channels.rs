@@ -32,7 +32,7 @@ const FANOUT_WINDOWS: [(usize, Limit); 2] = [
 
 /// The two numbers of connections at which memory is measured.
 const IDLE: (usize, usize) = (4000, 18_000);
-const IDLE_MOST: Limit = limit("bytes of an idle joined connection", Measure::Bytes, 1024.0);
+const IDLE_MOST: Limit = limit("bytes of an idle joined connection", Measure::Bytes, 900.0);
 
 /// The number of joins, and how many run at the same time.
 const STORM: (usize, usize) = (5000, 100);

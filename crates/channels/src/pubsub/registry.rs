@@ -451,32 +451,32 @@ pub(crate) mod tests {
         let connection = connection();
         let steps = prop::collection::vec((any::<bool>(), any::<prop::sample::Index>()), 0..200);
         proptest!(|(steps in steps)| {
-                    let (registry, topic) = (Registry::default(), Topic::from("room:1"));
-        let interests = Arc::<Interests>::default();
-                    let mut present: Vec<(u32, MemberIndex)> = Vec::new();
-                    for (instance, (joins, whom)) in (1..).zip(steps) {
-                        if joins || present.is_empty() {
-                            let (member, interest) = (member(connection, instance, both), interests.add(&topic, 0));
-                            present.push((instance, registry.subscribe(&topic, member, interest)));
-                        } else {
-                            let (_, index) = present.swap_remove(whom.index(present.len()));
-                            registry.unsubscribe(&topic, index);
-                        }
-                        let mut expected: Vec<u32> = present.iter().map(|(instance, _)| *instance).collect();
-                        expected.sort_unstable();
-                        let found = registry.visit(&topic, |members| {
-                            let mut found: Vec<u32> = members.iter().map(|member| member.id.instance).collect();
-                            found.sort_unstable();
-                            assert_eq!(members.any_special(), members.iter().any(|member| member.lane != Lane::FAST));
-                            for serializer in both {
-                                let speaks = members.iter().any(|member| member.serializer == serializer);
-                                assert_eq!(members.serializers().any(|spoken| spoken == serializer), speaks);
-                            }
-                            found
-                        });
-                        assert_eq!(found.unwrap_or_default(), expected);
-                        assert_eq!(interests.workers(&topic).contains(0), !present.is_empty());
+            let (registry, topic) = (Registry::default(), Topic::from("room:1"));
+            let interests = Arc::<Interests>::default();
+            let mut present: Vec<(u32, MemberIndex)> = Vec::new();
+            for (instance, (joins, whom)) in (1..).zip(steps) {
+                if joins || present.is_empty() {
+                    let (member, interest) = (member(connection, instance, both), interests.add(&topic, 0));
+                    present.push((instance, registry.subscribe(&topic, member, interest)));
+                } else {
+                    let (_, index) = present.swap_remove(whom.index(present.len()));
+                    registry.unsubscribe(&topic, index);
+                }
+                let mut expected: Vec<u32> = present.iter().map(|(instance, _)| *instance).collect();
+                expected.sort_unstable();
+                let found = registry.visit(&topic, |members| {
+                    let mut found: Vec<u32> = members.iter().map(|member| member.id.instance).collect();
+                    found.sort_unstable();
+                    assert_eq!(members.any_special(), members.iter().any(|member| member.lane != Lane::FAST));
+                    for serializer in both {
+                        let speaks = members.iter().any(|member| member.serializer == serializer);
+                        assert_eq!(members.serializers().any(|spoken| spoken == serializer), speaks);
                     }
+                    found
                 });
+                assert_eq!(found.unwrap_or_default(), expected);
+                assert_eq!(interests.workers(&topic).contains(0), !present.is_empty());
+            }
+        });
     }
 }
