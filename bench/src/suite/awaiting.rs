@@ -57,7 +57,7 @@ pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
     match suite.format {
         Format::Markdown => println!("\n| cell | plain: CPU us | CPU us | CPU x | at most |\n|{}", " --- |".repeat(5)),
         Format::Table => {
-            println!("\n{:<26} {:>13} {:>7} {:>7} {:>7}", "", "plain: CPU us", "CPU us", "CPU x", "at most")
+            println!("\n{:<26} {:>13} {:>7} {:>7} {:>7}", "", "plain: CPU us", "CPU us", "CPU x", "at most");
         }
         Format::Json => {}
     }
