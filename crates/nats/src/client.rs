@@ -98,10 +98,10 @@ impl Client {
     }
 
     /// Waits until the connection that the link has taken is lost or unusable, and returns the reason.
-    pub(crate) async fn lost(&self) -> String {
+    pub(crate) async fn lost(&self) -> ConnectError {
         match self.state.subscribe().wait_for(|state| *state != State::Taken).await.as_deref() {
-            Ok(State::Refused(reason) | State::Unusable(reason)) => reason.clone(),
-            _ => "the connection was lost".to_owned(),
+            Ok(State::Refused(reason) | State::Unusable(reason)) => ConnectError::Refused(reason.as_str().into()),
+            _ => ConnectError::Unreachable("the connection was lost".into()),
         }
     }
 }
@@ -134,6 +134,9 @@ impl Events {
             Event::ServerError(error) if error.to_string().contains(&self.own_subject) => {
                 State::Unusable(error.to_string())
             }
+            Event::ServerError(error) if error.to_string().to_lowercase().contains("maximum subscriptions") => {
+                State::Unusable(format!("{error}; raise max_subscriptions"))
+            }
             Event::ServerError(error) if error.to_string().contains("Permissions Violation") => {
                 return tracing::warn!(%error, "NATS does not allow all that histories or rooms need");
             }
@@ -154,7 +157,7 @@ fn reconnect_delay(attempt: usize) -> Duration {
         0..=1 => 0,
         2..=8 => 1 << attempt,
         9..=36 => 400,
-        _ => 4000,
+        _ => 2000,
     })
 }
 
