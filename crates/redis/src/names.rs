@@ -37,6 +37,11 @@ impl Names {
         format!("wingbeat:{}:{{{:02x}}}:{key}", self.cluster, group(key))
     }
 
+    /// The pattern of all channels of topics in a Redis Cluster.
+    pub(crate) fn sharded_topics(&self) -> String {
+        format!("wingbeat:{}:*", self.cluster)
+    }
+
     /// A key of the log.
     pub(crate) fn log(&self, part: &str) -> String {
         format!("{}:log:{part}", self.prefix)

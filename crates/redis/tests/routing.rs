@@ -1,6 +1,8 @@
 //! Tests routing by topic with real Redis servers: one server, and the shards of a Redis Cluster.
 
 use std::collections::BTreeSet;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::testing::adapter_suite;
@@ -33,6 +35,31 @@ fn move_slot(name: &str, primaries: [&Server; 3]) {
     for server in &primaries[1..] {
         run::<()>(server, &format!("CLUSTER SETSLOT {slot} NODE {owner}")).expect("the slot has moved");
     }
+}
+
+/// The ids of the connections on which nodes get the broadcasts to all nodes. They change when a node reconnects.
+fn subscribers(primary: &Server) -> BTreeSet<String> {
+    let clients: String = run(primary, "CLIENT LIST TYPE pubsub").expect("clients");
+    let lines = clients.lines().filter(|line| line.contains(" sub=2 "));
+    lines.map(|line| line[..line.find(' ').expect("an id")].to_owned()).collect()
+}
+
+async fn nodes_leave(server: &Server) {
+    let has_left = async || (!run::<String>(server, "CLIENT LIST").ok()?.contains(" resp=3")).then_some(());
+    eventually("the nodes close their connections", has_left).await;
+}
+
+/// Starts a Cluster whose first server the nodes need only for their topics. The last server is its replica.
+async fn cluster_with_the_log_on_the_second() -> Option<[Server; 4]> {
+    let [shard, primary, third, replica] = cluster().await?;
+    move_slot(KEY, [&primary, &shard, &third]);
+    let slot: u16 = run(&primary, &format!("CLUSTER KEYSLOT {KEY}")).expect("a slot");
+    eventually("the replica knows of the move", async || {
+        let nodes: String = run(&replica, "CLUSTER NODES").ok()?;
+        nodes.lines().any(|line| line.starts_with(&id(&primary)) && line.ends_with(&format!(" {slot}"))).then_some(())
+    })
+    .await;
+    Some([shard, primary, third, replica])
 }
 
 #[tokio::test]
@@ -100,37 +127,72 @@ async fn a_topic_follows_its_slot_without_a_reconnect() {
     let [node, other] = [(); 2].map(|()| Node::start(by_topic(&third.url())));
     let _member = node.handle.subscribe("room:1");
     other.reaches(&node).await;
-    let subscribers = || {
-        let clients: String = run(&old, "CLIENT LIST TYPE pubsub").expect("clients");
-        BTreeSet::from_iter(
-            clients
-                .lines()
-                .filter(|line| line.contains(" sub=2 "))
-                .map(|line| line[..line.find(' ').expect("an id")].to_owned()),
-        )
-    };
-    let before = subscribers();
+    let before = subscribers(&old);
     move_slot(&sharded_channel(), [&new, &old, &third]);
     says(&new, &format!("PUBSUB SHARDNUMSUB {}", sharded_channel()), "int(1)").await;
     other.reaches(&node).await;
-    assert_eq!((before.len(), subscribers()), (2, before));
+    assert_eq!((before.len(), subscribers(&old)), (2, before));
 }
 
 #[tokio::test]
 async fn topics_follow_the_failover_of_their_shard() {
-    let Some([mut shard, primary, third, replica]) = cluster().await else { return };
-    // So the nodes need the first server only for their topics.
-    move_slot(KEY, [&primary, &shard, &third]);
-    let slot: u16 = run(&primary, &format!("CLUSTER KEYSLOT {KEY}")).expect("a slot");
-    eventually("the replica knows of the move", async || {
-        let nodes: String = run(&replica, "CLUSTER NODES").ok()?;
-        nodes.lines().any(|line| line.starts_with(&id(&primary)) && line.ends_with(&format!(" {slot}"))).then_some(())
-    })
-    .await;
+    let Some([mut shard, _primary, third, replica]) = cluster_with_the_log_on_the_second().await else { return };
     let [node, other] = [(); 2].map(|()| Node::start(by_topic(&third.url())));
     let _member = node.handle.subscribe("room:1");
     other.reaches(&node).await;
     shard.kill();
     says(&replica, &format!("PUBSUB SHARDNUMSUB {}", sharded_channel()), "int(1)").await;
     other.reaches(&node).await;
+}
+
+#[tokio::test]
+async fn topics_follow_a_planned_failover() {
+    let Some([shard, _primary, third, replica]) = cluster_with_the_log_on_the_second().await else { return };
+    let [node, other] = [(); 2].map(|()| Node::start(by_topic(&third.url())));
+    let _member = node.handle.subscribe("room:1");
+    other.reaches(&node).await;
+    run::<()>(&replica, "CLUSTER FAILOVER").expect("the failover begins");
+    says(&replica, &format!("PUBSUB SHARDNUMSUB {}", sharded_channel()), "int(1)").await;
+    other.reaches(&node).await;
+    nodes_leave(&shard).await;
+}
+
+#[tokio::test]
+async fn a_leave_while_its_slot_moves_causes_no_reconnect() {
+    let Some([old, new, third]) = cluster().await else { return };
+    let [node, other] = [(); 2].map(|()| Node::start(by_topic(&third.url())));
+    let member = node.handle.subscribe("room:1");
+    node.adapter.flush().await;
+    let before = subscribers(&old);
+    let slot: u16 = run(&old, &format!("CLUSTER KEYSLOT {}", sharded_channel())).expect("a slot");
+    // After the pause, the server gives the slot away, and then runs the node's `SUNSUBSCRIBE`.
+    let commands = format!("CLIENT PAUSE 1000\r\nCLUSTER SETSLOT {slot} NODE {}\r\n", id(&new));
+    let mut operator = TcpStream::connect(old.address()).expect("a connection");
+    operator.write_all(commands.as_bytes()).expect("it is sent");
+    operator.read_exact(&mut [0; 5]).expect("the pause begins");
+    drop(member);
+    node.adapter.flush().await;
+    move_slot(&sharded_channel(), [&new, &old, &third]);
+    other.reaches(&node).await;
+    assert_eq!((before.len(), subscribers(&old)), (2, before));
+}
+
+#[tokio::test]
+async fn nodes_leave_a_server_without_slots_without_a_reconnect() {
+    let Some([primary, mut emptied, third]) = cluster().await else { return };
+    // A server that has become a replica would refuse the last `CLUSTER SETSLOT`.
+    run::<()>(&emptied, "CONFIG SET cluster-allow-replica-migration no").expect("it stays a primary");
+    move_slot(&sharded_channel(), [&emptied, &primary, &third]);
+    let [node, other] = [(); 2].map(|()| Node::start(by_topic(&third.url())));
+    let _member = node.handle.subscribe("room:1");
+    other.reaches(&node).await;
+    let before = subscribers(&primary);
+    // The empty name is in slot 0. The other node sends nothing meanwhile, so it gets no `MOVED`.
+    for name in [&sharded_channel(), ""] {
+        move_slot(name, [&primary, &emptied, &third]);
+    }
+    nodes_leave(&emptied).await;
+    emptied.kill();
+    other.reaches(&node).await;
+    assert_eq!((before.len(), subscribers(&primary)), (2, before));
 }
