@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::json;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use wingbeat_channels::pubsub::{Adapter, AdapterError, BoxFuture, Inbound};
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, MountOptions, Running, not_found};
 
@@ -15,7 +15,8 @@ use crate::support::{App, Client};
 
 const OK: &str = r#"{"response":{},"status":"ok"}"#;
 
-/// Reports its calls. The broker confirms one subscription for each permit of the gate.
+/// Reports its calls. The broker confirms one subscription for each permit of the gate, and refuses all once the gate
+/// is closed.
 struct Reporting {
     calls: Sender<String>,
     gate: Arc<Semaphore>,
@@ -54,10 +55,12 @@ impl Adapter for Reporting {
         Ok(())
     }
 
-    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, ()>> {
+    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
         self.report("subscribe", topic);
         let gate = self.gate.clone();
-        Some(Box::pin(async move { gate.acquire().await.expect("never closed").forget() }))
+        Some(Box::pin(
+            async move { gate.acquire().await.map(SemaphorePermit::forget).map_err(|_| AdapterError::Closed) },
+        ))
     }
 
     fn unsubscribe(&self, topic: &str) {
@@ -147,6 +150,21 @@ fn a_join_that_does_not_succeed_ends_its_subscription() {
     node.expect(&["subscribe room:b", "unsubscribe room:b"]);
     // The tasks of both joins still wait, and a shutdown would wait for them.
     node.gate.add_permits(2);
+}
+
+#[test]
+fn a_join_is_refused_if_the_broker_refuses_its_subscription() {
+    let node = Node::start(endpoint(MountOptions::default()));
+    let mut client = node.connect();
+    node.gate.add_permits(1);
+    client.check(r#"["1","1","room:a","phx_join",{}]"#, &[&format!(r#"["1","1","room:a","phx_reply",{OK}]"#)]);
+    node.gate.close();
+    client.check(
+        r#"["2","2","room:b","phx_join",{}]"#,
+        &[r#"["2","2","room:b","phx_reply",{"response":{"reason":"unavailable"},"status":"error"}]"#],
+    );
+    node.expect(&["subscribe room:a", "subscribe room:b", "unsubscribe room:b"]);
+    client.check(r#"["1","3","room:a","ok",{}]"#, &[&format!(r#"["1","3","room:a","phx_reply",{OK}]"#)]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //!
 //! Changes go to the engine in numbered rounds, one at a time. A round has the difference between the topics in use and
 //! those that the engine has. So a join and a leave between two rounds cancel each other, and no queue grows.
+//! A topic that the engine has refused enters a round again only with a new user, or with a retry.
 
 use std::collections::{HashMap, HashSet};
 use std::mem;
@@ -13,7 +14,7 @@ use crate::routing::{TopicChanges, TopicKey};
 #[derive(Debug, Default)]
 pub(crate) struct Interest {
     topics: HashMap<TopicKey, Topic>,
-    /// The topics that have users and no round, or a round and no users.
+    /// The topics that have users and no round, or a round and no users. A refused topic is left out.
     changed: HashSet<TopicKey>,
     /// The number of the latest round.
     begun: u64,
@@ -23,6 +24,8 @@ pub(crate) struct Interest {
     is_connected: bool,
     /// The number of subscriptions that the engine has ended by itself.
     lost: usize,
+    /// The number of subscriptions that the engine has refused since the last retry.
+    refusals: usize,
 }
 
 #[derive(Debug, Default)]
@@ -30,6 +33,8 @@ struct Topic {
     users: usize,
     /// The round that has subscribed to the topic.
     round: Option<u64>,
+    /// The latest round in which the engine has refused the topic.
+    refused_in: Option<u64>,
 }
 
 impl Interest {
@@ -38,7 +43,7 @@ impl Interest {
         let topic = self.topics.entry(key).or_default();
         topic.users += 1;
         let round = topic.round.unwrap_or(self.begun + 1);
-        if topic.users == 1 {
+        if topic.users == 1 || topic.round.is_none() {
             self.update(key);
         }
         self.if_awaited(round)
@@ -48,7 +53,9 @@ impl Interest {
     pub(crate) fn remove(&mut self, key: TopicKey) {
         if let Some(topic) = self.topics.get_mut(&key) {
             topic.users = topic.users.saturating_sub(1);
-            self.update(key);
+            if topic.users == 0 {
+                self.update(key);
+            }
         }
     }
 
@@ -62,6 +69,31 @@ impl Interest {
         }
     }
 
+    /// The engine has refused a topic of the running round.
+    pub(crate) fn handle_refused(&mut self, key: TopicKey) {
+        let Some(topic) = self.topics.get_mut(&key) else { return };
+        (topic.round, topic.refused_in) = (None, Some(self.begun));
+        self.refusals += 1;
+        if topic.users == 0 {
+            self.update(key);
+        }
+    }
+
+    /// Whether the engine has refused a topic in this round or a later one.
+    pub(crate) fn is_refused(&self, key: TopicKey, round: u64) -> bool {
+        self.topics.get(&key).is_some_and(|topic| topic.refused_in >= Some(round))
+    }
+
+    pub(crate) fn refusals(&self) -> usize {
+        self.refusals
+    }
+
+    /// Puts the refused topics that still have users into the next round.
+    pub(crate) fn retry_refused(&mut self) {
+        self.refusals = 0;
+        self.changed.extend(self.topics.iter().filter(|(_, topic)| topic.round.is_none()).map(|(key, _)| *key));
+    }
+
     /// A new connection begins, which has no subscriptions.
     pub(crate) fn handle_new_connection(&mut self) {
         self.topics.retain(|_, topic| {
@@ -69,7 +101,7 @@ impl Interest {
             topic.users > 0
         });
         self.changed = self.topics.keys().copied().collect();
-        self.lost = 0;
+        (self.lost, self.refusals) = (0, 0);
     }
 
     /// Joins wait for their rounds from here on.
@@ -183,12 +215,37 @@ mod tests {
         assert_eq!(interest.begin_round(), TopicChanges::default());
     }
 
+    #[test]
+    fn a_refused_topic_waits_for_a_retry_or_a_new_user() {
+        let mut interest = connected();
+        let refuse = |interest: &mut Interest| {
+            assert_eq!(interest.begin_round().added, [KEY]);
+            interest.handle_refused(KEY);
+            interest.end_round();
+        };
+        assert_eq!([interest.add(KEY), interest.add(KEY)], [Some(1); 2]);
+        refuse(&mut interest);
+        assert!(interest.is_refused(KEY, 1));
+        interest.remove(KEY);
+        assert!(!interest.has_changes());
+
+        interest.retry_refused();
+        refuse(&mut interest);
+
+        assert_eq!(interest.add(KEY), Some(3));
+        assert_eq!(interest.begin_round().added, [KEY]);
+        interest.end_round();
+        assert!(!interest.is_refused(KEY, 3));
+    }
+
     /// An engine that carries out each round at its end.
     #[derive(Default)]
     struct Model {
         interest: Interest,
         subscribed: HashSet<TopicKey>,
         running: Option<TopicChanges>,
+        /// Whether the engine refuses new subscriptions.
+        is_full: bool,
         /// Each user, and the round that it waits for.
         users: Vec<(TopicKey, u64)>,
     }
@@ -199,7 +256,13 @@ mod tests {
                 return self.running = Some(self.interest.begin_round());
             };
             assert!(changes.removed.iter().all(|key| self.subscribed.remove(key)));
-            assert!(changes.added.iter().all(|key| self.subscribed.insert(*key)));
+            for key in changes.added {
+                if self.is_full {
+                    self.interest.handle_refused(key);
+                } else {
+                    assert!(self.subscribed.insert(key));
+                }
+            }
             self.interest.end_round();
         }
 
@@ -229,6 +292,8 @@ mod tests {
                     self.finish_rounds();
                     self.interest.handle_connected();
                 }
+                8 => self.is_full = !self.is_full,
+                9 if self.running.is_none() => self.interest.retry_refused(),
                 _ => self.step_round(),
             }
         }
@@ -236,14 +301,18 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_user_that_has_waited_has_its_subscription(steps in prop::collection::vec((0..12_u8, 0..3_u64), 0..80)) {
+        fn a_user_that_has_waited_is_subscribed_or_refused(steps in prop::collection::vec((0..14_u8, 0..3_u64), 0..80)) {
             let mut model = Model { interest: connected(), ..Model::default() };
             for (action, key) in steps {
                 model.step(action, TopicKey(key));
                 for (key, round) in &model.users {
-                    prop_assert!(*round > model.interest.ended || model.subscribed.contains(key));
+                    let is_settled = model.subscribed.contains(key) || model.interest.is_refused(*key, *round);
+                    prop_assert!(*round > model.interest.ended || is_settled);
                 }
             }
+            model.finish_rounds();
+            model.is_full = false;
+            model.interest.retry_refused();
             model.finish_rounds();
             let used: HashSet<_> = model.users.iter().map(|(key, _)| *key).collect();
             prop_assert_eq!(model.interest.topics.len(), used.len());

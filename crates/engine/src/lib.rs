@@ -105,7 +105,8 @@ pub trait Engine: fmt::Debug + Send + Sync + 'static {
 
     /// Adds and removes subscriptions, and waits until the engine has them. It needs its own timeout. A new connection
     /// has no subscriptions to topics. The link makes one call at a time, which may run beside a call that sends. After
-    /// an error it reconnects. Default: an error.
+    /// an error it reconnects. A limit of subscriptions is no error: pass the topics beyond it to
+    /// [`Session::handle_refused`]. Default: an error.
     fn subscribe(
         &self,
         connection: &Self::Connection,

@@ -114,7 +114,7 @@ impl<E: Engine> Link<E> {
 
     /// Implements [`Adapter::subscribe`](wingbeat_channels::pubsub::Adapter::subscribe). Never blocks.
     #[must_use]
-    pub fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, ()>> {
+    pub fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
         self.shared.subscriptions.as_ref()?.add(TopicKey::of(topic))
     }
 

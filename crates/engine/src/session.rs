@@ -74,6 +74,14 @@ impl Session {
         }
     }
 
+    /// Reports topics of the running [`Engine::subscribe`] that the engine has no room for. Their joins are refused. If
+    /// the node still needs a topic, the link tries again later.
+    pub fn handle_refused(&self, keys: &[TopicKey]) {
+        if let Some(subscriptions) = &self.subscriptions {
+            subscriptions.handle_refused(keys);
+        }
+    }
+
     /// Reports that the connection is lost or unusable. The link then reconnects. The first reason stays.
     pub fn end(&self, reason: impl fmt::Display) {
         self.end.send_if_modified(|end| {
@@ -191,7 +199,7 @@ impl<E: Engine> Driver<E> {
             }
         };
         tokio::select! {
-            // A refused subscription also ends the session, but only its own error says that it was refused. The
+            // A forbidden subscription also ends the session, but only its own error says that it was refused. The
             // queue is last, because it can be busy all the time.
             biased;
             error = subscribe => Some(error),

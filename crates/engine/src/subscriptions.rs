@@ -1,10 +1,12 @@
 //! Shares the topics of a node between the workers, which join and leave, and the link's thread, which passes the
 //! changes to the engine.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
-use wingbeat_channels::pubsub::BoxFuture;
+use tokio::time::{Instant, timeout_at};
+use wingbeat_channels::pubsub::{AdapterError, BoxFuture};
 
 use crate::interest::Interest;
 use crate::routing::{TopicChanges, TopicKey};
@@ -12,6 +14,12 @@ use crate::{ConnectError, Engine};
 
 /// Each connection subscribes to this key. So a missing permission shows when the node connects, not at the first join.
 const PROBE: TopicKey = TopicKey(0);
+
+/// The time from a refusal until the link asks again for the refused topics that still have users.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The shortest time between two log lines about refusals.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The subscriptions of a link that does not receive all broadcasts.
 #[derive(Debug)]
@@ -29,9 +37,17 @@ impl Subscriptions {
         Self { interest: Mutex::new(interest), changed: Notify::new(), ended: watch::Sender::new(0) }
     }
 
-    /// Adds a user of a topic. The future ends when the engine has the subscription, or is unreachable.
-    pub(crate) fn add(&self, key: TopicKey) -> Option<BoxFuture<'static, ()>> {
-        self.change(|interest| interest.add(key)).map(|round| self.wait_for(round))
+    /// Adds a user of a topic. The future ends when the engine has the subscription, refuses it, or is unreachable.
+    pub(crate) fn add(self: &Arc<Self>, key: TopicKey) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
+        let round = self.change(|interest| interest.add(key))?;
+        let (ended, subscriptions) = (self.wait_for(round), Arc::downgrade(self));
+        Some(Box::pin(async move {
+            ended.await;
+            if subscriptions.upgrade().is_some_and(|subscriptions| subscriptions.lock().is_refused(key, round)) {
+                return Err(AdapterError::Engine("the broker has refused the subscription".into()));
+            }
+            Ok(())
+        }))
     }
 
     pub(crate) fn remove(&self, key: TopicKey) {
@@ -40,6 +56,13 @@ impl Subscriptions {
 
     pub(crate) fn handle_unsubscribed(&self, key: TopicKey) {
         self.change(|interest| interest.handle_unsubscribed(key));
+    }
+
+    pub(crate) fn handle_refused(&self, keys: &[TopicKey]) {
+        let mut interest = self.lock();
+        for key in keys {
+            interest.handle_refused(*key);
+        }
     }
 
     /// Waits until the engine has all changes so far, or is unreachable.
@@ -68,8 +91,27 @@ impl Subscriptions {
 
     /// Passes changes to the engine until that fails.
     pub(crate) async fn follow<E: Engine>(&self, engine: &E, connection: &E::Connection) -> ConnectError {
+        let (mut retry_at, mut log_at) = (None, Instant::now());
         loop {
-            self.changed.notified().await;
+            let refusals = self.lock().refusals();
+            if refusals == 0 {
+                self.changed.notified().await;
+            } else {
+                if Instant::now() >= log_at {
+                    log_at = Instant::now() + LOG_INTERVAL;
+                    tracing::error!(
+                        refusals,
+                        "{} refuses subscriptions: joins of new topics fail, and refused topics miss the broadcasts \
+                         of other nodes; raise its limit of subscriptions",
+                        E::NAME
+                    );
+                }
+                let due = *retry_at.get_or_insert_with(|| Instant::now() + RETRY_DELAY);
+                let _ = timeout_at(due, self.changed.notified()).await;
+                if retry_at.take_if(|due| Instant::now() >= *due).is_some() {
+                    self.lock().retry_refused();
+                }
+            }
             let topics = self.lock().take_lost();
             if topics > 0 {
                 tracing::warn!(

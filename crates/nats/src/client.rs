@@ -3,7 +3,8 @@
 
 use std::error::Error as _;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_nats::{ClientError, ConnectErrorKind, ConnectOptions, Event, jetstream};
@@ -33,6 +34,15 @@ pub(crate) struct Client {
     pub(crate) nats: async_nats::Client,
     pub(crate) jetstream: jetstream::Context,
     state: watch::Sender<State>,
+    refusals: Arc<Refusals>,
+}
+
+/// The subscriptions of one connection that NATS has refused because of `max_subscriptions`. NATS does not name them.
+#[derive(Debug, Default)]
+struct Refusals {
+    /// Until the node subscribes to topics, it needs each of its subscriptions, and a refusal ends the connection.
+    are_counted: AtomicBool,
+    count: AtomicUsize,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -59,7 +69,13 @@ impl Client {
         // The server may require TLS even if the URL does not.
         wingbeat_engine::prepare_tls();
         let state = watch::Sender::new(State::Away);
-        let events = Events { state: state.clone(), own_subject: format!("\"{subjects}."), is_slow: false.into() };
+        let refusals = Arc::<Refusals>::default();
+        let events = Events {
+            state: state.clone(),
+            refusals: refusals.clone(),
+            own_subject: format!("\"{subjects}."),
+            is_slow: false.into(),
+        };
         let options = options
             .no_echo()
             .connection_timeout(TIMEOUT)
@@ -79,7 +95,7 @@ impl Client {
             None => jetstream::new(nats.clone()),
         };
         jetstream.set_timeout(TIMEOUT);
-        Ok(Self { nats, jetstream, state })
+        Ok(Self { nats, jetstream, state, refusals })
     }
 
     /// Waits for a connection that the link has not had yet. If the client still has the last one, it leaves it.
@@ -93,8 +109,17 @@ impl Client {
         if let Ok(State::Refused(reason) | State::Unusable(reason)) = state {
             return Err(ConnectError::Refused(reason.into()));
         }
+        self.refusals.are_counted.store(false, Ordering::Relaxed);
+        self.refusals.count.store(0, Ordering::Relaxed);
         self.state.send_replace(State::Taken);
         Ok(())
+    }
+
+    /// Returns how many subscriptions of this connection NATS has refused. From the first call on, a refusal does not
+    /// end the connection.
+    pub(crate) fn count_refusals(&self) -> usize {
+        self.refusals.are_counted.store(true, Ordering::Relaxed);
+        self.refusals.count.load(Ordering::Relaxed)
     }
 
     /// Waits until the connection that the link has taken is lost or unusable, and returns the reason.
@@ -109,6 +134,7 @@ impl Client {
 /// Turns the events of the NATS client into its state.
 struct Events {
     state: watch::Sender<State>,
+    refusals: Arc<Refusals>,
     /// How NATS begins a subject of this cluster in an error: it writes it in quotes.
     own_subject: String,
     is_slow: AtomicBool,
@@ -135,6 +161,10 @@ impl Events {
                 State::Unusable(error.to_string())
             }
             Event::ServerError(error) if error.to_string().to_lowercase().contains("maximum subscriptions") => {
+                if self.refusals.are_counted.load(Ordering::Relaxed) {
+                    self.refusals.count.fetch_add(1, Ordering::Relaxed);
+                    return;
+                }
                 State::Unusable(format!("{error}; raise max_subscriptions"))
             }
             Event::ServerError(error) if error.to_string().contains("Permissions Violation") => {

@@ -254,7 +254,7 @@ impl Adapter for Nats {
         self.link.get().ok_or(AdapterError::Closed)?.send_to_topic(topic, envelope)
     }
 
-    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, ()>> {
+    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
         // If the link cannot be created, `start` reports the error.
         self.link().ok()?.subscribe(topic)
     }

@@ -49,6 +49,7 @@ impl fmt::Debug for Servers {
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
     client: Client,
+    session: Session,
     topics: Topics,
     pub(crate) jetstream: jetstream::Context,
     /// The reader of the log, while no read is running.
@@ -85,17 +86,20 @@ impl Engine for Servers {
             return Err(ConnectError::Refused(error.into()));
         }
         self.listen(&client.nats, session.clone()).await.map_err(ConnectError::Unreachable)?;
-        let connection = Connection { client, topics: Topics::new(&session), jetstream, reader: Arc::default() };
+        let connection = Connection {
+            client,
+            session: session.clone(),
+            topics: Topics::new(&session),
+            jetstream,
+            reader: Arc::default(),
+        };
         tokio::select! {
             biased;
             // If NATS refuses the subscription, it reports that before it answers the later requests.
             reason = session.ended() => Err(ConnectError::Refused(reason.into())),
-            confirmed = async {
-                self.confirm(&connection).await?;
-                // The client handles reported errors in the background. When the second answer arrives, it has handled
-                // all errors from before the first.
-                self.confirm(&connection).await
-            } => confirmed.map_err(ConnectError::Unreachable).map(|()| connection),
+            confirmed = self.wait_for_errors(&connection) => {
+                confirmed.map_err(ConnectError::Unreachable).map(|()| connection)
+            }
         }
     }
 
@@ -132,19 +136,49 @@ impl Engine for Servers {
     }
 
     async fn subscribe(&self, connection: &Connection, changes: &TopicChanges) -> Result<(), ConnectError> {
-        let confirmed = async {
-            connection.topics.change(&connection.client.nats, &self.subjects, changes).await?;
-            self.confirm(connection).await
-        };
         tokio::select! {
             biased;
             error = connection.client.lost() => Err(error),
-            confirmed = confirmed => confirmed.map_err(ConnectError::Unreachable),
+            confirmed = self.change_topics(connection, changes) => confirmed.map_err(ConnectError::Unreachable),
         }
     }
 }
 
 impl Servers {
+    /// Waits until the client has handled the errors that NATS reports for the commands so far.
+    async fn wait_for_errors(&self, connection: &Connection) -> Result<(), Fault> {
+        self.confirm(connection).await?;
+        // The client handles reported errors in the background. When the second answer arrives, it has handled all
+        // errors from before the first.
+        self.confirm(connection).await
+    }
+
+    /// Adds as many topics as `max_subscriptions` allows, and reports the others as refused. NATS does not say which
+    /// subscription it refuses. So a batch with a refusal is taken back, and a smaller one follows.
+    async fn change_topics(&self, connection: &Connection, changes: &TopicChanges) -> Result<(), Fault> {
+        let Connection { client, session, topics, .. } = connection;
+        topics.remove(&changes.removed).await?;
+        if changes.added.is_empty() {
+            return self.confirm(connection).await;
+        }
+        let mut rest = &changes.added[..];
+        let mut size = if client.count_refusals() == 0 { rest.len() } else { 1 };
+        while size > 0 {
+            let (batch, later) = rest.split_at(size);
+            let refusals = client.count_refusals();
+            topics.add(&client.nats, &self.subjects, batch).await?;
+            self.wait_for_errors(connection).await?;
+            if client.count_refusals() == refusals {
+                (rest, size) = (later, later.len().min(2 * size));
+            } else {
+                topics.remove(batch).await?;
+                size /= 2;
+            }
+        }
+        session.handle_refused(rest);
+        Ok(())
+    }
+
     /// Subscribes to the messages for this node and for all nodes, until the session ends.
     async fn listen(&self, client: &async_nats::Client, session: Session) -> Result<(), Fault> {
         let subscriber = client.subscribe(self.subjects.wildcard()).await?;

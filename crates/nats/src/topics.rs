@@ -4,10 +4,14 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use wingbeat_engine::{Fault, Session, TopicChanges, TopicKey};
+use wingbeat_engine::{Fault, Session, TopicKey};
 
 use crate::feed::{Feed, Handler};
 use crate::subjects::Subjects;
+
+/// Topics leave this much of `max_subscriptions` free: for a reader of the log, and for a topic that is about to be
+/// refused.
+const SPARE_SUBSCRIPTIONS: usize = 2;
 
 /// One subscription for each topic. They end with the session: the client outlives it, and would subscribe again.
 #[derive(Clone)]
@@ -35,22 +39,36 @@ impl Topics {
         topics
     }
 
-    /// Passes the changes to the client. It does not wait for the server.
-    pub(crate) async fn change(
+    /// Passes new subscriptions to the client. It does not wait for the server, which refuses at least one subscription
+    /// if they leave no room for [`SPARE_SUBSCRIPTIONS`].
+    pub(crate) async fn add(
         &self,
         client: &async_nats::Client,
         subjects: &Subjects,
-        changes: &TopicChanges,
+        keys: &[TopicKey],
     ) -> Result<(), Fault> {
-        for key in &changes.removed {
+        for key in keys {
+            let feed = Feed::new(client.subscribe(subjects.members(*key)).await?, self.deliver.clone());
+            self.feeds().insert(*key, feed);
+        }
+        let mut spares = Vec::new();
+        for _ in 0..SPARE_SUBSCRIPTIONS {
+            // The link keeps a subscription to this key, so the other servers of a NATS cluster hear nothing of these.
+            spares.push(client.subscribe(subjects.members(TopicKey(0))).await?);
+        }
+        for mut spare in spares {
+            spare.unsubscribe().await?;
+        }
+        Ok(())
+    }
+
+    /// Ends subscriptions. It does not wait for the server.
+    pub(crate) async fn remove(&self, keys: &[TopicKey]) -> Result<(), Fault> {
+        for key in keys {
             let feed = self.feeds().remove(key);
             if let Some(feed) = feed {
                 feed.unsubscribe().await?;
             }
-        }
-        for key in &changes.added {
-            let feed = Feed::new(client.subscribe(subjects.members(*key)).await?, self.deliver.clone());
-            self.feeds().insert(*key, feed);
         }
         Ok(())
     }

@@ -1,5 +1,8 @@
 //! Tests routing by topic with real NATS servers.
 
+use std::time::Duration;
+
+use serde_json::json;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::testing::adapter_suite;
@@ -62,16 +65,71 @@ async fn a_node_without_the_rights_for_topics_is_not_connected() {
     }
 }
 
-#[tokio::test]
-async fn a_refused_subscription_ends_the_connection_and_holds_up_no_join() {
-    let Some(server) = Server::nats("max_subscriptions: 10") else { return };
-    let node = Node::start(by_topic(&server.url()));
-    assert!(node.adapter.is_connected());
-    let topics = Vec::from_iter((0..10).map(|number| format!("room:{number}")));
-    for subscribed in topics.iter().filter_map(|topic| node.adapter.subscribe(topic)) {
-        timeout(TIMEOUT, subscribed).await.expect("a join goes on");
+/// A configuration with room for [`MAX_TOPICS`] topics on a node that does not read the log.
+const LOW_LIMIT: &str = "max_subscriptions: 20";
+const MAX_TOPICS: usize = 15;
+
+/// Subscribes to all topics at once, as joins do. Returns those that NATS has confirmed.
+async fn join<'a>(node: &Node, topics: &'a [String]) -> Vec<&'a String> {
+    let joins = Vec::from_iter(topics.iter().map(|topic| (topic, node.adapter.subscribe(topic))));
+    let mut confirmed = Vec::new();
+    for (topic, answer) in joins {
+        let is_confirmed = match answer {
+            Some(answer) => timeout(TIMEOUT, answer).await.expect("an answer in time").is_ok(),
+            None => true,
+        };
+        if is_confirmed {
+            confirmed.push(topic);
+        } else {
+            node.adapter.unsubscribe(topic);
+        }
     }
+    confirmed
+}
+
+fn topics(count: usize) -> Vec<String> {
+    (0..count).map(|number| format!("many:{number}")).collect()
+}
+
+#[tokio::test]
+async fn only_joins_beyond_the_limit_of_subscriptions_are_refused() {
+    let Some(server) = Server::nats(LOW_LIMIT) else { return };
+    let [node, other] = [(); 2].map(|()| Node::start(by_topic(&server.url())));
+    let mut member = node.handle.subscribe("room:1");
+    node.adapter.flush().await;
+    let (topics, late) = (topics(1_000), ["late".to_owned()]);
+    let confirmed = join(&node, &topics).await;
+    assert_eq!(confirmed.len(), MAX_TOPICS - 1);
+    assert!(join(&node, &late).await.is_empty());
+
+    other.handle.broadcast("room:1", "said", json!({})).expect("a broadcast");
+    timeout(TIMEOUT, member.recv()).await.expect("the member keeps its topic").expect("no lag");
+
+    node.adapter.unsubscribe(confirmed[0]);
+    assert_eq!(join(&node, &late).await.len(), 1);
+}
+
+#[tokio::test]
+async fn refused_topics_leave_room_for_the_log_and_are_tried_again() {
+    let Some(mut server) = Server::nats(LOW_LIMIT) else { return };
+    let node = Node::start(by_topic(&server.url()));
+    let tasks = Vec::from_iter(topics(50).iter().map(|topic| node.handle.subscribe(topic.as_str())));
+    server.kill();
     eventually("the node notices", async || (!node.adapter.is_connected()).then_some(())).await;
-    topics.iter().for_each(|topic| node.adapter.unsubscribe(topic));
+    server.start();
     eventually("the node is back", async || node.adapter.is_connected().then_some(())).await;
+
+    let log = node.log(Duration::from_secs(60));
+    log.append(1, "entry".into()).await.expect("a request");
+    assert_eq!(log.read(0).await.expect("a reader").len(), 1);
+
+    let mut refused = node.handle.subscribe("room:1");
+    node.adapter.flush().await;
+    drop(tasks);
+    let other = Node::start(by_topic(&server.url()));
+    eventually("the topic is subscribed", async || {
+        other.handle.broadcast("room:1", "said", json!({})).expect("a broadcast");
+        timeout(Duration::from_millis(50), refused.recv()).await.ok().map(drop)
+    })
+    .await;
 }

@@ -22,6 +22,9 @@ use crate::socket::{Entry, Socket};
 /// bytes of each.
 const MAX_NAME_BYTES: usize = 1024;
 
+/// The reason for refusing a join if the broker refuses the subscription to its topic.
+const UNAVAILABLE: &str = "unavailable";
+
 /// Whether the topic or the join_ref is too long. The server keeps both as long as the channel exists.
 pub(super) fn is_too_long(join: &Message<'_>) -> bool {
     let topic = join.topic.as_str().unwrap_or_default();
@@ -46,11 +49,15 @@ impl<S: Socket> OpenSocket<S> {
         cx: &mut transport::Context<'_>,
     ) {
         let join = join.to_message(S::unscope(topic));
-        if !matches!(done, Done::JoinTimedOut) {
-            return self.join_with(&join, replaces, Some(at_broker), cx);
-        }
-        self.client.tally().joins_timed_out.increment();
-        self.refuse(&join.join_ref, &join, "join timeout", cx);
+        let reason = match done {
+            Done::JoinTimedOut => {
+                self.client.tally().joins_timed_out.increment();
+                "join timeout"
+            }
+            Done::Refused(_) => UNAVAILABLE,
+            _ => return self.join_with(&join, replaces, Some(at_broker), cx),
+        };
+        self.refuse(&join.join_ref, &join, reason, cx);
         self.close_replaced(topic, replaces, cx);
     }
 
@@ -150,8 +157,10 @@ impl<S: Socket> OpenSocket<S> {
         let Some(confirmed) = confirmed else { return Some(at_broker) };
         let activity = Activity::Subscribing(Subscribing { join: join.to_buf(), replaces: replaces.take(), at_broker });
         let waiting = Box::pin(async {
-            confirmed.await;
-            Done::Terminated
+            match confirmed.await {
+                Ok(()) => Done::Terminated,
+                Err(_) => Done::Refused(Refusal::reason(UNAVAILABLE)),
+            }
         });
         let (instance, limit) = (self.new_instance(), TimeLimit::Join(self.client.mounted.options.join_timeout));
         let busy = self.continue_as_task((topic, instance), activity, waiting, limit);

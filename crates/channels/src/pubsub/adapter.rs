@@ -104,7 +104,10 @@ pub trait Adapter: Send + Sync + 'static {
     ///
     /// Returns `None` if there is nothing to wait for, which is the default. Otherwise the join waits for the future. It
     /// ends when the broker has the subscription, or is unreachable. Dropping it must not cancel the subscription.
-    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, ()>> {
+    ///
+    /// The future yields an error if the broker refuses the subscription. The join is then refused with the reason
+    /// `unavailable`. The adapter logs the error, and tries again until `unsubscribe` is called.
+    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
         let _ = topic;
         None
     }
@@ -162,7 +165,7 @@ impl<T: Adapter + ?Sized> Adapter for Arc<T> {
         (**self).topic_broadcast(topic, envelope)
     }
 
-    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, ()>> {
+    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
         (**self).subscribe(topic)
     }
 

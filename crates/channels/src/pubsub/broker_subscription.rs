@@ -5,7 +5,10 @@ use std::sync::Arc;
 use wingbeat_phoenix::Topic;
 
 use super::PubSub;
-use super::adapter::{Adapter, BoxFuture};
+use super::adapter::{Adapter, AdapterError, BoxFuture};
+
+/// The broker's answer to a subscription.
+type Confirmation = BoxFuture<'static, Result<(), AdapterError>>;
 
 /// One call of [`Adapter::subscribe`]. Dropping this unsubscribes. Without an adapter it is empty.
 #[must_use = "dropping a subscription ends it"]
@@ -13,7 +16,7 @@ pub(crate) struct BrokerSubscription(Option<(Arc<dyn Adapter>, Topic)>);
 
 impl BrokerSubscription {
     /// Also returns a future if the broker does not have the subscription yet.
-    pub(super) fn new(adapter: Option<&Arc<dyn Adapter>>, topic: &Topic) -> (Self, Option<BoxFuture<'static, ()>>) {
+    pub(super) fn new(adapter: Option<&Arc<dyn Adapter>>, topic: &Topic) -> (Self, Option<Confirmation>) {
         let Some(adapter) = adapter else { return (Self(None), None) };
         let confirmed = adapter.subscribe(topic);
         (Self(Some((adapter.clone(), topic.clone()))), confirmed)
@@ -36,7 +39,7 @@ impl Drop for BrokerSubscription {
 
 impl PubSub {
     /// See [`BrokerSubscription::new`].
-    pub(crate) fn subscribe_at_broker(&self, topic: &Topic) -> (BrokerSubscription, Option<BoxFuture<'static, ()>>) {
+    pub(crate) fn subscribe_at_broker(&self, topic: &Topic) -> (BrokerSubscription, Option<Confirmation>) {
         BrokerSubscription::new(self.adapter.get(), topic)
     }
 

@@ -63,7 +63,10 @@ pub async fn topics_are_subscribed_again<A: Adapter>(server: &mut Server, connec
     receiver.adapter.flush().await;
     server.kill();
     if let Some(subscribed) = receiver.adapter.subscribe("routed:at the end") {
-        timeout(TIMEOUT, subscribed).await.expect("a join waits no longer than the connection lasts");
+        timeout(TIMEOUT, subscribed)
+            .await
+            .expect("a join waits no longer than the connection lasts")
+            .expect("no refusal");
     }
     for node in [&sender, &receiver] {
         node.connected(false).await;
@@ -102,7 +105,7 @@ async fn a_topic_without_users_is_not_received<A: Adapter>(sender: &Node<A>, rec
     sender.say(TOPIC, 1);
     sender.adapter.flush().await;
     let subscribed = receiver.adapter.subscribe(TOPIC).expect("the engine has no subscription");
-    timeout(TIMEOUT, subscribed).await.expect("a subscription in time");
+    timeout(TIMEOUT, subscribed).await.expect("a subscription in time").expect("no refusal");
     sender.say(TOPIC, 2);
     assert_eq!(recv(&mut subscription).await, 2);
     assert!(receiver.adapter.subscribe(TOPIC).is_none(), "a second join does not wait");
