@@ -6,6 +6,8 @@ use std::net::TcpStream;
 use std::slice;
 use std::time::{Duration, Instant};
 
+use hdrhistogram::Histogram;
+
 use super::{TopicMeter, TopicReport};
 use crate::load::channels::SOCKET_PATH;
 use crate::load::phoenix::{Answer, join};
@@ -14,6 +16,8 @@ use crate::load::target::Target;
 
 /// The clients that commands name in turn. Each has its own id and topic.
 const CLIENTS: usize = 100;
+/// Each worker that has accepted a client wakes 0.1 s later to publish its statistics. That must not count for a command.
+const WARM_UP: Duration = Duration::from_millis(250);
 /// The first byte of a Close frame (RFC 6455 §5.5.1).
 const CLOSE: u8 = 0x88;
 
@@ -45,9 +49,15 @@ impl CommandLoad {
     pub fn run(&self, target: &Target) -> io::Result<TopicReport> {
         let mut clients = (0..CLIENTS).map(|number| connect(target, number)).collect::<io::Result<Vec<_>>>()?;
         let mut admin = target.connect(0)?;
-        let mut latency = histogram();
+        Self { duration: WARM_UP, ..*self }.send(target, &mut admin, &mut clients)?;
         let meter = TopicMeter::start(target)?;
-        let start = Instant::now();
+        let latency = self.send(target, &mut admin, &mut clients)?;
+        meter.stop(latency.len(), &latency)
+    }
+
+    /// Returns the latency of each command.
+    fn send(&self, target: &Target, admin: &mut TcpStream, clients: &mut [TcpStream]) -> io::Result<Histogram<u64>> {
+        let (mut latency, start) = (histogram(), Instant::now());
         while start.elapsed() < self.duration {
             // A sleep would end too late, by a varying time.
             while start.elapsed().as_secs_f64() * self.rate < latency.len() as f64 {
@@ -55,7 +65,7 @@ impl CommandLoad {
             }
             let number = latency.len() as usize % CLIENTS;
             let (client, since) = (&mut clients[number], Instant::now());
-            post(&mut admin, &self.command.path(number))?;
+            post(admin, &self.command.path(number))?;
             self.command.check_effect(client)?;
             latency.saturating_record(since.elapsed().as_nanos() as u64);
             match self.command {
@@ -64,7 +74,7 @@ impl CommandLoad {
                 Command::Kick => join(slice::from_mut(client), |_| topic(number))?,
             }
         }
-        meter.stop(latency.len(), &latency)
+        Ok(latency)
     }
 }
 
