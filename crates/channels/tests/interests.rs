@@ -195,7 +195,7 @@ fn a_member_gets_each_broadcast_after_the_state_that_its_join_has_loaded() {
         for _ in 0..400 {
             let topic = random.next_u32() as usize % TOPICS.len();
             let loaded = join(&mut client, topic, &json!({}));
-            let sent = (0..=random.next_u32() % 3).map(|_| server.counts.broadcast(topic, &server.handle)).last();
+            let sent = (0..=random.next_u32() % 3).map(|_| server.counts.broadcast(topic, &server.handle)).max();
             expect_counts(&mut client, loaded + 1..=sent.expect("at least one"));
             leave(&mut client, topic);
         }
@@ -208,7 +208,7 @@ fn a_member_gets_each_broadcast_after_the_state_that_its_join_has_loaded() {
                 thread::yield_now();
             }
         });
-        let ends = [1, 2, 3, 4].map(|seed| scope.spawn(move || take_part(seed))).map(|member| member.join());
+        let ends = [1, 2, 3, 4].map(|seed| scope.spawn(move || take_part(seed))).map(thread::ScopedJoinHandle::join);
         is_over.store(true, Ordering::Relaxed);
         assert!(ends.iter().all(Result::is_ok));
     });
