@@ -20,7 +20,7 @@ const NODES: usize = 4;
 
 const TOPICS: usize = 2_000;
 
-/// The members read a broadcast after so many more were sent, so that reading does not hold up the rate.
+/// The number of broadcasts that are sent before the members read the first one, so that reads do not lower the rate.
 const IN_FLIGHT: usize = 200;
 
 /// The most CPU time with routing by topic, as a share of that without it.

@@ -195,7 +195,7 @@ impl Mailbox {
     }
 }
 
-/// What a message adds to the bytes and to the leaves of a mailbox.
+/// Returns the size of a message in bytes, and its number of `phx_leave` events: 0 or 1.
 fn counts(message: &MessageBuf) -> (usize, usize) {
     let message = message.to_message("");
     (message.len(), usize::from(message.event.as_str() == Some(events::LEAVE)))

@@ -31,8 +31,8 @@ pub(crate) struct Corked {
     bits: u8,
 }
 
-/// Who sends a message. The sender decides what happens to it if the peer does not read. This type fits into two
-/// registers; a larger one costs instructions for each member of a broadcast.
+/// The sender of a message, which selects the policy for a peer that does not read. This type fits into two registers;
+/// a larger one costs instructions for each member of a broadcast.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Sender<'a> {
     /// The connection's own handler, or a task that replies for it.
