@@ -1,5 +1,4 @@
-//! The hooks for the crates `wingbeat-rooms`, `wingbeat-redis` and `wingbeat-cli`. Applications must not use them: they
-//! may change in any release.
+//! The hooks for the other crates of Wingbeat. Applications must not use them: they may change in any release.
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -38,6 +37,11 @@ impl Throttle {
     pub fn admit(&self) -> Option<u64> {
         self.0.admit(rate::now())
     }
+}
+
+/// Logs a broadcast that did not reach all subscribers, as [`Context::broadcast`] does.
+pub fn log_failed_broadcast(endpoint: &EndpointHandle, topic: &Topic, event: &str, error: &BroadcastError) {
+    endpoint.telemetry().log_failed_broadcast(topic, event, error);
 }
 
 /// Returns the extension of `endpoint`, which `new` creates at the first call, and the application's state.

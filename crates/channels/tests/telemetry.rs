@@ -12,6 +12,7 @@ use tokio::time::sleep;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Dispatch, Event, Metadata, Subscriber};
+use wingbeat_channels::pubsub::{Adapter as _, Hub};
 use wingbeat_channels::testing::{TestEndpoint, TestSocket, assert_push, assert_reply};
 use wingbeat_channels::{
     Channel, CheckOrigin, Config, ConnectInfo, Context, Endpoint, Info, Joined, Level, MountOptions, ObservedConnect,
@@ -714,4 +715,22 @@ async fn wrong_payloads_that_end_no_channel_are_logged_once_a_second() {
         matches!(&lines[..], [line] if line.contains("pin: invalid type") && !line.contains("hunter2")),
         "{lines:?}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_broadcasts_are_logged_once_a_second() {
+    let adapter = Hub::new().node("one");
+    let endpoint = TestEndpoint::start(endpoint().with_adapter(adapter.clone()));
+    let (_, room) = connect(&endpoint).await.join("room:a", json!({})).await.expect("admitted");
+    adapter.shutdown();
+    let (log, _listening) = Log::listen(Level::WARN);
+    for suppressed in [0, 2] {
+        for _ in 0..3 {
+            let shout = room.push("shout", json!({}));
+            assert_reply!(room, shout, "ok");
+        }
+        let lines: Vec<_> = log.take().into_iter().filter(|line| line.contains("did not reach all")).collect();
+        assert!(matches!(&lines[..], [line] if line.ends_with(&format!("suppressed={suppressed}"))), "{lines:?}");
+        endpoint.run(sleep(Duration::from_secs(1))).await;
+    }
 }

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use wingbeat_channels::{BroadcastError, Context, Outcome, Payload, Reply};
+use wingbeat_channels::hooks::log_failed_broadcast;
+use wingbeat_channels::{Context, Outcome, Payload, Reply};
 use wingbeat_phoenix::from_json;
 
 use crate::channel::{RealtimeChannel, TOO_MANY_EVENTS, push_error, shut_down};
@@ -84,15 +85,10 @@ impl Broadcaster {
             true => cx.try_broadcast(BROADCAST, payload),
             false => cx.try_broadcast_from(BROADCAST, payload),
         };
-        log_if_incomplete(sent);
-    }
-}
-
-/// Logs a broadcast that did not reach all subscribers. The client gets no error, because it cannot do anything about
-/// it.
-pub(crate) fn log_if_incomplete(sent: Result<(), BroadcastError>) {
-    if let Err(error) = sent {
-        tracing::warn!(%error, "a broadcast did not reach all subscribers");
+        // The client gets no error, because it cannot do anything about it.
+        if let Err(error) = sent {
+            log_failed_broadcast(cx.endpoint(), cx.topic(), BROADCAST, &error);
+        }
     }
 }
 

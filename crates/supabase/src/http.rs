@@ -7,11 +7,11 @@ use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use serde_json::{Value, json};
+use wingbeat_channels::hooks::log_failed_broadcast;
 use wingbeat_channels::{EndpointHandle, Params, Payload, Topic};
 use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, ResponseBody};
 
 use crate::batch::{self, Addressed};
-use crate::broadcast::log_if_incomplete;
 use crate::claims::Claims;
 use crate::dialect::Dialect;
 use crate::flag::flag_of;
@@ -81,7 +81,9 @@ impl BroadcastHandler {
             return Err(too_many());
         }
         for Addressed { topic, payload } in messages {
-            log_if_incomplete(self.handle.broadcast(topic, BROADCAST, payload));
+            if let Err(error) = self.handle.broadcast(topic.clone(), BROADCAST, payload) {
+                log_failed_broadcast(&self.handle, &topic, BROADCAST, &error);
+            }
         }
         Ok(())
     }

@@ -78,8 +78,8 @@ impl<C: Channel> Context<C> {
     }
 
     /// The value that [`Routes::channel_with`](crate::Routes::channel_with) gave to this channel's route; `None` if
-    /// there is none, or if it is not a `T`. Every call looks up the route, so store in the channel what you need
-    /// often.
+    /// the route has no value of the type `T`. Every call looks up the route, so store a value that you need often in
+    /// the channel.
     pub fn assigns<T: Any>(&self) -> Option<&T> {
         self.client.mounted.routes.find(C::Socket::unscope(&self.topic))?.assigns.as_ref()?.downcast_ref()
     }
@@ -232,8 +232,8 @@ impl<C: Channel> Context<C> {
         }
     }
 
-    /// Sends `event` to all subscribers of this topic on all nodes, including this client. Logs a warning if it does
-    /// not reach all of them. Panics as [`push`](Self::push) does, and if the event is
+    /// Sends `event` to all subscribers of this topic on all nodes, including this client. If it does not reach all of
+    /// them, the endpoint logs a warning, at most one a second. Panics as [`push`](Self::push) does, and if the event is
     /// [reserved](BroadcastError::Reserved).
     #[track_caller]
     pub fn broadcast(&self, event: &str, payload: impl IntoPayload) {
@@ -310,9 +310,7 @@ impl<C: Channel> Context<C> {
         match sent {
             Ok(()) => {}
             Err(error @ BroadcastError::Reserved(_)) => panic!("{error}"),
-            Err(error) => {
-                tracing::warn!(topic = %self.topic, event, %error, "a broadcast did not reach all subscribers");
-            }
+            Err(error) => self.client.telemetry().log_failed_broadcast(&self.topic, event, &error),
         }
     }
 

@@ -134,8 +134,8 @@ impl<M: Clone> State<M> {
     }
 
     /// Replaces the meta that `owner` tracks as `key`, and returns the old one. Returns `None` and does nothing if
-    /// there is none. This is a leave and a join in one step, and takes two clock values. The presence keeps its
-    /// position in the list of the key, as in Phoenix (the transcript `presence_v2`).
+    /// `owner` does not track `key`. This is a leave and a join in one step, and takes two clock values. The presence
+    /// keeps its position in the list of the key, as in Phoenix (the transcript `presence_v2`).
     pub(crate) fn update(&mut self, topic: &Topic, owner: u64, key: &Key, meta: M) -> Option<M> {
         let before = self.own(topic, owner, key)?.dot;
         let place = Place { roster: self.topics[&**topic], hash: hash(&self.hasher, key) };

@@ -16,6 +16,7 @@ mod tally;
 mod watch;
 
 use std::cell::OnceCell;
+use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -32,7 +33,7 @@ pub(crate) use watch::{Connecting, Watch, Watched, note_request};
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::{Closed, ConnectionId, Drain, Drainer, Redaction, WorkerId, Workers};
 
-use crate::limits::LogThrottle;
+use crate::limits::{LogThrottle, rate};
 
 /// The counters and observers of an endpoint.
 #[derive(Default)]
@@ -44,6 +45,8 @@ pub(crate) struct Telemetry {
     pub(crate) recorder: Recorder,
     /// Limits the warnings about events of the wrong shape that end no channel.
     pub(crate) wrong_payloads: LogThrottle,
+    /// Limits the warnings about failed broadcasts: while the broker is away, each push of a client can cause one.
+    failed_broadcasts: LogThrottle,
     /// The counters of each worker. Not set before the endpoint has workers.
     tallies: OnceLock<Box<[Tally]>>,
     /// The counters for events without a worker.
@@ -55,6 +58,13 @@ pub(crate) struct Telemetry {
 impl Telemetry {
     pub(crate) fn new(redaction: Redaction) -> Self {
         Self { redaction, ..Self::default() }
+    }
+
+    /// Logs the error of a broadcast whose caller does not handle it, at most once a second.
+    pub(crate) fn log_failed_broadcast(&self, topic: &Topic, event: &str, error: &dyn Display) {
+        if let Some(suppressed) = self.failed_broadcasts.admit(rate::now()) {
+            tracing::warn!(%topic, event, %error, suppressed, "a broadcast did not reach all subscribers");
+        }
     }
 
     /// Sets the observers.
