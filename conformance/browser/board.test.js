@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { ENGINES, Engine } from "../nodes/engines.js";
+import { ENGINES, Engine } from "../nodes/brokers.js";
 import { Character, launch, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
 

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { allOrOnly } from "./engines.js";
+import { allOrOnly } from "./brokers.js";
 import { Load } from "./load.js";
 
 /** How many nodes are replaced, and how many messages each topic gets between two of them. */

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { client } from "../phoenix/clients.js";
 import { next } from "../phoenix/suite.js";
 import { Cluster } from "./cluster.js";
-import { ENGINES, Engine } from "./engines.js";
+import { ENGINES, Engine } from "./brokers.js";
 import { answered, connect, Listener, Speaker } from "./fleet.js";
 
 const { Presence } = await client("phoenix");

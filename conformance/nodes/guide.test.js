@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { ENGINES, Engine, freePort, untilListening } from "./engines.js";
+import { ENGINES, Engine, freePort, untilListening } from "./brokers.js";
 import { Listener, Speaker } from "./fleet.js";
 
 const page = await readFile(new URL("../../docs/guide/deploy.md", import.meta.url), "utf8");

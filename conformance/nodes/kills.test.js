@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { allOrOnly, ENGINES } from "./engines.js";
+import { allOrOnly, ENGINES } from "./brokers.js";
 import { Load } from "./load.js";
 
 /** How many messages each topic gets before and after a kill. */

@@ -5,7 +5,7 @@ import { EventEmitter, once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 
 import { Cluster } from "./cluster.js";
-import { Engine } from "./engines.js";
+import { Engine } from "./brokers.js";
 import { Listener, Speaker } from "./fleet.js";
 
 /** @typedef {import("./cluster.js").Node} Node */

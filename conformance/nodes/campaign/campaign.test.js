@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomInt } from "node:crypto";
 import { test } from "node:test";
 
-import { ENGINES } from "../engines.js";
+import { ENGINES } from "../brokers.js";
 import { brokerFaults, nodeFaults } from "./faults.js";
 import { startNats } from "./nats.js";
 import { describe, rounds } from "./plan.js";

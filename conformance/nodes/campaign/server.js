@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { freePort, untilListening } from "../engines.js";
+import { freePort, untilListening } from "../brokers.js";
 import { Relay } from "../relay.js";
 
 /** The timeout of one command, and of all attempts of `eventually`, in milliseconds. */

@@ -10,7 +10,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 
 import { Cluster } from "../cluster.js";
-import { Engine } from "../engines.js";
+import { Engine } from "../brokers.js";
 import { Relay } from "../relay.js";
 import { Ledger } from "./ledger.js";
 import { connect, Member } from "./member.js";

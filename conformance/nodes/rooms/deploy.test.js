@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { allOrOnly } from "../engines.js";
+import { allOrOnly } from "../brokers.js";
 import { Boards } from "./boards.js";
 
 const count = process.env.WINGBEAT_ALL ? 300 : 30;
