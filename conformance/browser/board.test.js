@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { ENGINES, Engine } from "../nodes/brokers.js";
+import { BROKERS, Broker } from "../nodes/brokers.js";
 import { Character, launch, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
 
@@ -86,9 +86,9 @@ function shown({ page }) {
   });
 }
 
-for (const { name, skip } of ENGINES) {
+for (const { name, skip } of BROKERS) {
   test(`two pages move cards while their nodes are replaced, and end alike: ${name}`, { skip }, async (t) => {
-    const [file, broker] = [newFile(), await Engine.start(t, /** @type {"nats" | "redis"} */ (name))];
+    const [file, broker] = [newFile(), await Broker.start(t, /** @type {"nats" | "redis"} */ (name))];
     const first = await Server.start(t, [BOARD, file, broker.url]);
     const second = await Server.start(t, [BOARD, file, broker.url]);
     // The first node loads the room, so the first replacement is that of its owner.

@@ -27,17 +27,17 @@ const KINDS = {
   },
 };
 
-/** The engines. Tests skip those that are not installed. */
-export const ENGINES = Object.entries(KINDS).map(([name, { program }]) => {
+/** The brokers. Tests skip those that are not installed. */
+export const BROKERS = Object.entries(KINDS).map(([name, { program }]) => {
   const isThere = spawnSync(program, ["--version"]).status === 0;
   return { name, skip: isThere ? false : `${program} is not installed` };
 });
 
 /**
- * The engines for a scenario that is the same on each. With ONE_BROKER, it runs only on the one with this name.
+ * The brokers for a scenario that is the same on each. With ONE_BROKER, it runs only on the one with this name.
  * @param {keyof typeof KINDS} name
  */
-export const allOrOnly = (name) => ENGINES.filter((engine) => !process.env.ONE_BROKER || engine.name === name);
+export const allOrOnly = (name) => BROKERS.filter((broker) => !process.env.ONE_BROKER || broker.name === name);
 
 /** Returns a free port. */
 export async function freePort() {
@@ -62,7 +62,7 @@ export async function untilListening(port) {
   }
 }
 
-export class Engine {
+export class Broker {
   /** @type {import("node:child_process").ChildProcess | undefined} */
   #child;
   /** @type {Kind} */
@@ -73,18 +73,18 @@ export class Engine {
   #folder;
 
   /**
-   * Starts an engine, which stops when the test ends.
+   * Starts a broker, which stops when the test ends.
    * @param {import("node:test").TestContext} t
    * @param {keyof typeof KINDS} name
    */
   static async start(t, name) {
-    const engine = new Engine(KINDS[name], await freePort(), await mkdtemp(join(tmpdir(), `wingbeat-${name}-`)));
-    await engine.start();
+    const broker = new Broker(KINDS[name], await freePort(), await mkdtemp(join(tmpdir(), `wingbeat-${name}-`)));
+    await broker.start();
     t.after(async () => {
-      await engine.kill();
-      await rm(engine.#folder, { recursive: true });
+      await broker.kill();
+      await rm(broker.#folder, { recursive: true });
     });
-    return engine;
+    return broker;
   }
 
   /**
@@ -107,13 +107,13 @@ export class Engine {
     await untilListening(this.#port);
   }
 
-  /** Deletes the files of an engine that does not run. */
+  /** Deletes the files of a broker that does not run. */
   async erase() {
     await rm(this.#folder, { recursive: true });
     await mkdir(this.#folder);
   }
 
-  /** Kills the engine, as a power failure would. */
+  /** Kills the broker, as a power failure would. */
   async kill() {
     if (!this.#child || this.#child.exitCode !== null || this.#child.signalCode !== null) return;
     const exited = once(this.#child, "exit");

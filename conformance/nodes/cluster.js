@@ -100,12 +100,12 @@ export class Cluster {
    * Starts `count` nodes, which stop when the test ends.
    * @param {import("node:test").TestContext} t
    * @param {number} count
-   * @param {string} engine
+   * @param {string} broker
    * @param {string} url
    * @param {string[]} options more options for each node
    */
-  static async start(t, count, engine, url, options = []) {
-    const cluster = new Cluster([`--${engine}`, url, "--cluster", CLUSTER, ...options]);
+  static async start(t, count, broker, url, options = []) {
+    const cluster = new Cluster([`--${broker}`, url, "--cluster", CLUSTER, ...options]);
     t.after(async () => {
       cluster.#balancer.close();
       await Promise.all(cluster.#launched.map((node) => node.stop("SIGKILL")));

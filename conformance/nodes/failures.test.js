@@ -1,4 +1,4 @@
-// Tests the messages between nodes, and what happens when a node or the engine is killed.
+// Tests the messages between nodes, and what happens when a node or the broker is killed.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { client } from "../phoenix/clients.js";
 import { next } from "../phoenix/suite.js";
 import { Cluster } from "./cluster.js";
-import { ENGINES, Engine } from "./brokers.js";
+import { BROKERS, Broker } from "./brokers.js";
 import { answered, connect, Listener, Speaker } from "./fleet.js";
 
 const { Presence } = await client("phoenix");
@@ -25,10 +25,10 @@ async function join(t, node, topic, params = {}, uid = undefined) {
   return { socket, channel };
 }
 
-for (const { name, skip } of ENGINES) {
+for (const { name, skip } of BROKERS) {
   test(`nodes on ${name} kick, disconnect and show each other's members`, { skip, ...limit }, async (t) => {
-    const engine = await Engine.start(t, name);
-    const { nodes } = await Cluster.start(t, 2, name, engine.url);
+    const broker = await Broker.start(t, name);
+    const { nodes } = await Cluster.start(t, 2, name, broker.url);
     const admin = (path) => fetch(`http://${nodes[0].address}/admin/${path}`, { method: "POST" });
 
     const ann = await join(t, nodes[1], "room:1", {}, "ann");
@@ -66,8 +66,8 @@ for (const { name, skip } of ENGINES) {
   });
 
   test(`what is said while ${name} is away arrives late and in order`, { skip, ...limit }, async (t) => {
-    const engine = await Engine.start(t, name);
-    const cluster = await Cluster.start(t, 2, name, engine.url);
+    const broker = await Broker.start(t, name);
+    const cluster = await Cluster.start(t, 2, name, broker.url);
     const topic = "log:away";
     const listeners = Array.from({ length: 6 }, (_, index) => new Listener(index, cluster.address, topic));
     t.after(() => {
@@ -78,13 +78,13 @@ for (const { name, skip } of ENGINES) {
     t.after(() => speaker.disconnect());
     await speaker.say(topic, 1);
     await Promise.all(listeners.map((listener) => listener.hears(1)));
-    await engine.kill();
+    await broker.kill();
     const late = [2, 3, 4].map((n) => speaker.say(topic, n));
     const plain = await join(t, cluster.nodes[0], "room:here");
     const heard = next(plain.channel, "shout");
     plain.channel.push("shout", { here: true });
     assert.deepEqual(await heard, { here: true }, "the own node goes on");
-    await engine.start();
+    await broker.start();
     await Promise.all(late);
     const said = 5;
     await speaker.say(topic, said);

@@ -177,7 +177,7 @@ export class RustListener extends ReceivedNumbers {
 /** The maximum number of topics for one connection. */
 const TOPICS_EACH = 100;
 
-/** The timeout of a message, in milliseconds: longer than the 45 s for which a node waits for its engine. */
+/** The timeout of a message, in milliseconds: longer than the 45 s for which a node waits for its broker. */
 const CONFIRMED_WITHIN = 60_000;
 
 /** Sends messages to all topics, through one node. */

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { ENGINES, Engine, freePort, untilListening } from "./brokers.js";
+import { BROKERS, Broker, freePort, untilListening } from "./brokers.js";
 import { Listener, Speaker } from "./fleet.js";
 
 const page = await readFile(new URL("../../docs/guide/deploy.md", import.meta.url), "utf8");
@@ -85,11 +85,11 @@ async function startProxy(t, name, ports) {
   return `127.0.0.1:${port}`;
 }
 
-const { skip } = ENGINES.find(({ name }) => name === "nats");
+const { skip } = BROKERS.find(({ name }) => name === "nats");
 
 for (const name of Object.keys(PROXIES)) {
   test(`nodes are replaced behind ${name} as the guide says`, { skip, timeout: 120_000 }, async (t) => {
-    const nats = await Engine.start(t, "nats");
+    const nats = await Broker.start(t, "nats");
     const ports = [await freePort(), await freePort()];
     const units = ports.map((port) => new Unit(port, nats.url));
     t.after(() => {

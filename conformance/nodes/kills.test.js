@@ -1,23 +1,23 @@
-// Kills a node or the engine under load. The tests hold the table "What happens when something fails" in
+// Kills a node or the broker under load. The tests hold the table "What happens when something fails" in
 // docs/guide/nodes.md.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { allOrOnly, ENGINES } from "./brokers.js";
+import { allOrOnly, BROKERS } from "./brokers.js";
 import { Load } from "./load.js";
 
 /** How many messages each topic gets before and after a kill. */
 const MESSAGES = 5;
 
-const options = (engine) => ({ skip: ENGINES.find(({ name }) => name === engine).skip, timeout: 180_000 });
+const options = (broker) => ({ skip: BROKERS.find(({ name }) => name === broker).skip, timeout: 180_000 });
 
-/** Starts the load, then kills the engine while messages are under way, and starts it again. */
+/** Starts the load, then kills the broker while messages are under way, and starts it again. */
 async function restartUnderLoad(t, name) {
   const load = await Load.start(t, name);
   await load.sends(MESSAGES);
-  await load.engine.kill();
-  await load.engine.start();
+  await load.broker.kill();
+  await load.broker.start();
   return load;
 }
 

@@ -5,7 +5,7 @@ import { EventEmitter, once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 
 import { Cluster } from "./cluster.js";
-import { Engine } from "./brokers.js";
+import { Broker } from "./brokers.js";
 import { Listener, Speaker } from "./fleet.js";
 
 /** @typedef {import("./cluster.js").Node} Node */
@@ -34,9 +34,9 @@ export class Load {
   #speaking;
   #isOver = false;
 
-  /** @param {Engine} engine @param {Cluster} cluster */
-  constructor(engine, cluster) {
-    this.engine = engine;
+  /** @param {Broker} broker @param {Cluster} cluster */
+  constructor(broker, cluster) {
+    this.broker = broker;
     this.cluster = cluster;
     this.listeners = Array.from({ length: clients }, (_, index) => {
       return new Listener(index, cluster.address, `log:${index % topics}`);
@@ -44,13 +44,13 @@ export class Load {
   }
 
   /**
-   * Starts an engine, its nodes and their clients, which stop when the test ends.
+   * Starts a broker, its nodes and their clients, which stop when the test ends.
    * @param {import("node:test").TestContext} t
    * @param {"nats" | "redis"} name
    */
   static async start(t, name) {
-    const engine = await Engine.start(t, name);
-    const load = new Load(engine, await Cluster.start(t, 3, name, engine.url));
+    const broker = await Broker.start(t, name);
+    const load = new Load(broker, await Cluster.start(t, 3, name, broker.url));
     t.after(() => {
       load.#isOver = true;
       for (const listener of load.listeners) listener.leave();

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { client } from "../phoenix/clients.js";
 import { next } from "../phoenix/suite.js";
 import { Cluster } from "./cluster.js";
-import { ENGINES, Engine } from "./brokers.js";
+import { BROKERS, Broker } from "./brokers.js";
 import { answered, connect, Listener, Speaker } from "./fleet.js";
 import { Relay } from "./relay.js";
 
@@ -20,8 +20,8 @@ const portOf = (node) => Number(node.address.split(":")[1]);
 
 /** Starts a node of each release. The first one creates the log. */
 async function startNodes(t, name, first) {
-  const engine = await Engine.start(t, name);
-  const cluster = await Cluster.start(t, 0, name, engine.url);
+  const broker = await Broker.start(t, name);
+  const cluster = await Cluster.start(t, 0, name, broker.url);
   const programs = [join(folder, "reference-app"), undefined];
   for (const program of first === "earlier" ? programs : programs.reverse()) await cluster.add(program);
   return cluster.nodes;
@@ -44,7 +44,7 @@ function untilListed(presence, names) {
   });
 }
 
-for (const { name, skip } of ENGINES) {
+for (const { name, skip } of BROKERS) {
   const options = { skip: folder ? skip : "needs WINGBEAT_EARLIER_RELEASE", timeout: 60_000 };
 
   test(`two releases on ${name} share broadcasts and presence`, options, async (t) => {

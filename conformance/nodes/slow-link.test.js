@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
 import { Cluster } from "./cluster.js";
-import { ENGINES, Engine } from "./brokers.js";
+import { BROKERS, Broker } from "./brokers.js";
 import { Listener, Speaker } from "./fleet.js";
 import { Relay } from "./relay.js";
 
@@ -16,8 +16,8 @@ const limit = { timeout: 120_000 };
 
 /** Starts a node with a fast link and one with a slow link. Each has a speaker and a listener. */
 async function start(t, name) {
-  const engine = await Engine.start(t, name);
-  const relay = await Relay.start(t, Number(new URL(engine.url).port));
+  const broker = await Broker.start(t, name);
+  const relay = await Relay.start(t, Number(new URL(broker.url).port));
   relay.bytesPerSecond = BYTES_PER_SECOND;
   const side = async (url) => {
     const { address } = (await Cluster.start(t, 1, name, url)).nodes[0];
@@ -29,11 +29,11 @@ async function start(t, name) {
     await listener.joined;
     return { listener, speaker };
   };
-  return { relay, fast: await side(engine.url), slow: await side(`${name}://${relay.address}`) };
+  return { relay, fast: await side(broker.url), slow: await side(`${name}://${relay.address}`) };
 }
 
 describe("on a slow link", { concurrency: true }, () => {
-  for (const { name, skip } of ENGINES) {
+  for (const { name, skip } of BROKERS) {
     test(`a node sends each large message to ${name} once`, { skip, ...limit }, async (t) => {
       const { relay, fast, slow } = await start(t, name);
       const [count, text] = [3, "x".repeat(700_000)];

@@ -38,7 +38,7 @@ fn servers(workspace: &Workspace, arguments: &[String]) -> Result<bool, Failure>
 
 /// Measures several nodes and their message broker.
 fn nodes(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {
-    install::engines(workspace)?;
+    install::brokers(workspace)?;
     let features = ["--no-default-features", "--features", "wingbeat-bench/nodes,wingbeat-conformance/nodes"];
     let selection = ["--package", "wingbeat-bench", "--package", "wingbeat-conformance"];
     let build = ["build", "--quiet", "--profile", PROFILE, "--bin", "nodes", "--bin", "reference-app"];
@@ -56,7 +56,7 @@ fn nodes(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {
 
 /// Measures rooms. One program is the server and its load.
 fn rooms(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {
-    install::engines(workspace)?;
+    install::brokers(workspace)?;
     let selection = ["--package", "wingbeat-bench", "--no-default-features", "--features", "rooms"];
     let mut run = workspace.cargo(["run", "--quiet", "--profile", PROFILE, "--bin", "rooms"]);
     Ok(run.args(selection).arg("--").args(options).status()?.success())

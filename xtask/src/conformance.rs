@@ -182,7 +182,7 @@ pub(crate) fn browser(workspace: &Workspace) -> Result<Tally, Failure> {
     install::npm_packages(workspace, &folder)?;
     // The test uses a proxy from there that blocks WebSockets.
     install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
-    install::engines(workspace)?;
+    install::brokers(workspace)?;
     let (binary, board) = (workspace.build("wingbeat")?, workspace.build_example("board")?);
     let mut npm = workspace.command("npm");
     npm.args(["test", "--silent"]).current_dir(folder).env("WINGBEAT_BINARY", binary).env("BOARD_EXAMPLE", board);

@@ -16,7 +16,7 @@ pub(crate) fn all(workspace: &Workspace) -> Result<Tally, Failure> {
         npm_packages(workspace, &folder)?;
     }
     proxies(workspace)?;
-    engines(workspace)?;
+    brokers(workspace)?;
     programs(workspace, &[("escript", "erlang-base")])?;
     // Not every system has this package. The tests then use the whole Chromium.
     let _ = programs(workspace, &[(HEADLESS_SHELL, HEADLESS_SHELL)]);
@@ -60,7 +60,7 @@ pub(crate) fn proxies(workspace: &Workspace) -> Result<(), Failure> {
 }
 
 /// Installs the message brokers that connect nodes. The tests start them, not the system.
-pub(crate) fn engines(workspace: &Workspace) -> Result<(), Failure> {
+pub(crate) fn brokers(workspace: &Workspace) -> Result<(), Failure> {
     programs(workspace, &[("nats-server", "nats-server"), ("redis-server", "redis-server")])
 }
 

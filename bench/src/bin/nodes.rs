@@ -20,8 +20,8 @@ enum What {
     /// Messages per second and their delay, with one to four nodes.
     Rates {
         /// Measure only this broker. Default: both.
-        #[arg(long)]
-        engine: Option<Engine>,
+        #[arg(long, alias = "engine")]
+        broker: Option<Engine>,
         /// The duration of each measurement in seconds.
         #[arg(long, default_value_t = 2.0)]
         seconds: f64,
@@ -62,9 +62,9 @@ enum What {
 
 fn main() -> Result<(), rates::Failure> {
     match Arguments::parse().what {
-        What::Rates { engine, seconds, bytes } => {
-            let engines = engine.map_or_else(|| Engine::ALL.to_vec(), |engine| vec![engine]);
-            runtime()?.block_on(rates::run(&engines, Duration::from_secs_f64(seconds), bytes))
+        What::Rates { broker, seconds, bytes } => {
+            let brokers = broker.map_or_else(|| Engine::ALL.to_vec(), |broker| vec![broker]);
+            runtime()?.block_on(rates::run(&brokers, Duration::from_secs_f64(seconds), bytes))
         }
         What::Bystander { rounds, app } => runtime()?.block_on(bystander::run(&rounds, &app)),
         What::Topics { rounds, rates, baseline, app } => {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomInt } from "node:crypto";
 import { test } from "node:test";
 
-import { ENGINES } from "../brokers.js";
+import { BROKERS } from "../brokers.js";
 import { brokerFaults, nodeFaults } from "./faults.js";
 import { startNats } from "./nats.js";
 import { describe, rounds } from "./plan.js";
@@ -13,9 +13,9 @@ import { play } from "./round.js";
 import { Traffic } from "./traffic.js";
 
 const SETUPS = {
-  nats: { engine: "nats", start: startNats },
-  sentinel: { engine: "redis", start: startSentinel },
-  cluster: { engine: "redis", start: startCluster },
+  nats: { brokerName: "nats", start: startNats },
+  sentinel: { brokerName: "redis", start: startSentinel },
+  cluster: { brokerName: "redis", start: startCluster },
 };
 
 const { WINGBEAT_CAMPAIGN_SETUP: chosen, WINGBEAT_CAMPAIGN_SEED, WINGBEAT_CAMPAIGN_SECONDS } = process.env;
@@ -28,8 +28,8 @@ assert.ok(!chosen || chosen in SETUPS, `expected one of ${Object.keys(SETUPS)} i
 /** The time for the start and for the last round, in seconds. */
 const RESERVE = 300;
 
-for (const [name, { engine, start }] of Object.entries(SETUPS)) {
-  const skip = chosen === name ? ENGINES.find((one) => one.name === engine).skip : "needs WINGBEAT_CAMPAIGN_SETUP";
+for (const [name, { brokerName, start }] of Object.entries(SETUPS)) {
+  const skip = chosen === name ? BROKERS.find((one) => one.name === brokerName).skip : "needs WINGBEAT_CAMPAIGN_SETUP";
   test(`histories keep their promise under faults: ${name}`, { skip, timeout: (seconds + RESERVE) * 1_000 }, async (t) => {
     const log = (line) => console.log(`${new Date().toISOString()} ${name}: ${line}`);
     log(`seed ${seed}, ${seconds} s`);

@@ -8,7 +8,7 @@ import { setTimeout as pause } from "node:timers/promises";
 
 /**
  * @typedef {object} Broker
- * @property {string} engine
+ * @property {string} name `nats` or `redis`
  * @property {string} url
  * @property {string[]} options more options for the nodes
  * @property {Server[]} servers those that can fail
@@ -21,7 +21,7 @@ import { setTimeout as pause } from "node:timers/promises";
  */
 
 /**
- * The faults that this engine can have.
+ * The faults that this broker can have.
  * @param {Broker} broker
  * @returns {Record<string, (fault: Fault) => Promise<unknown>>}
  */
@@ -60,7 +60,7 @@ export function brokerFaults(broker) {
       await pause(lasts);
       await makeRoom();
     },
-    ...(broker.engine === "nats" && { "lame duck": lameDuck }),
+    ...(broker.name === "nats" && { "lame duck": lameDuck }),
   };
 }
 

@@ -33,7 +33,7 @@ export async function startNats(t) {
     eventually(`NATS carries out ${subject}`, () => request(servers[0], subject).catch(async () => isDone(await info())));
   await call("STREAM.NAMES");
   return {
-    engine: "nats",
+    name: "nats",
     url: servers.map(({ relay }) => `nats://${relay.address}`).join(),
     options: ["--nats-replicas", "3"],
     servers,

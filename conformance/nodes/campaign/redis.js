@@ -104,7 +104,7 @@ export async function startCluster(t) {
 /** @param {() => Promise<Server>} leader */
 function commonParts(leader) {
   return {
-    engine: "redis",
+    name: "redis",
     options: [],
     leader,
     flush: async () => command(await leader(), "FLUSHALL"),

@@ -41,8 +41,8 @@ export class Traffic {
    * @param {import("node:test").TestContext} t
    * @param {import("./faults.js").Broker} broker
    */
-  static async start(t, { engine, url, options }) {
-    const cluster = await Cluster.start(t, NODES, engine, url, options);
+  static async start(t, { name, url, options }) {
+    const cluster = await Cluster.start(t, NODES, name, url, options);
     const traffic = new Traffic(cluster, await Relay.start(t, Number(cluster.address.split(":")[1])));
     const listeners = Array.from({ length: CLIENTS }, (_, index) => traffic.#listen(index));
     t.after(() => {

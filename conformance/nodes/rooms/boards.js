@@ -10,7 +10,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 
 import { Cluster } from "../cluster.js";
-import { Engine } from "../brokers.js";
+import { Broker } from "../brokers.js";
 import { Relay } from "../relay.js";
 import { Ledger } from "./ledger.js";
 import { connect, Member } from "./member.js";
@@ -31,7 +31,7 @@ const PATIENCE = 45_000;
 /**
  * Starts three nodes that share a folder for their boards.
  * @param {TestContext} t
- * @param {string} name the engine
+ * @param {string} name the broker
  * @param {string} url
  */
 export async function startNodes(t, name, url) {
@@ -56,25 +56,25 @@ export class Boards {
   #sockets = [];
   #isWriting = true;
 
-  /** @param {{ engine: Engine, relay: Relay | undefined, cluster: Cluster, folder: string }} parts */
-  constructor({ engine, relay, cluster, folder }) {
-    this.engine = engine;
+  /** @param {{ broker: Broker, relay: Relay | undefined, cluster: Cluster, folder: string }} parts */
+  constructor({ broker, relay, cluster, folder }) {
+    this.broker = broker;
     this.relay = relay;
     this.cluster = cluster;
     this.folder = folder;
   }
 
   /**
-   * Starts an engine, its nodes and the members of `count` boards, which stop when the test ends.
+   * Starts a broker, its nodes and the members of `count` boards, which stop when the test ends.
    * @param {TestContext} t
    * @param {"nats" | "redis"} name
-   * @param {{ count: number, hasRelay?: boolean }} options the relay is between the nodes and the engine
+   * @param {{ count: number, hasRelay?: boolean }} options the relay is between the nodes and the broker
    */
   static async start(t, name, { count, hasRelay }) {
-    const engine = await Engine.start(t, name);
-    const relay = hasRelay ? await Relay.start(t, Number(new URL(engine.url).port)) : undefined;
-    const nodes = await startNodes(t, name, relay ? `${name}://${relay.address}` : engine.url);
-    const boards = new Boards({ engine, relay, ...nodes });
+    const broker = await Broker.start(t, name);
+    const relay = hasRelay ? await Relay.start(t, Number(new URL(broker.url).port)) : undefined;
+    const nodes = await startNodes(t, name, relay ? `${name}://${relay.address}` : broker.url);
+    const boards = new Boards({ broker, relay, ...nodes });
     t.after(() => {
       boards.stopWriting();
       for (const socket of boards.#sockets) socket.disconnect();

@@ -1,18 +1,18 @@
-// Kills or stops the owner of busy rooms, or takes the engine away.
+// Kills or stops the owner of busy rooms, or takes the broker away.
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { ENGINES } from "../brokers.js";
+import { BROKERS } from "../brokers.js";
 import { Boards } from "./boards.js";
 
 const isLarge = Boolean(process.env.WINGBEAT_ALL);
 
-/** The number of rooms when a node fails, and when the engine fails. */
-const ROOMS = { node: isLarge ? 300 : 15, engine: 6 };
+/** The number of rooms when a node fails, and when the broker fails. */
+const ROOMS = { node: isLarge ? 300 : 15, broker: 6 };
 
-/** How long the engine keeps the lease of a node, in milliseconds. */
+/** How long the broker keeps the lease of a node, in milliseconds. */
 const LEASE = 10_000;
 
 /** The time from the kill of an owner until each of its rooms has confirmed a call, in milliseconds. */
@@ -63,7 +63,7 @@ async function stopOwner(t, name) {
 }
 
 async function cutBriefly(t, name) {
-  const boards = await Boards.start(t, name, { count: ROOMS.engine, hasRelay: true });
+  const boards = await Boards.start(t, name, { count: ROOMS.broker, hasRelay: true });
   boards.relay.cut();
   const cutAt = performance.now();
   await pause(3_000);
@@ -80,7 +80,7 @@ async function cutBriefly(t, name) {
 }
 
 async function cutBeyondLease(t, name) {
-  const boards = await Boards.start(t, name, { count: ROOMS.engine, hasRelay: true });
+  const boards = await Boards.start(t, name, { count: ROOMS.broker, hasRelay: true });
   boards.relay.cut();
   await pause(LEASE);
   const overAt = performance.now();
@@ -99,10 +99,10 @@ async function cutBeyondLease(t, name) {
 }
 
 async function restartEmpty(t, name) {
-  const boards = await Boards.start(t, name, { count: ROOMS.engine });
-  await boards.engine.kill();
-  await boards.engine.erase();
-  await boards.engine.start();
+  const boards = await Boards.start(t, name, { count: ROOMS.broker });
+  await boards.broker.kill();
+  await boards.broker.erase();
+  await boards.broker.start();
   await boards.until("a new load", ({ writers: [local] }) => local.joins > 1);
   await boards.recover();
   await boards.check();
@@ -111,7 +111,7 @@ async function restartEmpty(t, name) {
 
 // The small tests mostly wait, so they run at the same time.
 describe("rooms", { concurrency: !isLarge }, () => {
-  for (const { name, skip } of ENGINES) {
+  for (const { name, skip } of BROKERS) {
     const run = (title, body) => test(title, { skip, timeout: 180_000 }, (t) => body(t, name));
     run(`the rooms of a killed owner on ${name} come back with all that was saved`, killOwner);
     run(`an owner on ${name} that was stopped beyond its lease answers and overwrites nothing`, stopOwner);

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { Node } from "../cluster.js";
-import { allOrOnly, Engine } from "../brokers.js";
+import { allOrOnly, Broker } from "../brokers.js";
 import { pick, startNodes } from "./boards.js";
 import { Ledger } from "./ledger.js";
 import { connect, connectByLongPoll, Member } from "./member.js";
@@ -79,8 +79,8 @@ test("joins on one node lose, double and reorder no change", { timeout }, async 
 
 for (const { name, skip } of allOrOnly("redis")) {
   test(`joins on three nodes on ${name} lose, double and reorder no change`, { skip, timeout }, async (t) => {
-    const engine = await Engine.start(t, name);
-    const { cluster } = await startNodes(t, name, engine.url);
+    const broker = await Broker.start(t, name);
+    const { cluster } = await startNodes(t, name, broker.url);
     await joinUnderWrites(t, cluster.nodes);
   });
 }
