@@ -1,6 +1,6 @@
 //! Tests new projects outside the checkout, as a new user creates them: the one of `wingbeat new`, with Wingbeat from a
-//! git repository (with `--all` also from packages), the one with TypeScript, and the one of the tutorial. Each is built and tested,
-//! and its page is opened in a browser.
+//! git repository (with `--all` also from packages), the one with TypeScript, and the one of the tutorial. Each is
+//! built and tested, and its page is opened in a browser.
 
 mod tutorial;
 mod typescript;

@@ -1,5 +1,6 @@
 //! Connects the nodes of a Wingbeat server through [Redis](https://redis.io) or [Valkey](https://valkey.io):
-//! broadcasts, presence, `disconnect` and `kick` reach every node. The nodes of a [`Phoenix`] application can take part.
+//! broadcasts, presence, `disconnect` and `kick` reach every node. The nodes of a [`Phoenix`] application can take
+//! part.
 //!
 //! ```no_run
 //! # use wingbeat_channels::{Config, Endpoint};

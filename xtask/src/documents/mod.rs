@@ -123,7 +123,7 @@ Options:
       --json  One object per line
 ";
 
-    /// What is wrong with `docs/page.md`, beside a README with the heading `Build & test`.
+    /// The faults of `text` as `docs/page.md`. The README of this project has the heading `Build & test`.
     fn faults(text: &str) -> Vec<String> {
         let help = |program: &str, _: &[&str]| match program {
             "wingbeat" => Ok(WINGBEAT.to_owned()),

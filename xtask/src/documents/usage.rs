@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a command accepts, according to its help.
+/// The subcommands, values and options that the help of a command lists.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Usage {
     pub(super) commands: BTreeSet<String>,

@@ -233,8 +233,8 @@ impl<C: Channel> Context<C> {
     }
 
     /// Sends `event` to all subscribers of this topic on all nodes, including this client. If it does not reach all of
-    /// them, the endpoint logs a warning, at most one a second. Panics as [`push`](Self::push) does, and if the event is
-    /// [reserved](BroadcastError::Reserved).
+    /// them, the endpoint logs a warning, at most one a second. Panics as [`push`](Self::push) does, and if the event
+    /// is [reserved](BroadcastError::Reserved).
     #[track_caller]
     pub fn broadcast(&self, event: &str, payload: impl IntoPayload) {
         let sent = self.try_broadcast(event, object_or_panic(payload));

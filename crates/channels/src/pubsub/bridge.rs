@@ -1,6 +1,6 @@
-//! The place of Phoenix nodes in PubSub. They are no members of the cluster: they get a copy of each broadcast that this
-//! node makes, and every node receives their broadcasts by itself. So no history keeps these: a packet of Phoenix has
-//! no id by which the nodes could agree to log it once.
+//! The place of Phoenix nodes in PubSub. They are not members of the cluster: they get a copy of each broadcast that
+//! this node makes, and every node receives their broadcasts by itself. So no history keeps these: a packet of Phoenix
+//! has no id by which the nodes could agree to log it once.
 
 use wingbeat_phoenix::{Payload, PayloadRef, Topic, events};
 

@@ -20,9 +20,9 @@ enum Step {
     Untrack,
     /// The node ends, with or without a goodbye, and starts again.
     Restart(bool),
-    /// The node neither sends nor receives for so many periods.
+    /// The node neither sends nor receives for this number of periods.
     Cut(u32),
-    /// So many periods pass.
+    /// This number of periods passes.
     Wait(u32),
 }
 
