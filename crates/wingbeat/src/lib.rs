@@ -70,6 +70,9 @@
 //!
 //! For WebSockets without channels, see [`transport`]. The crates [`websocket`] and [`phoenix`] implement the two
 //! protocols without IO.
+//!
+//! Other modules need the feature of their label, such as `nats` or `testing`. The repository has the guides in
+//! `docs/guide`; begin with `docs/guide/tutorial.md`.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
