@@ -91,23 +91,42 @@ impl Term {
         }
     }
 
-    /// Compares the keys of a small map: by type, then integers, atoms and binaries by value. Others keep their order.
+    /// Compares the keys of a small map: by type, then integers, atoms and binaries by value. Others keep their order,
+    /// and so do big integers of one sign. The order must be total, or the sort can panic.
     pub(super) fn compare_keys(&self, other: &Self) -> Ordering {
         let rank = |term: &Self| match term {
-            Self::Integer(_) | Self::BigInteger { .. } => 0,
-            Self::Float(_) => 1,
-            Self::Atom(_) => 2,
-            Self::Opaque(_) => 3,
-            Self::Tuple(_) => 4,
-            Self::Map(_) => 5,
-            Self::List(_) => 6,
-            Self::Binary(_) => 7,
+            Self::BigInteger { negative: true, .. } => 0,
+            Self::Integer(_) => 1,
+            Self::BigInteger { negative: false, .. } => 2,
+            Self::Float(_) => 3,
+            Self::Atom(_) => 4,
+            Self::Opaque(_) => 5,
+            Self::Tuple(_) => 6,
+            Self::Map(_) => 7,
+            Self::List(_) => 8,
+            Self::Binary(_) => 9,
         };
         match (self, other) {
             (Self::Integer(a), Self::Integer(b)) => a.cmp(b),
             (Self::Atom(a), Self::Atom(b)) => a.cmp(b),
             (Self::Binary(a), Self::Binary(b)) => a.cmp(b),
             _ => rank(self).cmp(&rank(other)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn big_integers_are_before_or_after_all_others() {
+        let big = |negative| Term::integer(negative, &[1; 17]);
+        let keys = [big(true), Term::Integer(-1), Term::Integer(7), big(false), Term::Float(0.5)];
+        for (i, one) in keys.iter().enumerate() {
+            for (j, other) in keys.iter().enumerate() {
+                assert_eq!(one.compare_keys(other), i.cmp(&j), "{one:?} and {other:?}");
+            }
         }
     }
 }
