@@ -50,8 +50,9 @@ const HISTORY: History = History::new().with_max_messages(500).with_max_age(Dura
                     rate limits: off, or a rate such as 20/s:100, which is 20
                     a second and bursts of up to 100
   WINGBEAT_RATE_LIMITS
-                    turns all rate limits on or off; with dry_run the server
-                    logs what exceeds a limit, but does not refuse it
+                    turns these rate limits on or off, but not those of the
+                    chat's rooms; with dry_run the server logs what exceeds a
+                    limit, but does not refuse it
   SUPABASE_JWT_SECRET, SUPABASE_ANON_KEY, SUPABASE_SECRET_KEY
                     like --supabase-jwt-secret, --supabase-anon-key and
                     --supabase-secret-key")]
@@ -162,8 +163,9 @@ async fn serve(
     if is_hurried {
         running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO).await;
     }
-    // The other nodes should receive the last messages. If that fails, the server still stops.
-    let _ = tokio::time::timeout(FLUSH, handle.flush()).await;
+    if tokio::time::timeout(FLUSH, handle.flush()).await.is_err() {
+        tracing::warn!("the broker has not confirmed the last broadcasts within {FLUSH:?}: they may be lost");
+    }
     Ok(())
 }
 

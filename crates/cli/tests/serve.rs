@@ -6,6 +6,9 @@ use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use serde_json::{Value, json};
+use wingbeat::client::{Message, OwnedMessage, WebSocket};
+
 const SECRET: &str = "a secret of the tests, long enough";
 
 fn wingbeat(args: &[&str]) -> Command {
@@ -105,7 +108,7 @@ fn the_login_returns_a_valid_token() {
     let server = Server::local();
     let answer = server.post("/login", "application/json", r#"{"name":" Ada  Lovelace "}"#);
     assert_eq!(status(&answer), "200", "{answer}");
-    let body: serde_json::Value = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();
+    let body: Value = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();
     assert_eq!(body["character"]["name"], "Ada Lovelace");
     let token = body["token"].as_str().unwrap();
 
@@ -274,4 +277,47 @@ fn the_server_accepts_more_connections_than_the_soft_limit_for_files() {
     // The first connection has not had to end to make room for the last.
     waiting[0].set_nonblocking(true).unwrap();
     assert_eq!(waiting[0].peek(&mut [0]).map_err(|error| error.kind()), Err(std::io::ErrorKind::WouldBlock));
+}
+
+#[tokio::test]
+async fn messages_that_a_silent_broker_does_not_take_are_refused_or_logged() {
+    let broker = TcpListener::bind("127.0.0.1:0").unwrap();
+    let redis = format!("redis://{}", broker.local_addr().unwrap());
+    let mut serve = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--redis", &redis]);
+    let mut server = Server::start(serve.env("WINGBEAT_RATE_LIMITS", "off").env("RUST_LOG", "warn"));
+    let answer = server.post("/login", "application/json", r#"{"name":"Ada"}"#);
+    let login: Value = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();
+    let url = format!("ws://{}/socket/websocket?vsn=2.0.0&token={}", server.address, login["token"].as_str().unwrap());
+    let mut socket = wingbeat::client::connect(&url).await.unwrap();
+
+    // 8 MiB may wait for the broker. A room accepts a burst of 30 messages, and each has 4 kB.
+    let (message, mut refusal) = (json!({ "message": "😀".repeat(1000) }), None);
+    'rooms: for topic in (0..100).map(|room| format!("chat:{room}")) {
+        for (event, payload) in [("phx_join", &json!({}))].into_iter().chain([("broadcast", &message); 30]) {
+            socket.send(Message::Text(&json!(["1", "1", topic, event, payload]).to_string())).await.unwrap();
+            let reply = next_reply(&mut socket).await;
+            if reply["status"] != "ok" {
+                refusal = Some(reply["response"]["reason"].clone());
+                break 'rooms;
+            }
+        }
+    }
+    assert_eq!(refusal.unwrap(), "the broadcast did not leave this node: the adapter's queue is full");
+
+    drop(socket);
+    server.signal("-TERM");
+    let mut log = String::new();
+    server.child.stderr.take().unwrap().read_to_string(&mut log).unwrap();
+    assert!(log.contains("the broker has not confirmed the last broadcasts"), "{log}");
+}
+
+/// The payload of the next `phx_reply`.
+async fn next_reply(socket: &mut WebSocket) -> Value {
+    loop {
+        let Some(OwnedMessage::Text(text)) = socket.recv().await else { panic!("expected a reply") };
+        let mut message: Value = serde_json::from_str(&text).unwrap();
+        if message[3] == "phx_reply" {
+            return message[4].take();
+        }
+    }
 }

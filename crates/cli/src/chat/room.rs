@@ -98,8 +98,8 @@ impl Channel for ChatChannel {
 impl ChatChannel {
     fn broadcast(&self, message: &str, cx: &mut Context<Self>) -> Result<(), String> {
         let message = check_message(message)?;
-        cx.broadcast("broadcast", ChatMessage { message, from: &self.character, at: now_millis() });
-        Ok(())
+        let message = ChatMessage { message, from: &self.character, at: now_millis() };
+        cx.try_broadcast("broadcast", message).map_err(|error| error.to_string())
     }
 }
 
