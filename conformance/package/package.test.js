@@ -90,7 +90,8 @@ test("passes the tests of its sources", async () => {
   await writeFile(join(home, "wingbeat.js"), 'export * from "wingbeat";');
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined, NODE_OPTIONS: undefined };
   const { stdout } = await run("node", ["--test", "--test-reporter=tap"], { cwd: home, env }).catch((failed) => failed);
-  assert.match(stdout, /^# fail 0$/m, stdout);
+  assert.deepEqual(stdout.match(/^ *not ok .*/gm) ?? [], []);
+  assert.match(stdout, /^# fail 0$/m);
   assert.match(stdout, /^# pass \d{2,}$/m);
 });
 
