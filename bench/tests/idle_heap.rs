@@ -3,6 +3,7 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::yield_now;
 use std::time::{Duration, Instant};
 
@@ -19,6 +20,8 @@ const CONNECTIONS: usize = 2047;
 /// other lists. The entry in the slab has at most 256 bytes, which a test of the transport crate checks. Resident
 /// memory must stay below 300 bytes; it also includes the waste of the allocator and the slab's last page.
 const MAX_BYTES_EACH: isize = 272;
+/// The same if axum has accepted the connections. The queues between its threads and the worker keep their largest size.
+const MAX_BYTES_MOUNTED: isize = 1024;
 /// The most memory that a closed connection may leave: its timer entries, until they expire.
 const MAX_BYTES_LEFT: isize = 16;
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -69,13 +72,23 @@ fn settled_heap_bytes() -> isize {
     bytes
 }
 
-#[test]
-fn an_idle_connection_is_small_and_leaves_nothing_behind() {
+/// Makes the other tests wait, because their memory would be counted.
+fn measure_alone() -> MutexGuard<'static, ()> {
+    static MEASURING: Mutex<()> = Mutex::new(());
+    MEASURING.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn echo_server() -> Server {
     let files = raise_open_files().expect("limits can be read");
     assert!(files > 2 * CONNECTIONS as u64 + 100, "too few files may be open: {files}");
     let config = Config::default().with_listen(SocketAddr::from(([127, 0, 0, 1], 0))).with_threads(1);
-    let server = Server::new(config).handler("/", SocketOptions::default(), |_| Ok(Echo));
-    let running = server.start(not_found()).expect("the server starts");
+    Server::new(config).handler("/", SocketOptions::default(), |_| Ok(Echo))
+}
+
+#[test]
+fn an_idle_connection_is_small_and_leaves_nothing_behind() {
+    let _alone = measure_alone();
+    let running = echo_server().start(not_found()).expect("the server starts");
     let target = Target { address: running.local_addr(), pid: None };
 
     // The first connection allocates what a worker needs only once.
@@ -98,4 +111,23 @@ fn an_idle_connection_is_small_and_leaves_nothing_behind() {
     let left = (settled_heap_bytes() - closed) / CONNECTIONS as isize;
     println!("{left} bytes of heap left by each closed connection");
     assert!(left <= MAX_BYTES_LEFT, "{left} bytes of heap left by each closed connection");
+}
+
+#[test]
+fn a_connection_from_axum_is_small_before_its_first_message() {
+    let _alone = measure_alone();
+    let (mounted, _running) = echo_server().into_service().expect("the workers start");
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).expect("a port");
+    let target = Target { address: listener.local_addr().expect("it is bound"), pid: None };
+    let app: axum::Router = mounted.router();
+    runtime.spawn(async { axum::serve(listener, app).await });
+
+    let _first = target.open("/", 1).expect("a connection opens");
+    let before = settled_heap_bytes();
+    let streams = target.open("/", CONNECTIONS).expect("connections open");
+    let ours = (streams.capacity() * size_of::<TcpStream>()) as isize;
+    let each = (settled_heap_bytes() - before - ours) / CONNECTIONS as isize;
+    println!("{each} bytes of heap for each silent connection");
+    assert!((100..=MAX_BYTES_MOUNTED).contains(&each), "{each} bytes of heap for each silent connection");
 }

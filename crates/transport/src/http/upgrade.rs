@@ -193,13 +193,14 @@ fn take_out(
     Ok((Stream::Polled(Box::new(Polled::new(TokioIo::new(upgraded), peer_addr, guard))), Vec::new()))
 }
 
-/// Takes out a tokio socket, with or without the wrapper that hyper-util puts around it.
+/// Takes out a tokio socket, with or without the wrapper that hyper-util puts around it. The unused input is
+/// copied: a conversion would keep hyper's whole buffer until the client sends something.
 fn raw<T: AsyncRead + AsyncWrite + Unpin + Send + 'static>(upgraded: Upgraded) -> Result<(T, Vec<u8>), Upgraded> {
     match upgraded.downcast::<TokioIo<T>>() {
-        Ok(parts) => Ok((parts.io.into_inner(), parts.read_buf.into())),
+        Ok(parts) => Ok((parts.io.into_inner(), parts.read_buf.to_vec())),
         Err(upgraded) => {
             let parts = downcast_auto::<TokioIo<T>>(upgraded)?;
-            Ok((parts.io.into_inner(), parts.read_buf.into()))
+            Ok((parts.io.into_inner(), parts.read_buf.to_vec()))
         }
     }
 }
