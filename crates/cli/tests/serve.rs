@@ -280,7 +280,7 @@ fn the_server_accepts_more_connections_than_the_soft_limit_for_files() {
 }
 
 #[tokio::test]
-async fn messages_that_a_silent_broker_does_not_take_are_refused_or_logged() {
+async fn messages_that_a_silent_broker_does_not_take_are_refused_and_logged() {
     let broker = TcpListener::bind("127.0.0.1:0").unwrap();
     let redis = format!("redis://{}", broker.local_addr().unwrap());
     let mut serve = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--redis", &redis]);
@@ -308,6 +308,7 @@ async fn messages_that_a_silent_broker_does_not_take_are_refused_or_logged() {
     server.signal("-TERM");
     let mut log = String::new();
     server.child.stderr.take().unwrap().read_to_string(&mut log).unwrap();
+    assert!(log.contains("a broadcast did not reach all subscribers"), "{log}");
     assert!(log.contains("the broker has not confirmed the last broadcasts"), "{log}");
 }
 

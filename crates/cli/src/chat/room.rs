@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
+use wingbeat::channels::hooks::log_failed_broadcast;
 use wingbeat::prelude::*;
 
 use super::character::{Character, CharacterSocket, is_unprintable};
@@ -99,7 +100,10 @@ impl ChatChannel {
     fn broadcast(&self, message: &str, cx: &mut Context<Self>) -> Result<(), String> {
         let message = check_message(message)?;
         let message = ChatMessage { message, from: &self.character, at: now_millis() };
-        cx.try_broadcast("broadcast", message).map_err(|error| error.to_string())
+        cx.try_broadcast("broadcast", message).map_err(|error| {
+            log_failed_broadcast(cx.endpoint(), cx.topic(), "broadcast", &error);
+            error.to_string()
+        })
     }
 }
 
