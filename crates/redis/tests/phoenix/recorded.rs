@@ -1,5 +1,7 @@
 //! Packets from Phoenix: the recorded ones, and those that a node must survive.
 
+use std::sync::atomic::{AtomicU32, Ordering};
+
 use serde_json::{Value, json};
 use wingbeat_channels::etf::Term;
 use wingbeat_engine::testing::Server;
@@ -43,11 +45,15 @@ fn packet(vector: &Value) -> Vec<u8> {
 
 /// All frames that `client` gets for the packets so far, with their JSON parsed.
 async fn frames(client: &mut Client, wire: &mut Wire, topic: &str) -> Vec<Value> {
-    wire.publish(&broadcast(topic, "end", empty()));
+    // A client that was disconnected does not read its end mark, so the next client of the topic may get it.
+    static MARKS: AtomicU32 = AtomicU32::new(0);
+    let mark = format!("end {}", MARKS.fetch_add(1, Ordering::Relaxed));
+    wire.publish(&broadcast(topic, &mark, empty()));
     let mut frames = Vec::new();
     loop {
         match by_value(&client.frame().await) {
-            frame if frame[3] == "end" => return frames,
+            frame if frame[3] == mark => return frames,
+            frame if frame[3].as_str().is_some_and(|event| event.starts_with("end ")) => {}
             frame if frame.get("close").is_some() => return [frames, vec![frame]].concat(),
             frame => frames.push(frame),
         }
