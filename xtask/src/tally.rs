@@ -27,7 +27,7 @@ impl Tally {
                 ["test", "result:", ..] if nextest => {}
                 ["Summary", ..] | ["test", "result:", ..] | [_, "passed", _, "failed", ..] => {
                     tally.passed += number_before("passed", &words);
-                    tally.failed += number_before("failed", &words);
+                    tally.failed += number_before("failed", &words) + number_before("timed", &words);
                 }
                 _ => {}
             }
@@ -85,6 +85,7 @@ mod tests {
                 14,
                 1,
             ),
+            ("nextest, timeout", "     Summary [ 130.1s] 9 tests run: 6 passed, 1 failed, 2 timed out", 6, 3),
             ("cargo", "test result: FAILED. 3 passed; 2 failed; 0 ignored; 0 measured; 0 filtered out", 3, 2),
             ("cargo, twice", "test result: ok. 3 passed; 0 failed;\ntest result: ok. 4 passed; 0 failed;", 7, 0),
             ("node", "# tests 9\n# pass 8\n# fail 1\n# skipped 0", 8, 1),
