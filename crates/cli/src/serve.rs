@@ -164,7 +164,7 @@ async fn serve(
         running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO).await;
     }
     if tokio::time::timeout(FLUSH, handle.flush()).await.is_err() {
-        tracing::warn!("the broker has not confirmed the last broadcasts within {FLUSH:?}: they may be lost");
+        tracing::warn!("the broker has not answered within {FLUSH:?}: any unconfirmed broadcasts may be lost");
     }
     Ok(())
 }

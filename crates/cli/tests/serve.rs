@@ -309,7 +309,7 @@ async fn messages_that_a_silent_broker_does_not_take_are_refused_and_logged() {
     let mut log = String::new();
     server.child.stderr.take().unwrap().read_to_string(&mut log).unwrap();
     assert!(log.contains("a broadcast did not reach all subscribers"), "{log}");
-    assert!(log.contains("the broker has not confirmed the last broadcasts"), "{log}");
+    assert!(log.contains("any unconfirmed broadcasts may be lost"), "{log}");
 }
 
 /// The payload of the next `phx_reply`.

@@ -237,7 +237,7 @@ async fn send_batch<E: Engine>(engine: &E, connection: &E::Connection, batch: &B
 impl<E: Engine> Drop for Driver<E> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            tracing::error!("the connection to {} ended with a panic; broadcasts stay on this node", E::NAME);
+            tracing::error!("the connection to {} ended with a panic; other nodes get no broadcasts", E::NAME);
             self.shared.set_current(None);
             self.shared.outbox.close();
         }
@@ -269,10 +269,10 @@ impl Outage {
         match error {
             ConnectError::Refused(error) if !self.is_refusal_known => {
                 self.is_refusal_known = true;
-                tracing::error!(%error, "{} refuses this node; broadcasts stay on this node, trying again", E::NAME);
+                tracing::error!(%error, "{} refuses this node; other nodes get no broadcasts, trying again", E::NAME);
             }
             ConnectError::Unreachable(error) if is_new => {
-                tracing::warn!(%error, "{} cannot be reached; broadcasts stay on this node, trying again", E::NAME);
+                tracing::warn!(%error, "{} cannot be reached; other nodes get no broadcasts, trying again", E::NAME);
             }
             _ => {}
         }

@@ -209,8 +209,9 @@ impl LogFollower {
         tracing::warn!(
             %error,
             ?call,
-            "the broker refuses the log of the cluster, so broadcasts to topics with history wait; trying again. Check \
-             that the broker can keep a log, has room for it, and lets this user read and write it"
+            "the broker refuses the log of the cluster or does not answer, so broadcasts to topics with history wait; \
+             trying again. Check that the broker runs, can keep a log, has room for it, and lets this user read and \
+             write it"
         );
     }
 
