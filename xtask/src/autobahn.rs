@@ -1,6 +1,6 @@
 //! Runs the Autobahn test suite against our echo server and our echo client.
 
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::Command;
 use std::thread;
@@ -139,8 +139,13 @@ impl Selection {
 
     fn client(&self, workspace: &Workspace) -> Result<(bool, String), Failure> {
         let client = self.build(workspace, "autobahn-client")?;
-        // The suite does not report its port, so it gets one that was free a moment ago.
-        let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+        // The suite does not report its port, so it gets one that we hold. While an accepted connection is open, Linux
+        // gives its port to nobody who asks for a free one. The suite can still listen there, with `SO_REUSEADDR`.
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let address = listener.local_addr()?;
+        let _held = (TcpStream::connect(address)?, listener.accept()?);
+        drop(listener);
+        let port = address.port();
         let mut script = script(workspace, "fuzz-client.sh");
         script.env("TLS", if self.tls { "1" } else { "" }).arg(port.to_string()).args(self.cases());
         script.arg("--").arg(client).arg(format!("{}://127.0.0.1:{port}", self.scheme()));
