@@ -97,7 +97,8 @@ const CRATE_RULES: &[CrateRules] = &[
         ],
         never: &["clap"],
     },
-    CrateRules { name: "wingbeat-cli", imports: &["wingbeat"], never: &[] },
+    CrateRules { name: "wingbeat-chat", imports: &["wingbeat"], never: &["clap"] },
+    CrateRules { name: "wingbeat-cli", imports: &["wingbeat", "wingbeat-chat"], never: &[] },
 ];
 
 /// Crates without IO. They import no runtime, and are `no_std`, so that code with clocks, threads or sockets does not

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
 use wingbeat::token::{SignError, TokenError, Tokens};
 
-use super::room::ChatChannel;
+use crate::room::ChatChannel;
 
 /// The maximum rate of all pushes of a character to one room. No person needs more, and everybody in the room receives
 /// them.
@@ -28,14 +28,14 @@ const MAX_ID: u64 = (1 << 53) - 1;
 /// A user who has logged in. Several users can have the same name, but not the same id. Tokens, messages in the history
 /// and the page's scripts contain the fields, so they keep their names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Character {
-    pub(super) id: u64,
-    pub(super) name: String,
+pub(crate) struct Character {
+    pub(crate) id: u64,
+    pub(crate) name: String,
 }
 
 /// Why a name is not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NameError {
+pub(crate) enum NameError {
     Empty,
     TooLong,
     Unprintable,
@@ -53,7 +53,7 @@ impl std::fmt::Display for NameError {
 
 impl Character {
     /// Creates a character with a random id. Whitespace in the name becomes single spaces.
-    pub(super) fn named(name: &str) -> Result<Self, NameError> {
+    pub(crate) fn named(name: &str) -> Result<Self, NameError> {
         let name = name.split_whitespace().collect::<Vec<_>>().join(" ");
         if name.is_empty() {
             return Err(NameError::Empty);
@@ -69,12 +69,12 @@ impl Character {
     }
 
     /// Creates a token for the character. It is valid for a day.
-    pub(super) fn sign(&self, tokens: &Tokens) -> Result<String, SignError> {
+    pub(crate) fn sign(&self, tokens: &Tokens) -> Result<String, SignError> {
         tokens.sign(SALT, self)
     }
 
     /// Verifies a token and returns its character.
-    pub(super) fn verify(tokens: &Tokens, token: &str) -> Result<Self, TokenError> {
+    pub(crate) fn verify(tokens: &Tokens, token: &str) -> Result<Self, TokenError> {
         tokens.verify(SALT, token)
     }
 }
@@ -82,14 +82,14 @@ impl Character {
 /// Whether `letter` is a control character, changes the direction of text, or is invisible. With such characters, one
 /// name could look like another, or disturb the text around it. The joiners U+200C and U+200D are allowed, because some
 /// scripts need them.
-pub(super) fn is_unprintable(letter: char) -> bool {
+pub(crate) fn is_unprintable(letter: char) -> bool {
     letter.is_control()
         || matches!(letter, '\u{ad}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
 /// The connection of a character, or of a guest without a token.
 pub(crate) struct CharacterSocket {
-    pub(super) character: Option<Arc<Character>>,
+    pub(crate) character: Option<Arc<Character>>,
 }
 
 impl Socket for CharacterSocket {

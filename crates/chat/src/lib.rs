@@ -1,10 +1,34 @@
-//! The chat of `wingbeat serve`: its users, called characters, their rooms, and the login.
+//! A chat with a login, rooms, presence and missed messages. The programs `wingbeat-chat` and `wingbeat serve` both run
+//! it: they take the [`endpoint`], add what their settings ask for, and start a [`Server`].
 
+mod api;
 mod character;
 mod login;
+mod page;
 mod room;
+mod server;
 mod typing;
 
-pub(crate) use character::CharacterSocket;
-pub(crate) use login::router;
-pub(crate) use typing::relay;
+use std::time::Duration;
+
+use wingbeat::prelude::*;
+use wingbeat::{History, LongPollOptions};
+
+use character::CharacterSocket;
+pub use server::Server;
+
+/// How long a presence stays after its connection has ended. If the client returns within this time, for example after
+/// a reload of the page, the others do not notice.
+const LINGER: Duration = Duration::from_secs(5);
+
+/// The history of each room, for clients that return: messages of one day, and at most as many as the page shows.
+const HISTORY: History = History::new().with_max_messages(500).with_max_age(Duration::from_secs(24 * 60 * 60));
+
+/// The endpoint of the chat: its socket at `/socket`, with presence and a history for each room.
+#[must_use]
+pub fn endpoint(config: Config) -> Endpoint {
+    Endpoint::new(config)
+        .socket_with::<CharacterSocket>("/socket", MountOptions::new().with_longpoll(LongPollOptions::new()))
+        .presence("chat:*", PresenceOptions::new().with_linger(LINGER))
+        .with_history("chat:*", HISTORY)
+}

@@ -10,7 +10,7 @@ use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use wingbeat::EndpointHandle;
 
-use super::character::Character;
+use crate::character::Character;
 
 /// The maximum size of a request body, in bytes. The longest valid one contains a token.
 const MAX_BODY_BYTES: usize = 2048;

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use wingbeat::channels::hooks::log_failed_broadcast;
 use wingbeat::prelude::*;
 
-use super::character::{Character, CharacterSocket, is_unprintable};
-use super::typing;
+use crate::character::{Character, CharacterSocket, is_unprintable};
+use crate::typing;
 
 /// The maximum length of a message, in characters.
 const MAX_MESSAGE_CHARS: usize = 1000;
@@ -17,7 +17,7 @@ const MAX_MESSAGE_CHARS: usize = 1000;
 const MAX_ROOM_CHARS: usize = 32;
 
 /// The channel of one character in one room.
-pub(super) struct ChatChannel {
+pub(crate) struct ChatChannel {
     character: Arc<Character>,
 }
 
@@ -34,7 +34,7 @@ struct AfterJoin(JoinPayload);
 /// The events that a character can push.
 #[derive(Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
-pub(super) enum Said {
+pub(crate) enum Said {
     Broadcast { message: String },
     Typing {},
     Away { away: bool },

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
 
-use super::character::Character;
-use super::room::ChatChannel;
+use crate::character::Character;
+use crate::room::ChatChannel;
 
 const EVENT: &str = "typing";
 
@@ -20,7 +20,7 @@ struct TypingEvent {
 }
 
 /// Sends the event to everybody in the room except this client. Errors are ignored, because a lost event does no harm.
-pub(super) fn send(from: &Character, cx: &Context<ChatChannel>) {
+pub(crate) fn send(from: &Character, cx: &Context<ChatChannel>) {
     let (endpoint, room) = (cx.endpoint(), cx.topic());
     let _ = endpoint.local_broadcast_from(&cx.handle(), room.clone(), EVENT, json!({ "from": from }));
     send_to_nodes(from, room, endpoint);

@@ -1,8 +1,6 @@
 //! The program `wingbeat`. Each command has a file or folder; `serve` is the default command.
 
-mod api;
 mod bench;
-mod chat;
 mod client;
 mod completions;
 mod connect;
@@ -18,7 +16,6 @@ mod new;
 mod nodes;
 mod notation;
 mod output;
-mod page;
 mod record;
 mod seconds;
 mod secret;

@@ -14,7 +14,7 @@ use source::Source;
 use templates::Kind;
 
 use crate::client;
-use crate::serve::random_secret;
+use crate::secret::random_secret;
 
 type Failure = Box<dyn std::error::Error>;
 

@@ -1,12 +1,8 @@
-//! Other nodes that `serve` connects to, and whether this one is ready for clients.
+//! Other nodes that `serve` connects to.
 
 use std::path::PathBuf;
 
-use axum::Router;
-use axum::http::StatusCode;
-use axum::routing::get;
 use clap::{ArgGroup, Args};
-use wingbeat::channels::EndpointHandle;
 use wingbeat::nats::{Nats, Routing};
 use wingbeat::prelude::*;
 use wingbeat::redis::Redis;
@@ -14,7 +10,7 @@ use wingbeat::redis::Redis;
 use crate::secret::Secret;
 
 /// How to reach the other nodes.
-#[derive(Args, Debug, Default)]
+#[derive(Args, Debug)]
 #[command(group(ArgGroup::new("broker").args(["nats", "redis"]).multiple(true)))]
 pub(crate) struct Nodes {
     /// Connects this server to others through NATS, such as nats://127.0.0.1:4222; several servers with commas between them
@@ -73,12 +69,4 @@ impl Nodes {
             (None, None) => endpoint,
         }
     }
-}
-
-/// Serves `GET /ready`: 200 when clients can be sent to this node, 503 before that and during the shutdown.
-pub(crate) fn router(handle: EndpointHandle) -> Router {
-    let ready = move || async move {
-        if handle.is_ready() { (StatusCode::OK, "ready\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "not ready\n") }
-    };
-    Router::new().route("/ready", get(ready))
 }

@@ -1,4 +1,5 @@
-//! Keeps the secrets of a command line out of `Debug` output, and out of the errors of clap, which repeat arguments.
+//! Creates secrets, and keeps those of a command line out of `Debug` output and out of the errors of clap, which repeat
+//! arguments.
 
 use std::fmt;
 
@@ -24,6 +25,13 @@ impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("***")
     }
+}
+
+/// Creates a secret of 32 random bytes, as hexadecimal digits.
+pub(crate) fn random_secret() -> Result<String, getrandom::Error> {
+    let mut bytes = [0_u8; 32];
+    getrandom::fill(&mut bytes)?;
+    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
 /// Masks the argument that `error` repeats, if it may be a secret.

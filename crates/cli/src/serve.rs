@@ -2,39 +2,20 @@
 //! HTTP API and a server for Supabase's clients.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use clap::Args;
-use wingbeat::channels::{History, LongPollOptions, PresenceOptions};
 use wingbeat::inspector::{Access, Inspector, RecorderOptions};
 use wingbeat::prelude::*;
-use wingbeat::transport::{Drain, Signal, Signals};
-use wingbeat::websocket::CloseCode;
+use wingbeat::transport::{Signal, Signals};
+use wingbeat_chat::Server;
 
-use crate::api::Api;
-use crate::chat::{self, CharacterSocket};
 use crate::inspect;
 use crate::listen::{self, Listen};
 use crate::metrics;
-use crate::nodes::{self, Nodes};
+use crate::nodes::Nodes;
 use crate::output;
-use crate::page;
 use crate::secret::Secret;
 use crate::supabase::{JwksFile, Realtime, Supabase};
-
-/// How long connections have to close after a signal to stop. A second signal closes them at once. The process ends
-/// within 5 s, which is the time that Windows gives it when its console is closed.
-const SHUTDOWN: Duration = Duration::from_secs(3);
-
-/// How long the server waits at the end until other nodes have received the last messages.
-const FLUSH: Duration = Duration::from_secs(1);
-
-/// How long a presence stays after its connection has ended. If the client returns within this time, for example after
-/// a reload of the page, the others do not notice.
-const LINGER: Duration = Duration::from_secs(5);
-
-/// The history of each room, for clients that return: messages of one day, and at most as many as the page shows.
-const HISTORY: History = History::new().with_max_messages(500).with_max_age(Duration::from_secs(24 * 60 * 60));
 
 /// Serves the chat.
 #[derive(Args, Debug)]
@@ -65,8 +46,10 @@ pub(crate) struct Serve {
     /// Shows every frame on a page at /inspector; without TOKEN only browsers on this machine can open it
     #[arg(long, value_name = "TOKEN", num_args = 0..=1, default_missing_value = "", require_equals = true)]
     inspect: Option<Secret>,
-    #[command(flatten)]
-    api: Api,
+    /// Serves an HTTP API at /api, with which programs that have this key broadcast; at least 16 characters; several
+    /// keys with commas between them
+    #[arg(long, value_name = "KEY", env = "WINGBEAT_API_KEY", hide_env_values = true, value_delimiter = ',')]
+    api_key: Vec<Secret>,
     #[command(flatten)]
     nodes: Nodes,
     #[command(flatten)]
@@ -75,48 +58,30 @@ pub(crate) struct Serve {
 
 impl Serve {
     /// Runs the server until a signal stops it. An error message has one line.
-    pub(crate) fn run(mut self) -> Result<(), Box<dyn std::error::Error>> {
+    pub(crate) fn run(self) -> Result<(), Box<dyn std::error::Error>> {
         wingbeat::log::init();
         let metrics = self.metrics.as_deref().map(metrics::parse).transpose()?;
         let realtime = self.supabase.realtime()?;
         let inspect = self.inspect.as_ref().map(|Secret(token)| inspect::access(token)).transpose()?;
-        let nodes = std::mem::take(&mut self.nodes);
-        let api = std::mem::take(&mut self.api);
-        let config = self.config()?;
+        let api_keys: Vec<&str> = self.api_key.iter().map(|Secret(key)| key.as_str()).collect();
+        let config = self.listen.apply(Config::from_env()?)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(serve(config, nodes, api, metrics, realtime, inspect))
-    }
-
-    fn config(self) -> Result<Config, Box<dyn std::error::Error>> {
-        let mut config = self.listen.apply(Config::from_env()?)?;
-        if config.secret_key_base.is_none() {
-            output::remark(
-                "WINGBEAT_SECRET is not set: the server uses a random secret, and tokens end with this process",
-            );
-            config = config.with_secret_key_base(random_secret()?);
-        }
-        Ok(config)
+        runtime.block_on(serve(config, self.nodes, &api_keys, metrics, realtime, inspect))
     }
 }
 
 async fn serve(
     config: Config,
     nodes: Nodes,
-    api: Api,
+    api_keys: &[&str],
     metrics: Option<SocketAddr>,
     realtime: Option<Realtime>,
     inspect: Option<Access>,
 ) -> Result<(), Box<dyn std::error::Error>> {
-    // Handle signals before the address is printed. From then on, each signal stops the server in an orderly way.
-    let mut signals = Signals::new([Signal::Interrupt, Signal::Terminate])?;
     let mut reload = Signals::new([Signal::Hangup])?;
     let figures = metrics.map(|address| metrics::record().map(|figures| (address, figures))).transpose()?;
     let transport = config.transport.clone();
-    let options = MountOptions::new().with_longpoll(LongPollOptions::new());
-    let presence = PresenceOptions::new().with_linger(LINGER);
-    let endpoint =
-        Endpoint::new(config).socket_with::<CharacterSocket>("/socket", options).presence("chat:*", presence);
-    let endpoint = nodes.connect(endpoint.with_history("chat:*", HISTORY));
+    let endpoint = nodes.connect(wingbeat_chat::endpoint(config));
     let (endpoint, client_example, jwks) = match realtime {
         Some(realtime) => realtime.mount(endpoint),
         None => (endpoint, None, None),
@@ -128,21 +93,17 @@ async fn serve(
             .mount(endpoint),
         None => endpoint,
     };
-    let handle = endpoint.handle();
-    let app = page::router().merge(chat::router(handle.clone())).merge(nodes::router(handle.clone()));
-    let (endpoint, app) = api.mount(endpoint, app);
-    let mut running = endpoint.start(app).map_err(|error| match error {
+    let mut server = Server::start(endpoint, api_keys).map_err(|error| match error {
         Error::Secret(error) => format!("WINGBEAT_SECRET: {error}"),
         Error::ApiKey(why) => format!("--api-key or WINGBEAT_API_KEY: {why}"),
         error => error.to_string(),
     })?;
-    tokio::spawn(chat::relay(handle.clone()));
-    listen::announce(&running, &transport)?;
+    listen::announce(server.running(), &transport)?;
     if let Some(client_example) = client_example {
-        client_example.announce(&running, &transport)?;
+        client_example.announce(server.running(), &transport)?;
     }
     if let Some(access) = &inspect {
-        for place in listen::places(&running, &transport) {
+        for place in listen::places(server.running(), &transport) {
             output::print(format_args!("inspecting at {}", inspect::address(&place, access)))?;
         }
     }
@@ -151,21 +112,11 @@ async fn serve(
     }
     loop {
         tokio::select! {
-            _ = signals.recv() => break,
-            _ = reload.recv() => reload_files(&running, &transport, jwks.as_ref()),
+            () = server.signal() => break,
+            _ = reload.recv() => reload_files(server.running(), &transport, jwks.as_ref()),
         }
     }
-    tracing::info!(connections = running.connections(), "shutting down: closing all connections");
-    let is_hurried = tokio::select! {
-        () = running.drain(Drain::default().with_within(SHUTDOWN)) => false,
-        _ = signals.recv() => true,
-    };
-    if is_hurried {
-        running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO).await;
-    }
-    if tokio::time::timeout(FLUSH, handle.flush()).await.is_err() {
-        tracing::warn!("the broker has not answered within {FLUSH:?}: any unconfirmed broadcasts may be lost");
-    }
+    server.stop().await;
     Ok(())
 }
 
@@ -181,10 +132,4 @@ fn reload_files(running: &wingbeat::Running, config: &wingbeat::transport::Confi
     if let Some(jwks) = jwks {
         jwks.reload();
     }
-}
-
-pub(crate) fn random_secret() -> Result<String, getrandom::Error> {
-    let mut bytes = [0_u8; 32];
-    getrandom::fill(&mut bytes)?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }

@@ -12,8 +12,7 @@ use crate::exit::Failure;
 use crate::files;
 use crate::listen::places;
 use crate::output;
-use crate::secret::Secret;
-use crate::serve::random_secret;
+use crate::secret::{Secret, random_secret};
 
 /// How long the API key is valid that the server creates for development.
 const DEVELOPMENT_KEY_AGE: Duration = Duration::from_secs(365 * 24 * 60 * 60);

@@ -155,7 +155,7 @@ fn without_a_secret_it_uses_a_random_one() {
     assert!(server.child.wait().unwrap().success());
     let mut stderr = String::new();
     server.child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
-    assert!(stderr.starts_with("WINGBEAT_SECRET is not set: the server uses a random secret"), "{stderr}");
+    assert!(stderr.contains("the server uses a random one") && stderr.contains("WINGBEAT_SECRET"), "{stderr}");
 }
 
 #[test]

@@ -435,7 +435,8 @@ fn tokens(secret: Option<String>) -> (Tokens, Result<(), SecretError>) {
         Some(Err(error)) => Err(error),
         None => {
             tracing::warn!(
-                "no secret is configured: the server uses a random one, and its tokens are valid only until it stops"
+                "no secret is configured: the server uses a random one, and its tokens are valid only until it stops; \
+                 set WINGBEAT_SECRET, which Config::from_env reads"
             );
             Ok(())
         }

@@ -11,7 +11,7 @@ use wingbeat::{Config, Endpoint, Running};
 use super::access::address;
 use crate::exit::Failure;
 use crate::output;
-use crate::serve::random_secret;
+use crate::secret::random_secret;
 
 /// The address of the page without `--page`.
 const DEFAULT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 4040);

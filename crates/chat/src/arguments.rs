@@ -1,0 +1,64 @@
+//! The command line. It has one option, so it needs no parser from another crate, and the first build is shorter.
+
+use std::env;
+use std::net::SocketAddr;
+
+/// Runs the program `wingbeat`, which has all other options and commands.
+const WINGBEAT: &str = "cargo run --release -p wingbeat-cli";
+
+pub(crate) const HELP: &str = "\
+Serves the chat until Ctrl-C or SIGTERM.
+
+Usage: wingbeat-chat [OPTIONS]
+
+Options:
+      --listen <ADDR>  Listens on this address and port [default: 127.0.0.1:4000]
+  -h, --help           Prints this help
+
+Environment:
+  PORT              port to listen on at 127.0.0.1
+  WINGBEAT_LISTEN   like --listen
+  WINGBEAT_SECRET   secret that signs tokens, at least 20 bytes [default: random]
+  WINGBEAT_THREADS  number of worker threads [default: one per core]
+  WINGBEAT_API_KEY  serves an HTTP API at /api for programs that have this key
+  The limits of connections and rates are those of `wingbeat serve`.
+
+The program `wingbeat` adds TLS, metrics, the inspector, brokers and more commands:
+  cargo run --release -p wingbeat-cli -- --help";
+
+/// What the command line asks for.
+pub(crate) enum Arguments {
+    Serve { listen: Option<SocketAddr> },
+    Help,
+}
+
+impl Arguments {
+    /// Reads the command line. If only `wingbeat` has what it or a variable asks for, the error names that command.
+    pub(crate) fn read() -> Result<Self, String> {
+        let mut words = env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
+        let mut listen = None;
+        while let Some(word) = words.next() {
+            let address = match word.split_once('=') {
+                Some(("--listen", address)) => address.to_owned(),
+                None if word == "--listen" => words.next().unwrap_or_default(),
+                None if word == "-h" || word == "--help" => return Ok(Self::Help),
+                _ => return Err(refusal(&word)),
+            };
+            let expected = "expected an address and a port such as 127.0.0.1:4000";
+            listen = Some(address.parse().map_err(|_| format!("--listen is {address:?}, {expected}"))?);
+        }
+        // A node that ignored its broker would serve its clients apart from the other nodes.
+        match ["WINGBEAT_NATS", "WINGBEAT_REDIS"].into_iter().find(|name| env::var_os(name).is_some()) {
+            Some(name) => Err(format!("{name} is set, but this program has no brokers. Run `{WINGBEAT}` instead.")),
+            None => Ok(Self::Serve { listen }),
+        }
+    }
+}
+
+/// The error for an unknown argument. It repeats only the name of an option or command, because a value may be a secret.
+fn refusal(word: &str) -> String {
+    let name = word.split('=').next().unwrap_or_default();
+    let is_name = name.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-');
+    let found = if is_name && (name.starts_with('-') || name.len() < 16) { name } else { "another argument" };
+    format!("expected only --listen ADDR, found {found}. Give the same arguments to `{WINGBEAT} -- ARGUMENTS`.")
+}

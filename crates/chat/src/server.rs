@@ -1,0 +1,80 @@
+//! Starts the endpoint with the HTTP routes of the chat, and ends it in an orderly way at a signal.
+
+use std::time::Duration;
+
+use axum::Router;
+use axum::http::StatusCode;
+use axum::routing::get;
+use wingbeat::prelude::*;
+use wingbeat::transport::{self, Signal, Signals};
+use wingbeat::{CloseCode, Drain, Running};
+
+use crate::{api, login, page, typing};
+
+/// How long connections have to close after a signal to stop. A second signal closes them at once. The process ends
+/// within 5 s, which is the time that Windows gives it when its console is closed.
+const SHUTDOWN: Duration = Duration::from_secs(3);
+
+/// How long the server waits at the end until other nodes have received the last messages.
+const FLUSH: Duration = Duration::from_secs(1);
+
+/// A chat that accepts clients.
+#[derive(Debug)]
+pub struct Server {
+    running: Running,
+    handle: EndpointHandle,
+    signals: Signals,
+}
+
+impl Server {
+    /// Serves `endpoint` with the page, the login and `/ready`. If one of `api_keys` is not empty, it also serves the
+    /// HTTP API at `/api`. Call it in a runtime of tokio.
+    ///
+    /// # Errors
+    /// The secret or a key is invalid, or the server cannot listen.
+    pub fn start(endpoint: Endpoint, api_keys: &[&str]) -> Result<Self, Error> {
+        // Signals are handled before the first client can connect, so each of them ends the server in an orderly way.
+        let signals = Signals::new([Signal::Interrupt, Signal::Terminate]).map_err(transport::Error::Signals)?;
+        let handle = endpoint.handle();
+        let app = page::router().merge(login::router(handle.clone())).merge(readiness(handle.clone()));
+        let (endpoint, app) = api::mount(api_keys, endpoint, app);
+        let running = endpoint.start(app)?;
+        tokio::spawn(typing::relay(handle.clone()));
+        Ok(Self { running, handle, signals })
+    }
+
+    /// The listeners and connections of the server.
+    #[must_use]
+    pub fn running(&self) -> &Running {
+        &self.running
+    }
+
+    /// Waits for Ctrl-C or SIGTERM. No signal is lost if the future is dropped.
+    pub async fn signal(&mut self) {
+        self.signals.recv().await;
+    }
+
+    /// Closes all connections within 3 s, or at once at another signal. Clients are told to reconnect.
+    pub async fn stop(self) {
+        let Self { mut running, handle, mut signals } = self;
+        tracing::info!(connections = running.connections(), "shutting down: closing all connections");
+        let is_hurried = tokio::select! {
+            () = running.drain(Drain::default().with_within(SHUTDOWN)) => false,
+            _ = signals.recv() => true,
+        };
+        if is_hurried {
+            running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO).await;
+        }
+        if tokio::time::timeout(FLUSH, handle.flush()).await.is_err() {
+            tracing::warn!("the broker has not answered within {FLUSH:?}: any unconfirmed broadcasts may be lost");
+        }
+    }
+}
+
+/// Serves `GET /ready`: 200 when clients can be sent to this node, 503 before that and during the shutdown.
+fn readiness(handle: EndpointHandle) -> Router {
+    let ready = move || async move {
+        if handle.is_ready() { (StatusCode::OK, "ready\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "not ready\n") }
+    };
+    Router::new().route("/ready", get(ready))
+}

@@ -1,0 +1,122 @@
+//! The program of the chat: its arguments and settings. `conformance/browser` tests its page, and the tests of
+//! `wingbeat serve` its routes.
+#![cfg(unix)]
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::{Child, Command, Stdio};
+
+const SECRET: &str = "a secret of the tests, long enough";
+const KEY: &str = "abcdefghijklmnopqrstuvwx";
+
+fn chat(arguments: &[&str], variables: &[(&str, &str)]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_wingbeat-chat"));
+    command.args(arguments).env_clear().env("WINGBEAT_SECRET", SECRET).envs(variables.iter().copied());
+    command
+}
+
+/// A running chat, which is killed at the end of the test.
+struct Chat {
+    child: Child,
+    address: String,
+}
+
+impl Chat {
+    fn start(arguments: &[&str], variables: &[(&str, &str)]) -> Self {
+        let mut child = chat(arguments, variables).stdout(Stdio::piped()).spawn().unwrap();
+        let line = BufReader::new(child.stdout.take().unwrap()).lines().next().unwrap().unwrap();
+        Self { child, address: line.strip_prefix("listening on http://").unwrap().to_owned() }
+    }
+
+    /// The status of the response to a request, such as `GET /`, that has the key of the API.
+    fn status(&self, request: &str, body: &str) -> String {
+        let headers = format!("host: chat\r\nconnection: close\r\nauthorization: Bearer {KEY}");
+        let content = format!("content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        let mut stream = TcpStream::connect(&self.address).unwrap();
+        stream.write_all(format!("{request} HTTP/1.1\r\n{headers}\r\n{content}").as_bytes()).unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        response.split(' ').nth(1).unwrap().to_owned()
+    }
+}
+
+impl Drop for Chat {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+#[test]
+fn it_listens_where_the_option_or_a_variable_says() {
+    for (arguments, variable) in [
+        (&["--listen", "127.0.0.1:0"][..], ("PORT", "4000")),
+        (&["--listen=127.0.0.1:0"], ("WINGBEAT_LISTEN", "127.0.0.1:4000")),
+        (&[], ("PORT", "0")),
+        (&[], ("WINGBEAT_LISTEN", "127.0.0.1:0")),
+    ] {
+        let chat = Chat::start(arguments, &[variable]);
+        assert_ne!(chat.address, "127.0.0.1:4000");
+        assert_eq!([chat.status("GET /", ""), chat.status("GET /ready", "")], ["200", "200"]);
+    }
+}
+
+#[test]
+fn a_key_turns_the_api_on() {
+    let broadcast = r#"{"topic":"chat:a","event":"e","payload":{}}"#;
+    let keys = format!("another-key-of-the-tests, {KEY}");
+    for (keys, is_served) in [("", false), (&*keys, true)] {
+        let chat = Chat::start(&[], &[("PORT", "0"), ("WINGBEAT_API_KEY", keys)]);
+        let status = chat.status("POST /api/broadcast", broadcast);
+        assert!(if is_served { status.starts_with('2') } else { status == "404" }, "{keys:?}: {status}");
+    }
+}
+
+#[test]
+fn a_signal_ends_it_without_an_error() {
+    for signal in ["-INT", "-TERM"] {
+        let mut chat = Chat::start(&[], &[("PORT", "0")]);
+        assert!(Command::new("kill").args([signal, &chat.child.id().to_string()]).status().unwrap().success());
+        assert!(chat.child.wait().unwrap().success(), "{signal}");
+    }
+}
+
+/// Runs the program, which must fail with one line. Returns the line.
+fn refusal(arguments: &[&str], variables: &[(&str, &str)]) -> String {
+    let output = chat(arguments, variables).output().unwrap();
+    let line = String::from_utf8(output.stderr).unwrap();
+    assert!(!output.status.success() && output.stdout.is_empty() && line.lines().count() == 1, "{line}");
+    line
+}
+
+#[test]
+fn other_arguments_and_brokers_get_the_command_that_takes_them() {
+    let with_key = format!("--api-key={KEY}");
+    for (arguments, variables, found) in [
+        (&["--inspect"][..], &[][..], "found --inspect."),
+        (&["new", "demo"], &[], "found new."),
+        (&["--listen", "127.0.0.1:0", &with_key], &[], "found --api-key."),
+        (&[KEY], &[], "found another argument."),
+        (&[], &[("WINGBEAT_NATS", KEY)], "WINGBEAT_NATS is set"),
+        (&[], &[("WINGBEAT_REDIS", KEY)], "WINGBEAT_REDIS is set"),
+    ] {
+        let line = refusal(arguments, variables);
+        assert!(line.contains(found) && line.contains("cargo run --release -p wingbeat-cli"), "{line}");
+        assert!(!line.contains(KEY), "{line}");
+    }
+}
+
+#[test]
+fn wrong_settings_are_named() {
+    for (arguments, variable, expected) in [
+        (&["--listen", "nowhere"][..], ("PORT", "0"), "--listen is \"nowhere\""),
+        (&["--listen"], ("PORT", "0"), "--listen is \"\""),
+        (&[], ("PORT", "many"), "PORT is \"many\""),
+        (&[], ("WINGBEAT_SECRET", "short"), "WINGBEAT_SECRET: "),
+        (&[], ("WINGBEAT_API_KEY", "short"), "WINGBEAT_API_KEY: "),
+        (&[], ("WINGBEAT_THREDS", "1"), "WINGBEAT_THREDS"),
+    ] {
+        let line = refusal(arguments, &[variable]);
+        assert!(line.contains(expected), "{line}");
+    }
+}
