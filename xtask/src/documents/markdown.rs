@@ -14,8 +14,6 @@ pub(super) struct Document {
     pub(super) anchors: BTreeSet<String>,
     /// Each reference with its line.
     pub(super) references: Vec<(usize, Reference)>,
-    /// The number of words outside fenced code blocks.
-    pub(super) words: usize,
 }
 
 pub(super) enum Reference {
@@ -39,7 +37,7 @@ impl Document {
             }
             None
         };
-        let mut document = Self { words: super::words::count(text), ..Self::default() };
+        let mut document = Self::default();
         let (mut heading, mut is_in_block, mut is_shell) = (String::new(), false, false);
         let parser = Parser::new_with_broken_link_callback(text, Options::ENABLE_TABLES, Some(&mut undefined));
         for (event, range) in parser.into_offset_iter() {

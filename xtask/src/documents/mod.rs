@@ -1,11 +1,10 @@
-//! Checks the length of the Markdown files, and what they refer to: files, headings, and commands with their options.
+//! Checks what the Markdown files refer to: files, headings, and commands with their options.
 //! [`citations`] checks what comments refer to.
 
 mod commands;
 mod markdown;
 mod paths;
 mod usage;
-mod words;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,12 +26,9 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
         workspace.run(workspace.command(path).args(commands).arg("-h"))
     };
     let project = Project::read(workspace, &help)?;
-    let words = project.documents.values().map(|document| document.words).sum();
-    println!("{:<12} the documents have {words} of {} words", "", words::MAX_WORDS);
-    let mut faults = [project.faults()?, citations::faults(workspace)?].concat();
-    faults.extend(words::check(words));
+    let faults = [project.faults()?, citations::faults(workspace)?].concat();
     if faults.is_empty() {
-        return Ok(Tally { passed: project.documents.len() as u64, failed: 0 });
+        return Ok(Tally::passed(project.documents.len() as u64));
     }
     Err(Failure(faults.join("\n")))
 }
@@ -154,7 +150,7 @@ Options:
 
     $ TOKEN=$(wingbeat join URL 'a | b') && echo x | wingbeat --listen 127.0.0.1:1 serve   # not --this
     cargo xtask test [STEP ..]; cargo xtask fuzz --seconds 5 frames; cargo xtask bench idle --json
-    cargo run -p wingbeat --example echo; cargo run --release -- --inspect; cargo run -p NAME
+    cargo run -p wingbeat --example echo; cargo run -p wingbeat-cli -- --inspect; cargo run -p NAME
 
 ```rust
 wingbeat fly
@@ -182,10 +178,10 @@ wingbeat fly
             ("`cargo xtask fuzz none`", "an argument of `cargo xtask fuzz` (frames)", "none"),
             ("`cargo xtask bench none`", "an argument of `bench` (echo, idle)", "none"),
             ("`cargo test -p none`", "a package of the workspace", "none"),
-            ("`cargo run --bin none`", "--bin of wingbeat-cli (wingbeat)", "none"),
-            ("`cargo run --example echo`", "--example of wingbeat-cli (none)", "echo"),
+            ("`cargo run --bin none`", "--bin of wingbeat-chat (wingbeat-chat)", "none"),
+            ("`cargo run --example echo`", "--example of wingbeat-chat (none)", "echo"),
             ("`cargo install --path none`", "a path in the repository", "none"),
-            ("`cargo run -- fly`", "a command of `wingbeat` (join, serve)", "fly"),
+            ("`cargo run -p wingbeat-cli -- fly`", "a command of `wingbeat` (join, serve)", "fly"),
         ] {
             let fault = format!("docs/page.md:3: expected {expected}, found {found}");
             assert_eq!(faults(&format!("# Page\n\n{text}")), [fault], "{text}");
