@@ -1,18 +1,18 @@
 //! A broker that tells how many requests it has received.
 
 use std::io::{self, Error, Read as _, Write as _};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::TcpStream;
 
 use serde_json::Value;
-use wingbeat_engine::testing::Server;
+use wingbeat_engine::testing::{HeldPort, Server};
 
 use crate::nodes::Engine;
 
 /// A running broker. Dropping it ends the process.
 pub(super) struct Broker {
     server: Server,
-    /// The address at which NATS serves its statistics.
-    monitor: Option<SocketAddr>,
+    /// The port at which NATS serves its statistics.
+    monitor: Option<HeldPort>,
 }
 
 impl Broker {
@@ -20,8 +20,8 @@ impl Broker {
         let (server, monitor) = match engine {
             Engine::Redis => (Server::redis("appendfsync everysec"), None),
             Engine::Nats => {
-                let monitor = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
-                (Server::nats(&format!("http: \"{monitor}\"")), Some(monitor))
+                let monitor = HeldPort::take();
+                (Server::nats(&format!("http: \"{}\"", monitor.address())), Some(monitor))
             }
         };
         Ok(Self { server: server.ok_or_else(|| Error::other(format!("{engine:?} is not installed")))?, monitor })
@@ -33,8 +33,8 @@ impl Broker {
 
     /// The commands that Redis has run, or the messages that NATS has received.
     pub(super) fn requests(&self) -> io::Result<u64> {
-        let count = if let Some(monitor) = self.monitor {
-            let response = ask(&monitor.to_string(), "GET /varz HTTP/1.0\r\n\r\n")?;
+        let count = if let Some(monitor) = &self.monitor {
+            let response = ask(&monitor.address().to_string(), "GET /varz HTTP/1.0\r\n\r\n")?;
             let body = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
             serde_json::from_str::<Value>(body)?["in_msgs"].as_u64()
         } else {

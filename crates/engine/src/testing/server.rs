@@ -1,21 +1,25 @@
-//! Runs NATS and Redis servers for tests, each on a free local port and with its own folder. A server that was killed
-//! starts again on the same port and with the same files, because the nodes under test reconnect to it and expect its
-//! log.
+//! Runs NATS and Redis servers for tests, each on a local port and with a folder of its own. A server that was killed
+//! keeps its port and its files for the next start, because the nodes under test reconnect to it and expect its log.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 
+use super::{HeldPort, find_or_skip};
+
 /// A server that a test has started. Dropping it kills the server and removes its files.
+///
+/// If the server is not installed, its constructor reports that the test is skipped: in the file that the variable
+/// `SKIPPED_TESTS` names, or else on standard error. If the variable `CI` is not empty, it panics instead.
 #[derive(Debug)]
 pub struct Server {
     kind: Kind,
     program: PathBuf,
-    port: u16,
+    port: HeldPort,
+    other_ports: Vec<HeldPort>,
     folder: PathBuf,
     config: String,
     child: Option<Child>,
@@ -30,21 +34,21 @@ enum Kind {
 
 impl Server {
     /// Starts `nats-server` with JetStream and these additional lines of configuration, in which `PORT` stands for its
-    /// port. Returns `None` if it is not installed, and prints that the test is skipped.
+    /// port. Returns `None` if it is not installed.
     #[must_use]
     pub fn nats(config: &str) -> Option<Self> {
         Self::new(Kind::Nats, "nats-server", config)
     }
 
     /// Starts `redis-server`, which writes each change to a file at once, with these additional lines of configuration,
-    /// in which `PORT` stands for its port. Returns `None` if it is not installed, and prints that the test is skipped.
+    /// in which `PORT` stands for its port. Returns `None` if it is not installed.
     #[must_use]
     pub fn redis(config: &str) -> Option<Self> {
         Self::new(Kind::Redis, "redis-server", config)
     }
 
     /// Starts `redis-server` as a Sentinel, with these additional lines of configuration, in which `PORT` stands for its
-    /// port. Returns `None` if it is not installed, and prints that the test is skipped.
+    /// port. Returns `None` if it is not installed.
     #[must_use]
     pub fn sentinel(config: &str) -> Option<Self> {
         Self::new(Kind::Sentinel, "redis-server", config)
@@ -53,17 +57,24 @@ impl Server {
     fn new(kind: Kind, program: &str, config: &str) -> Option<Self> {
         static NUMBER: AtomicU32 = AtomicU32::new(0);
 
-        let Some(program) = find(program) else {
-            eprintln!("SKIPPED: this test needs {program}, which `cargo xtask test install` installs");
-            return None;
-        };
-        let port = free_port();
+        let program = find_or_skip(program, "cargo xtask test install")?;
+        let port = HeldPort::take();
+        let config = config.replace("PORT", &port.address().port().to_string());
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let folder = std::env::temp_dir().join(format!("wingbeat-{}-{number}", std::process::id()));
-        let mut server =
-            Self { kind, program, port, folder, config: config.replace("PORT", &port.to_string()), child: None };
+        // A test that was killed may have left a folder, and had the same process id.
+        let _ = fs::remove_dir_all(&folder);
+        let mut server = Self { kind, program, port, other_ports: Vec::new(), folder, config, child: None };
         server.start();
         Some(server)
+    }
+
+    /// Holds further ports that the configuration names, until this is dropped.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn holding(mut self, ports: impl IntoIterator<Item = HeldPort>) -> Self {
+        self.other_ports.extend(ports);
+        self
     }
 
     /// The server's URL, such as `nats://127.0.0.1:4222`.
@@ -79,7 +90,7 @@ impl Server {
     /// The server's host and port.
     #[must_use]
     pub fn address(&self) -> String {
-        format!("127.0.0.1:{}", self.port)
+        self.port.address().to_string()
     }
 
     /// Kills the server, as a crash would. Its files stay.
@@ -137,11 +148,13 @@ impl Server {
 
     fn configuration(&self) -> String {
         let Self { port, folder, config, .. } = self;
-        let folder = folder.display();
+        let (port, folder) = (port.address().port(), folder.display());
         match self.kind {
             Kind::Nats => format!("listen: \"127.0.0.1:{port}\"\njetstream {{ store_dir: \"{folder}\" }}\n{config}\n"),
+            // Redis writes before it answers, which is enough if only its process dies. An `fsync` would block it for
+            // as long as other programs keep the disk busy.
             Kind::Redis => format!(
-                "bind 127.0.0.1\nport {port}\ndir \"{folder}\"\nsave \"\"\nappendonly yes\nappendfsync always\n{config}\n"
+                "bind 127.0.0.1\nport {port}\ndir \"{folder}\"\nsave \"\"\nappendonly yes\nappendfsync no\n{config}\n"
             ),
             Kind::Sentinel => format!("bind 127.0.0.1\nport {port}\ndir \"{folder}\"\n{config}\n"),
         }
@@ -153,21 +166,4 @@ impl Drop for Server {
         self.kill();
         let _ = fs::remove_dir_all(&self.folder);
     }
-}
-
-/// Returns a free port. It leaves a connection in TIME_WAIT there, so that for a minute the system gives the port to no
-/// other test. A server can still listen on it.
-fn free_port() -> u16 {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("this machine has a free port");
-    let address = listener.local_addr().expect("it listens");
-    let _client = TcpStream::connect(address).expect("a connection");
-    drop(listener.accept());
-    address.port()
-}
-
-/// Finds a program. Debian installs servers in `/usr/sbin`, which is not in the `PATH` of ordinary users.
-fn find(program: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::env::split_paths(&path).chain([Path::new("/usr/sbin").to_owned()]);
-    folders.map(|folder| folder.join(program)).find(|program| program.is_file())
 }

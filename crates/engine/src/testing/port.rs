@@ -1,0 +1,61 @@
+//! Holds a local port for a test, so that no other test and no outgoing connection gets it.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use tokio::net::TcpSocket;
+
+/// A port of 127.0.0.1 that stays reserved until the last clone is dropped. It refuses connections, except while a
+/// server listens on it. That server needs `SO_REUSEADDR`, which NATS, Redis and Rust's listeners set.
+///
+/// Only Linux lets a server share a port with a bound TCP socket. Other systems get the port back at once.
+#[derive(Clone, Debug)]
+pub struct HeldPort {
+    address: SocketAddr,
+    /// It is bound and never listens.
+    _socket: Option<Arc<TcpSocket>>,
+}
+
+impl HeldPort {
+    /// Takes a free port.
+    ///
+    /// # Panics
+    /// If there is none.
+    #[must_use]
+    pub fn take() -> Self {
+        let socket = TcpSocket::new_v4().expect("a TCP socket");
+        socket.set_reuseaddr(true).expect("every system has SO_REUSEADDR");
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into()).expect("this machine has a free port");
+        let address = socket.local_addr().expect("it is bound");
+        Self { address, _socket: cfg!(target_os = "linux").then(|| Arc::new(socket)) }
+    }
+
+    /// 127.0.0.1 with this port.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::io::ErrorKind;
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn a_held_port_refuses_connections_and_is_not_free() {
+        let port = HeldPort::take();
+        assert_eq!(TcpStream::connect(port.address()).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+        assert_eq!(TcpSocket::new_v4().unwrap().bind(port.address()).unwrap_err().kind(), ErrorKind::AddrInUse);
+    }
+
+    #[test]
+    fn a_server_can_listen_on_a_held_port() {
+        let port = HeldPort::take();
+        let listener = TcpListener::bind(port.address()).unwrap();
+        let client = TcpStream::connect(port.address()).unwrap();
+        assert_eq!(listener.accept().unwrap().1, client.local_addr().unwrap());
+    }
+}
