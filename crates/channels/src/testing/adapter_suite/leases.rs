@@ -16,7 +16,7 @@ use crate::random::random_bytes;
 /// The duration of a lease that does not end during a test.
 const LONG: Duration = Duration::from_secs(600);
 
-/// The duration of a lease whose end a test waits for. A busy machine must still renew it in time.
+/// The duration of a lease whose end a test waits for.
 const SHORT: Duration = Duration::from_secs(2);
 
 /// A node with a lease.
@@ -25,14 +25,17 @@ struct Holder<A> {
     leases: Arc<dyn Leases>,
     lease: u64,
     epoch: u64,
+    /// A moment before the lease began.
+    begun: Instant,
 }
 
 impl<A: Adapter> Holder<A> {
     async fn start(adapter: A, duration: Duration) -> Self {
         let (leases, name) = (adapter.leases(duration).expect("it has leases"), adapter.node_name().to_owned());
         let (node, lease) = (Node::start(adapter, &name, 1), u64::from_be_bytes(random_bytes()));
+        let begun = Instant::now();
         let epoch = answer(leases.begin(lease)).await;
-        Self { node, leases, lease, epoch }
+        Self { node, leases, lease, epoch, begun }
     }
 
     async fn claim(&self, topic: &str) -> Claim {
@@ -150,13 +153,29 @@ async fn an_ended_lease_owns_nothing<A: Adapter>(ended: &Holder<A>, others: [&Ho
     others[0].take("ended:free").await;
 }
 
+/// A busy machine may be too late to claim or to renew. So the lease may end at any step, but never before its time.
 async fn a_lease_lasts_from_its_last_renewal<A: Adapter>(short: &Holder<A>, other: &Holder<A>) {
-    let (first, begun) = (short.take("short").await, Instant::now());
-    let mut renewed = begun;
-    while begun.elapsed() < SHORT / 2 {
+    let assert_is_due = |renewed: Instant| {
+        let lasted = renewed.elapsed();
+        assert!(lasted >= SHORT, "a lease of {SHORT:?} has ended after {lasted:?}");
+    };
+    let mut renewed = short.begun;
+    let first = match short.claim("short").await {
+        Claim::Granted { generation } => generation,
+        claim => {
+            assert_eq!(claim, Claim::NoLease);
+            assert_is_due(renewed);
+            0
+        }
+    };
+    while renewed < short.begun + SHORT / 2 {
         sleep(SHORT / 20).await;
-        renewed = Instant::now();
-        assert!(short.renew().await, "a lease has ended early");
+        let asked = Instant::now();
+        if !short.renew().await {
+            assert_is_due(renewed);
+            break;
+        }
+        renewed = asked;
     }
     let latest_end = Instant::now() + SHORT + Duration::from_secs(1);
     // No broker reports the end of a lease.
@@ -169,7 +188,7 @@ async fn a_lease_lasts_from_its_last_renewal<A: Adapter>(short: &Holder<A>, othe
         assert!(asked < latest_end, "a lease has not ended a second after its duration");
         sleep(SHORT / 50).await;
     }
-    assert!(renewed.elapsed() >= SHORT, "a lease of {SHORT:?} has ended after {:?}", renewed.elapsed());
+    assert_is_due(renewed);
     assert!(!short.renew().await, "a renewal has revived a lease");
     assert_eq!(short.claim("short").await, Claim::NoLease);
 }
