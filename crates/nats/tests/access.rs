@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use wingbeat_channels::pubsub::Adapter as _;
-use wingbeat_engine::testing::{Server, a_log_keeps_its_order, a_node_serves_alone_and_comes_back};
+use wingbeat_engine::testing::{HeldPort, Server, a_log_keeps_its_order, a_node_serves_alone_and_comes_back, skip};
 use wingbeat_nats::Nats;
 
-use crate::node::{Folder, Node, eventually, free_port};
+use crate::node::{Folder, Node, eventually};
 
 /// The permissions that docs/guide/nodes.md recommends, without those for rooms.
 pub(crate) const RIGHTS: &str = r#"
@@ -98,7 +98,7 @@ async fn what_cannot_be_used_is_an_error_without_credentials() {
 async fn a_server_can_expect_the_tls_handshake_first() {
     let Some(plain) = Server::nats("") else { return };
     if !async_nats::connect(plain.url()).await.expect("a connection").is_server_compatible(2, 11, 0) {
-        return eprintln!("SKIPPED: this test needs a newer NATS, which `cargo xtask test --all` runs it with");
+        return skip("needs NATS 2.11, which `cargo xtask test --all` runs it with");
     }
     let folder = Folder::new("handshake-first");
     let (certificate, tls) = folder.certificate("127.0.0.1");
@@ -110,12 +110,13 @@ async fn a_server_can_expect_the_tls_handshake_first() {
 /// The nodes connect to a leaf node, which has a JetStream of its own.
 #[tokio::test]
 async fn the_log_can_be_in_another_domain() {
-    let (folder, port) = (Folder::new("domain"), free_port());
+    let (folder, port) = (Folder::new("domain"), HeldPort::take());
+    let address = port.address();
     let in_domain = |domain: &str, config: &str| {
         Server::nats(&format!("jetstream {{ domain: {domain}, store_dir: {:?} }}\n{config}", folder.path(domain)))
     };
-    let Some(hub) = in_domain("hub", &format!("leafnodes {{ listen: \"127.0.0.1:{port}\" }}")) else { return };
-    let remote = format!("leafnodes {{ remotes: [{{ url: \"nats://127.0.0.1:{port}\" }}] }}");
+    let Some(hub) = in_domain("hub", &format!("leafnodes {{ listen: \"{address}\" }}")) else { return };
+    let remote = format!("leafnodes {{ remotes: [{{ url: \"nats://{address}\" }}] }}");
     let Some(leaf) = in_domain("leaf", &format!("{remote}\n{}", RIGHTS.replace("$JS.API", "$JS.hub.API"))) else {
         return;
     };

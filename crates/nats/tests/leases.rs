@@ -146,18 +146,18 @@ async fn three_replicas_grant_a_topic_once_and_keep_the_epoch_without_their_lead
 async fn releases_and_killed_nodes_leave_no_records() {
     let Some(server) = Server::nats("") else { return };
     let owner = Owner::start(Nats::connect(server.url())).await;
-    let (kept, killed) = (records(&server).await, owner.node.leases(Duration::from_secs(1)));
+    let kept = records(&server).await;
     owner.leases.release("released", take(&*owner.leases, 1, "released").await).await.expect("an answer");
     assert_eq!(records(&server).await, kept);
 
-    killed.begin(3).await.expect("a lease");
-    join_all((0..20).map(async |number| take(&*killed, 3, &format!("left:{number}")).await)).await;
+    owner.leases.begin(3).await.expect("a lease");
+    join_all((0..20).map(async |number| take(&*owner.leases, 3, &format!("left:{number}")).await)).await;
+    // This replaces the duration, so the lease cannot end before it has its topics, and is overdue afterwards.
+    owner.node.leases(Duration::from_micros(1)).begin(3).await.expect("a lease");
     eventually("the records are removed", async || {
-        // The first renewal of a node starts a sweep.
-        let sweeper = owner.node.leases(Duration::from_secs(1));
-        sweeper.begin(4).await.expect("a lease");
-        sweeper.renew(4).await.expect("an answer");
-        (records(&server).await == kept + 1).then_some(())
+        // The first renewal of a node starts a sweep. This duration sets only its pace: the lease keeps its own.
+        assert!(owner.node.leases(Duration::from_millis(100)).renew(1).await.expect("an answer"));
+        (records(&server).await == kept).then_some(())
     })
     .await;
     owner.expect_same_epoch().await;

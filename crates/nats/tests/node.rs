@@ -1,7 +1,6 @@
 //! A node for tests: an endpoint without sockets, and its adapter.
 
 use std::fs;
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,16 +65,6 @@ pub(crate) async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Opti
         }
     };
     timeout(TIMEOUT, answer).await.unwrap_or_else(|_| panic!("not within {TIMEOUT:?}: {what}"))
-}
-
-/// Returns a free port. It leaves a connection in TIME_WAIT there, so that for a minute the system gives the port to no
-/// other test. A server can still listen on it.
-pub(crate) fn free_port() -> u16 {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("this machine has a free port");
-    let address = listener.local_addr().expect("it listens");
-    let _client = TcpStream::connect(address).expect("a connection");
-    drop(listener.accept());
-    address.port()
 }
 
 /// A folder for the files of one test. Dropping it removes them.

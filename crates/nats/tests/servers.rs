@@ -7,20 +7,21 @@ use std::time::Duration;
 use async_nats::jetstream;
 use futures_util::StreamExt as _;
 use tokio::time::timeout;
-use wingbeat_engine::testing::Server;
+use wingbeat_engine::testing::{HeldPort, Server};
 use wingbeat_nats::Nats;
 
-use crate::node::{Folder, Node, TIMEOUT, eventually, free_port};
+use crate::node::{Folder, Node, TIMEOUT, eventually};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Starts three servers. `config` returns more lines for the server with this index.
 pub(crate) fn cluster(config: impl Fn(usize) -> String) -> Option<[Server; 3]> {
-    let ports = [(); 3].map(|()| free_port());
-    let routes = ports.map(|port| format!("nats://127.0.0.1:{port}"));
+    let ports = [(); 3].map(|()| HeldPort::take());
+    let routes = ports.each_ref().map(|port| format!("nats://{}", port.address()));
     let start = |index: usize| {
-        let cluster = format!("cluster {{ name: test, listen: \"127.0.0.1:{}\", routes: {routes:?} }}", ports[index]);
-        Server::nats(&format!("server_name: s{index}\n{cluster}\n{}", config(index)))
+        let address = ports[index].address();
+        let cluster = format!("cluster {{ name: test, listen: \"{address}\", routes: {routes:?} }}");
+        Some(Server::nats(&format!("server_name: s{index}\n{cluster}\n{}", config(index)))?.holding(ports.clone()))
     };
     Some([start(0)?, start(1)?, start(2)?])
 }

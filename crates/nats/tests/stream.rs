@@ -7,7 +7,7 @@ use futures_util::StreamExt as _;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::{Adapter as _, LogLimits};
-use wingbeat_engine::testing::Server;
+use wingbeat_engine::testing::{Server, skip};
 use wingbeat_nats::Nats;
 
 use crate::node::{Node, TIMEOUT};
@@ -35,13 +35,22 @@ async fn edit(operator: &Context, changes: Value) -> Value {
 #[tokio::test]
 async fn the_limits_follow_the_histories_and_other_settings_stay() {
     let Some(server) = Server::nats("") else { return };
-    let (node, operator) = (Node::start(Nats::connect(server.url())), operator(&server).await);
-    node.log(HOUR).bounds().await.expect("a log");
-    let mut changes = json!({ "max_msg_size": 2 << 20, "duplicate_window": 180e9 as u64 });
-    if operator.client().is_server_compatible(2, 10, 0) {
-        // A setting that the adapter's client does not know.
-        changes["compression"] = "s2".into();
+    only_the_limits_change(&server, json!({ "max_msg_size": 2 << 20, "duplicate_window": 180e9 as u64 })).await;
+}
+
+#[tokio::test]
+async fn a_setting_stays_that_the_client_of_the_adapter_does_not_know() {
+    let Some(server) = Server::nats("") else { return };
+    if !operator(&server).await.client().is_server_compatible(2, 10, 0) {
+        return skip("needs NATS 2.10, which `cargo xtask test --all` runs it with");
     }
+    only_the_limits_change(&server, json!({ "compression": "s2" })).await;
+}
+
+/// An operator makes these changes, and then a node needs other limits.
+async fn only_the_limits_change(server: &Server, changes: Value) {
+    let (node, operator) = (Node::start(Nats::connect(server.url())), operator(server).await);
+    node.log(HOUR).bounds().await.expect("a log");
     let mut expected = edit(&operator, changes).await;
     for max_age in [2 * HOUR, HOUR / 2] {
         node.log(max_age).bounds().await.expect("a log");
