@@ -1,7 +1,7 @@
 //! A node for tests: an endpoint without sockets, and its adapter.
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -125,16 +125,6 @@ pub(crate) fn with_hello(server: &Server, field: &'static str, value: &'static s
     };
     thread::spawn(move || listener.incoming().try_for_each(|node| forward(node?)));
     url
-}
-
-/// Returns a free port. It leaves a connection in TIME_WAIT there, so that for a minute the system gives the port to no
-/// other test. A server can still listen on it.
-pub(crate) fn free_port() -> u16 {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("this machine has a free port");
-    let address = listener.local_addr().expect("it listens");
-    let _client = TcpStream::connect(address).expect("a connection");
-    drop(listener.accept());
-    address.port()
 }
 
 /// A folder for the files of one test. Dropping it removes them.

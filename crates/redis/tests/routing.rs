@@ -14,7 +14,7 @@ use wingbeat_redis::{Redis, Routing};
 
 use crate::access::RIGHTS;
 use crate::node::{Node, eventually, run, says};
-use crate::slots::{KEY, cluster, id};
+use crate::slots::{KEY, cluster, id, kill};
 
 fn by_topic(url: &str) -> Redis {
     Redis::connect(url).with_routing(Routing::ByTopic)
@@ -30,9 +30,9 @@ fn sharded_channel() -> String {
 fn move_slot(name: &str, primaries: [&Server; 3]) {
     let slot: u16 = run(primaries[0], &format!("CLUSTER KEYSLOT {name}")).expect("a slot");
     let owner = id(primaries[0]);
-    run::<()>(primaries[0], &format!("CLUSTER SETSLOT {slot} NODE {owner}")).expect("it takes the slot");
+    // This comes first: a heartbeat of the old owner with a greater epoch would take the slot back.
     run::<String>(primaries[0], "CLUSTER BUMPEPOCH").expect("its claim is the newest");
-    for server in &primaries[1..] {
+    for server in primaries {
         run::<()>(server, &format!("CLUSTER SETSLOT {slot} NODE {owner}")).expect("the slot has moved");
     }
 }
@@ -112,6 +112,7 @@ async fn topics_spread_over_the_shards_of_a_cluster() {
             |server| run::<Vec<String>>(server, "PUBSUB SHARDCHANNELS wingbeat:default:*").expect("channels");
         [&first, &second, &third].map(|server| channels(server).len())
     };
+    node.adapter.flush().await;
     let before = counts();
     let subscriptions = Vec::from_iter((0..300).map(|number| node.handle.subscribe(format!("room:{number}"))));
     node.adapter.flush().await;
@@ -136,11 +137,11 @@ async fn a_topic_follows_its_slot_without_a_reconnect() {
 
 #[tokio::test]
 async fn topics_follow_the_failover_of_their_shard() {
-    let Some([mut shard, _primary, third, replica]) = cluster_with_the_log_on_the_second().await else { return };
+    let Some([mut shard, primary, third, replica]) = cluster_with_the_log_on_the_second().await else { return };
     let [node, other] = [(); 2].map(|()| Node::start(by_topic(&third.url())));
     let _member = node.handle.subscribe("room:1");
     other.reaches(&node).await;
-    shard.kill();
+    kill(&mut shard, [&primary, &third, &replica]);
     says(&replica, &format!("PUBSUB SHARDNUMSUB {}", sharded_channel()), "int(1)").await;
     other.reaches(&node).await;
 }
@@ -187,6 +188,8 @@ async fn nodes_leave_a_server_without_slots_without_a_reconnect() {
     let _member = node.handle.subscribe("room:1");
     other.reaches(&node).await;
     let before = subscribers(&primary);
+    // The primary must know the epoch of the last move, to choose a greater one.
+    says(&primary, "CLUSTER INFO", "cluster_current_epoch:4").await;
     // The empty name is in slot 0. The other node sends nothing meanwhile, so it gets no `MOVED`.
     for name in [&sharded_channel(), ""] {
         move_slot(name, [&primary, &emptied, &third]);

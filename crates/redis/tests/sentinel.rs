@@ -1,14 +1,16 @@
 //! Runs the tests that all adapters share through a Sentinel, and tests its failovers, logins and TLS.
 
+use std::sync::LazyLock;
+
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::testing::adapter_suite;
 use wingbeat_engine::testing::{
-    Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
+    HeldPort, Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
 };
 use wingbeat_redis::Redis;
 
 use crate::leases::Owner;
-use crate::node::{Folder, Node, eventually, free_port, host_and_port, primary_and_replica, run, says};
+use crate::node::{Folder, Node, eventually, host_and_port, primary_and_replica, run, says};
 
 /// Starts a Sentinel that knows `primary` as `shop`.
 fn sentinel(primary: &Server, config: &str) -> Server {
@@ -17,8 +19,10 @@ fn sentinel(primary: &Server, config: &str) -> Server {
 }
 
 fn connect(sentinel: &Server) -> Redis {
-    // The first Sentinel is down.
-    Redis::connect(format!("redis://127.0.0.1:{},{}?sentinel=shop", free_port(), sentinel.url()))
+    /// The port of the first Sentinel, which is down.
+    static CLOSED: LazyLock<HeldPort> = LazyLock::new(HeldPort::take);
+
+    Redis::connect(format!("redis://{},{}?sentinel=shop", CLOSED.address(), sentinel.url()))
 }
 
 #[tokio::test]
@@ -41,14 +45,15 @@ async fn nodes_and_log_outlive_a_restart() {
 #[tokio::test]
 async fn nodes_follow_when_the_primary_dies() {
     let Some([mut primary, replica]) = primary_and_replica("").await else { return };
-    let sentinel =
-        sentinel(&primary, "sentinel down-after-milliseconds shop 2000\nsentinel failover-timeout shop 5000");
+    let sentinel = sentinel(&primary, "sentinel failover-timeout shop 5000");
     let (node, other) = (Node::start(connect(&sentinel)), Node::start(connect(&sentinel)));
     let room = Owner::start(connect(&sentinel)).await;
     node.append(1).await;
     says(&replica, "XLEN wingbeat:{default}:log:entries", "1").await;
     says(&sentinel, "SENTINEL REPLICAS shop", "\"ok\"").await;
     primary.kill();
+    // Any earlier, the Sentinel could take a slow primary for a dead one.
+    run::<()>(&sentinel, "SENTINEL SET shop down-after-milliseconds 2000").expect("it is allowed");
     node.append(2).await;
     node.reaches(&other).await;
     assert_eq!(other.last_offset().await, 2);

@@ -4,11 +4,11 @@ use std::path::Path;
 
 use redis::TlsCertificates;
 use wingbeat_channels::testing::adapter_suite;
-use wingbeat_engine::testing::{Server, a_log_keeps_its_order};
+use wingbeat_engine::testing::{HeldPort, Server, a_log_keeps_its_order};
 use wingbeat_redis::Redis;
 
 use crate::leases::Owner;
-use crate::node::{Folder, Node, eventually, free_port, host_and_port, run, says};
+use crate::node::{Folder, Node, eventually, host_and_port, run, says};
 
 pub(crate) const KEY: &str = "wingbeat:{default}:log:state";
 
@@ -17,9 +17,20 @@ const USER: &str = "user shop on >secret ~wingbeat:{shop}:* resetchannels &wingb
 
 /// Starts a server of a Cluster, and returns it with the port on which the others reach it.
 fn member(config: &str) -> Option<(Server, u16)> {
-    let bus = free_port();
+    let port = HeldPort::take();
+    let bus = port.address().port();
     let cluster = format!("cluster-enabled yes\ncluster-port {bus}\ncluster-node-timeout 2000");
-    Some((Server::redis(&format!("{cluster}\nrepl-diskless-sync-delay 0\n{USER}\n{config}"))?, bus))
+    Some((Server::redis(&format!("{cluster}\nrepl-diskless-sync-delay 0\n{USER}\n{config}"))?.holding([port]), bus))
+}
+
+/// Kills a server, and lets the others notice that within two seconds.
+pub(crate) fn kill(server: &mut Server, others: [&Server; 3]) {
+    server.kill();
+    others.into_iter().for_each(|other| set_node_timeout(other, 2_000));
+}
+
+fn set_node_timeout(server: &Server, millis: u32) {
+    run::<()>(server, &format!("CONFIG SET cluster-node-timeout {millis}")).expect("it is allowed");
 }
 
 pub(crate) fn id(server: &Server) -> String {
@@ -53,6 +64,8 @@ pub(crate) async fn cluster<const N: usize>() -> Option<[Server; N]> {
     for server in &servers {
         says(server, "CLUSTER INFO", "cluster_state:ok").await;
     }
+    // A short timeout makes the servers meet sooner. From now on, none may take a slow server for a dead one.
+    servers.iter().for_each(|server| set_node_timeout(server, 60_000));
     servers.try_into().ok()
 }
 
@@ -66,12 +79,12 @@ async fn it_does_what_every_adapter_must() {
 
 #[tokio::test]
 async fn nodes_follow_when_the_only_server_in_their_url_dies() {
-    let Some([mut owner, _second, _third, replica]) = cluster().await else { return };
+    let Some([mut owner, second, third, replica]) = cluster().await else { return };
     let [node, other] = [(); 2].map(|()| Node::start(Redis::connect(owner.url())));
     node.append(1).await;
     let room = Owner::start(Redis::connect(owner.url())).await;
     says(&replica, "INFO keyspace", "keys=5").await;
-    owner.kill();
+    kill(&mut owner, [&second, &third, &replica]);
     node.append(2).await;
     node.reaches(&other).await;
     assert_eq!(other.last_offset().await, 2);

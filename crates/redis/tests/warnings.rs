@@ -13,10 +13,10 @@ use tracing::Level;
 use wingbeat_channels::etf::{self, Term};
 use wingbeat_channels::pubsub::{Adapter as _, BroadcastError};
 use wingbeat_channels::{Config, Endpoint, History, not_found};
-use wingbeat_engine::testing::Server;
+use wingbeat_engine::testing::{HeldPort, Server};
 use wingbeat_redis::{Phoenix, Redis};
 
-use crate::node::{Node, TIMEOUT, eventually, free_port, run, with_hello};
+use crate::node::{Node, TIMEOUT, eventually, run, with_hello};
 
 static LOG: Mutex<Vec<u8>> = Mutex::new(Vec::new());
 
@@ -68,7 +68,8 @@ async fn a_node_warns_of_what_is_wrong_and_of_nothing_else() {
     assert!(log.contains("expected Redis 6.2 or later, the server has 6.0.20"), "{log}");
 
     let Some(locked) = Server::redis("requirepass right") else { return };
-    let log = start(&format!("redis://:wrong@{},redis://127.0.0.1:{}", locked.address(), free_port()));
+    let closed = HeldPort::take();
+    let log = start(&format!("redis://:wrong@{},redis://{}", locked.address(), closed.address()));
     assert!(log.contains("refuses this node") && log.contains("WRONGPASS"), "a later URL hides nothing: {log}");
 
     let Some(sentinel) = Server::sentinel("") else { return };

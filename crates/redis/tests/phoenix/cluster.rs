@@ -1,4 +1,5 @@
-//! Several nodes beside Phoenix: everybody gets a broadcast once, and the cluster keeps its own features.
+//! Several nodes beside Phoenix: everybody gets a broadcast once, and the cluster keeps its own features. The tests
+//! of `erlang.rs` run the same steps, and give the packets to a real Erlang.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -9,18 +10,21 @@ use wingbeat_engine::testing::Server;
 use wingbeat_redis::Routing;
 
 use super::app::{API_KEY, App, Wire, adapter, broadcast, empty};
-use super::erlang::assert_decodes;
-use super::published::expected;
+use super::published::{Case, next_case};
 use crate::node::eventually;
 
 #[tokio::test]
 async fn each_client_gets_each_broadcast_once_and_phoenix_gets_nothing_else() {
+    publish_in_a_cluster().await;
+}
+
+pub(super) async fn publish_in_a_cluster() -> Option<Vec<Case>> {
+    let mut cases = Vec::new();
     for routing in [Routing::AllNodes, Routing::ByTopic] {
-        let Some(server) = Server::redis("") else { return };
+        let server = Server::redis("")?;
         let mut wire = Wire::new(&server);
         let b = App::start(adapter(&server, "b").with_routing(routing)).await;
         let c = App::start(adapter(&server, "c").with_routing(routing)).await;
-        let mut cases = Vec::new();
         for topic in ["room:1", "log:1"] {
             let mut clients = [b.client(topic).await, c.client(topic).await];
             for event in ["ours", "theirs", "batch", "last"] {
@@ -32,7 +36,7 @@ async fn each_client_gets_each_broadcast_once_and_phoenix_gets_nothing_else() {
                 for client in &mut clients {
                     assert_eq!(client.json().await, json!([null, null, topic, event, {}]));
                 }
-                cases.extend(Some((wire.next(), expected(topic, event, "#{}"))).filter(|_| event != "theirs"));
+                cases.extend(Some(next_case(&mut wire, topic, event, "#{}")).filter(|_| event != "theirs"));
             }
             let _tracked = b.handle.track(topic, "ann", json!({})).unwrap();
             assert!(clients[1].json().await[4]["joins"]["ann"].is_object());
@@ -41,8 +45,8 @@ async fn each_client_gets_each_broadcast_once_and_phoenix_gets_nothing_else() {
         }
         let kept = Vec::from_iter(c.handle.history("log:1").iter().map(|broadcast| broadcast.event().to_owned()));
         assert_eq!(kept, ["ours", "batch", "last"]);
-        assert_decodes(&cases);
     }
+    Some(cases)
 }
 
 fn post(app: &App, body: &serde_json::Value) {
@@ -56,7 +60,11 @@ fn post(app: &App, body: &serde_json::Value) {
 
 #[tokio::test]
 async fn both_directions_work_again_after_a_restart_of_redis() {
-    let Some(mut server) = Server::redis("") else { return };
+    publish_after_a_restart().await;
+}
+
+pub(super) async fn publish_after_a_restart() -> Option<Case> {
+    let mut server = Server::redis("")?;
     let redis = std::sync::Arc::new(adapter(&server, "b"));
     let app = App::start(redis.clone()).await;
     let mut client = app.client("room:1").await;
@@ -68,7 +76,8 @@ async fn both_directions_work_again_after_a_restart_of_redis() {
     eventually("the node reconnects", async || redis.is_connected().then_some(())).await;
     let mut wire = Wire::new(&server);
     app.handle.broadcast("room:2", "ours", json!({})).unwrap();
-    assert_decodes(&[(wire.next(), expected("room:2", "ours", "#{}"))]);
+    let case = next_case(&mut wire, "room:2", "ours", "#{}");
     wire.publish(&broadcast("room:1", "theirs", empty()));
     assert_eq!(client.json().await[3], "theirs");
+    Some(case)
 }

@@ -1,19 +1,47 @@
-//! Asks a real Erlang, through `oracle.escript`.
+//! The tests that ask a real Erlang, through `oracle.escript`. `cargo xtask test erlang` installs it, and runs the
+//! tests whose path contains `erlang::`. So all tests that need it must be in this module.
 
-use std::io::{ErrorKind, Write as _};
+mod terms;
+
+use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::thread;
 
-use super::app::hex;
+use wingbeat_engine::testing::find_or_skip;
 
-/// Runs a command of the script, and returns its output. `None` if Erlang is not installed.
-pub(super) fn run(command: &str, input: &str) -> Option<String> {
+use super::app::hex;
+use super::published::Case;
+use super::{cluster, published};
+
+#[tokio::test]
+async fn payloads_of_clients_become_the_terms_that_phoenix_can_send() {
+    let Some(cases) = published::publish_payloads_of_clients().await else { return };
+    assert_decodes(&cases);
+}
+
+#[tokio::test]
+async fn the_packet_after_dropped_broadcasts_is_intact() {
+    let Some(case) = published::publish_after_dropped_broadcasts().await else { return };
+    assert_decodes(&[case]);
+}
+
+#[tokio::test]
+async fn the_packets_of_a_cluster_are_intact() {
+    let Some(cases) = cluster::publish_in_a_cluster().await else { return };
+    assert_decodes(&cases);
+}
+
+#[tokio::test]
+async fn the_packet_after_a_restart_of_redis_is_intact() {
+    let Some(case) = cluster::publish_after_a_restart().await else { return };
+    assert_decodes(&[case]);
+}
+
+/// Runs a command of the script, and returns its output. Without Erlang, it skips the test and returns `None`.
+fn run(command: &str, input: &str) -> Option<String> {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/phoenix/oracle.escript");
-    let child = Command::new("escript").args([script, command]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-    if child.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound) {
-        eprintln!("SKIPPED: this test needs escript, which `cargo xtask test install` installs");
-        return None;
-    }
+    let mut escript = Command::new(find_or_skip("escript", "cargo xtask test erlang")?);
+    let child = escript.args([script, command]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
     let mut child = child.expect("escript starts");
     let mut stdin = child.stdin.take().expect("a pipe");
     let output = thread::scope(|scope| {
@@ -26,7 +54,7 @@ pub(super) fn run(command: &str, input: &str) -> Option<String> {
 }
 
 /// Checks that the bytes of each case decode to exactly the value of its Erlang expression.
-pub(super) fn assert_decodes(cases: &[(Vec<u8>, String)]) {
+fn assert_decodes(cases: &[Case]) {
     let lines: String = cases.iter().map(|(bytes, source)| format!("{} {source}.\n", hex(bytes))).collect();
     if let Some(output) = run("compare", &lines) {
         assert_eq!(output, format!("{} equal\n", cases.len()));
@@ -34,6 +62,6 @@ pub(super) fn assert_decodes(cases: &[(Vec<u8>, String)]) {
 }
 
 /// The Erlang expression of a binary.
-pub(super) fn binary(bytes: impl AsRef<[u8]>) -> String {
+fn binary(bytes: impl AsRef<[u8]>) -> String {
     format!("binary:decode_hex(<<\"{}\">>)", hex(bytes.as_ref()))
 }

@@ -7,4 +7,3 @@ mod erlang;
 mod presence;
 mod published;
 mod recorded;
-mod terms;

@@ -42,10 +42,12 @@ impl Node {
     async fn start(adapter: Redis) -> Self {
         let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
         let (sender, diffs) = mpsc::unbounded_channel();
+        // A shard forgets all its removals but the last. No node of these tests crashes, so none may count as down.
+        let replication =
+            ReplicationOptions::fast().with_max_delta_size(1).with_down_period(10 * TIMEOUT, 20 * TIMEOUT);
         let endpoint = Endpoint::new(config.with_secret_key_base("a secret of the tests, long enough"))
             .with_adapter(adapter)
-            // A shard forgets all its removals but the last.
-            .presence_replication(ReplicationOptions::fast().with_max_delta_size(1))
+            .presence_replication(replication)
             .presence("hidden", PresenceOptions::server_only())
             .presence("counted", PresenceOptions::count_only())
             .tracker(TOPIC, Diffs(sender));

@@ -2,8 +2,8 @@
 
 use wingbeat_channels::etf::{Limits, Reader, Term, encode, open};
 
-use super::app::unhex;
-use super::erlang::{assert_decodes, binary, run};
+use super::{assert_decodes, binary, run};
+use crate::phoenix::app::unhex;
 
 const LIMITS: Limits = Limits { max_depth: 16, max_terms: usize::MAX, keeps_all: true };
 
