@@ -47,12 +47,12 @@ jobs:
           cargo test --locked --all-features --no-fail-fast
           -p wingbeat-websocket -p wingbeat-phoenix -p wingbeat-transport -p wingbeat-channels -p wingbeat-client
           -p wingbeat-channels-client -p wingbeat-inspector -p wingbeat-rooms -p wingbeat-supabase -p wingbeat
-          -p wingbeat-jwt
+          -p wingbeat-jwt -p wingbeat-chat
       - run: cargo test --locked -p wingbeat-cli --bins
       - name: Create a project, and run its tests
         shell: bash
         run: |
-          cargo run --locked -- new demo
+          cargo run --locked -p wingbeat-cli -- new demo
           cargo test --manifest-path demo/Cargo.toml
 
   oldest:

@@ -8,7 +8,6 @@ use std::thread;
 use clap::{Args, ValueEnum};
 
 use crate::conformance::{PACKAGE, REFERENCE_APP};
-use crate::install;
 use crate::server::Server;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
@@ -52,6 +51,35 @@ const SMALL_MESSAGES: &[u8] = &[1, 2, 3, 4, 5, 6, 7, 11, 12];
 /// The cases of the short set in the other sections: 16 bytes, 1 KiB, and 8 KiB in fragments.
 const FEW_MESSAGES: &[u8] = &[1, 4, 11];
 
+fn core_cases() -> impl Iterator<Item = String> {
+    SHORT_SECTIONS.iter().map(ToString::to_string)
+}
+
+fn deflate_cases() -> impl Iterator<Item = String> {
+    DEFLATE_SECTIONS.iter().enumerate().flat_map(|(index, section)| {
+        let messages = if index == 0 { SMALL_MESSAGES } else { FEW_MESSAGES };
+        messages.iter().map(move |message| format!("{section}.{message}"))
+    })
+}
+
+/// Runs the short set without compression. A thorough run has every case instead, without and with TLS, and repeats the
+/// server's short set through the inspector's proxy.
+pub(crate) fn core(workspace: &Workspace) -> Result<Tally, Failure> {
+    if !workspace.is_thorough {
+        return Selection { cases: core_cases().collect(), ..Selection::default() }.run(workspace);
+    }
+    let mut tally = Selection { all: true, ..Selection::default() }.run(workspace)?;
+    tally += Selection { all: true, tls: true, ..Selection::default() }.run(workspace)?;
+    let server = Server::start_with(&workspace.build(REFERENCE_APP)?, &["--through-proxy"], workspace.is_verbose)?;
+    tally += Selection::of_server(format!("ws://{}/echo", server.address)).run(workspace)?;
+    Ok(tally)
+}
+
+/// Runs the rest of the short set. These cases have a minute or more each, so a delay cannot fail them.
+pub(crate) fn deflate(workspace: &Workspace) -> Result<Tally, Failure> {
+    Selection { cases: deflate_cases().collect(), ..Selection::default() }.run(workspace)
+}
+
 impl Selection {
     fn cases(&self) -> Vec<String> {
         if self.all {
@@ -60,28 +88,14 @@ impl Selection {
         if !self.cases.is_empty() {
             return self.cases.clone();
         }
-        let deflate = DEFLATE_SECTIONS.iter().enumerate().flat_map(|(index, section)| {
-            let messages = if index == 0 { SMALL_MESSAGES } else { FEW_MESSAGES };
-            messages.iter().map(move |message| format!("{section}.{message}"))
-        });
-        SHORT_SECTIONS.iter().map(ToString::to_string).chain(deflate).collect()
-    }
-
-    /// Runs both roles: the short set, or if the run is thorough every case, without and with TLS.
-    pub(crate) fn run_both(workspace: &Workspace) -> Result<Tally, Failure> {
-        let all = workspace.is_thorough;
-        let mut tally = Self { all, ..Self::default() }.run(workspace)?;
-        if all {
-            tally += Self { all, tls: true, ..Self::default() }.run(workspace)?;
-        }
-        Ok(tally)
+        core_cases().chain(deflate_cases()).collect()
     }
 
     /// The server role, for the server at `url`. Compressed messages have up to 1 KiB.
-    pub(crate) fn of_server(url: String) -> Self {
+    fn of_server(url: String) -> Self {
         let deflate =
             DEFLATE_SECTIONS.iter().flat_map(|section| (1..=4).map(move |message| format!("{section}.{message}")));
-        let cases = SHORT_SECTIONS.iter().map(ToString::to_string).chain(deflate).collect();
+        let cases = core_cases().chain(deflate).collect();
         Self { url: Some(url), cases, ..Self::default() }
     }
 
@@ -100,7 +114,6 @@ impl Selection {
 
     /// Runs both roles at the same time, because most of a case is waiting. A failure of one does not stop the other.
     pub(crate) fn run(&self, workspace: &Workspace) -> Result<Tally, Failure> {
-        install::autobahn(workspace)?;
         let outcomes = thread::scope(|scope| {
             let client = scope.spawn(|| self.has(Role::Client).then(|| self.client(workspace)));
             let server = self.has(Role::Server).then(|| self.server(workspace));

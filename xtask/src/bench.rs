@@ -1,51 +1,56 @@
 //! Runs the benchmarks: servers, the protocol crate, and instruction counts.
 
-use crate::guard;
-use crate::install;
-use crate::workspace::{Failure, PROFILE, Workspace};
+use std::path::PathBuf;
+
+use crate::steps::{BROKERS, VALGRIND};
+use crate::workspace::{Failure, Workspace};
+use crate::{guard, install};
 
 /// The benchmark of the protocol crate. It is a separate package, because it depends on the crates that it compares.
 const CODEC: &str = "codec";
 
 /// Runs the benchmark that the first argument names. Returns whether it succeeded.
-pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<bool, Failure> {
+pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) -> Result<bool, Failure> {
     let (name, options) = arguments.split_first().ok_or_else(|| Failure("which benchmark?".into()))?;
+    if name == "guard" {
+        install::tools(workspace, VALGRIND)?;
+    }
     match name.as_str() {
         CODEC => codec(workspace, options),
-        "nodes" => nodes(workspace, options),
-        "rooms" => rooms(workspace, options),
+        "nodes" => nodes(workspace, profile, options),
+        "rooms" => rooms(workspace, profile, options),
         "guard" if options == ["--update"] => guard::update(workspace).map(|()| true),
         "guard" => guard::check(&workspace.verbose()).map(|_| true),
         "all" => {
-            let have_succeeded = servers(workspace, arguments)?;
+            let have_succeeded = servers(workspace, profile, arguments)?;
             let options: Vec<_> = options.iter().filter(|option| *option == "--json").cloned().collect();
             Ok(codec(workspace, &options)? && have_succeeded)
         }
-        _ => servers(workspace, arguments),
+        _ => servers(workspace, profile, arguments),
     }
 }
 
 /// Builds the benchmark with the same selection of packages that it uses for its servers; see
 /// `bench/src/suite/programs.rs`.
-fn servers(workspace: &Workspace, arguments: &[String]) -> Result<bool, Failure> {
+fn servers(workspace: &Workspace, profile: &str, arguments: &[String]) -> Result<bool, Failure> {
     let selection = ["--package", "wingbeat-bench", "--package", "wingbeat-conformance", "--no-default-features"];
-    let build = ["build", "--quiet", "--profile", PROFILE, "--bin", "bench"];
+    let build = ["build", "--quiet", "--profile", profile, "--bin", "bench"];
     if !workspace.cargo(build).args(selection).status()?.success() {
         return Ok(false);
     }
-    Ok(workspace.command(workspace.target.join(PROFILE).join("bench")).args(arguments).status()?.success())
+    Ok(workspace.command(folder(workspace, profile).join("bench")).args(arguments).status()?.success())
 }
 
 /// Measures several nodes and their message broker.
-fn nodes(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {
-    install::brokers(workspace)?;
+fn nodes(workspace: &Workspace, profile: &str, options: &[String]) -> Result<bool, Failure> {
+    install::tools(workspace, BROKERS)?;
     let features = ["--no-default-features", "--features", "wingbeat-bench/nodes,wingbeat-conformance/nodes"];
     let selection = ["--package", "wingbeat-bench", "--package", "wingbeat-conformance"];
-    let build = ["build", "--quiet", "--profile", PROFILE, "--bin", "nodes", "--bin", "reference-app"];
+    let build = ["build", "--quiet", "--profile", profile, "--bin", "nodes", "--bin", "reference-app"];
     if !workspace.cargo(build).args(selection).args(features).status()?.success() {
         return Ok(false);
     }
-    let programs = workspace.target.join(PROFILE);
+    let programs = folder(workspace, profile);
     let mut command = workspace.command(programs.join("nodes"));
     command.args(options);
     if options.first().is_some_and(|name| ["members", "bystander", "topics"].contains(&name.as_str())) {
@@ -55,11 +60,16 @@ fn nodes(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {
 }
 
 /// Measures rooms. One program is the server and its load.
-fn rooms(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {
-    install::brokers(workspace)?;
+fn rooms(workspace: &Workspace, profile: &str, options: &[String]) -> Result<bool, Failure> {
+    install::tools(workspace, BROKERS)?;
     let selection = ["--package", "wingbeat-bench", "--no-default-features", "--features", "rooms"];
-    let mut run = workspace.cargo(["run", "--quiet", "--profile", PROFILE, "--bin", "rooms"]);
+    let mut run = workspace.cargo(["run", "--quiet", "--profile", profile, "--bin", "rooms"]);
     Ok(run.args(selection).arg("--").args(options).status()?.success())
+}
+
+/// The folder of a profile's programs.
+fn folder(workspace: &Workspace, profile: &str) -> PathBuf {
+    workspace.target.join(if profile == "dev" { "debug" } else { profile })
 }
 
 fn codec(workspace: &Workspace, options: &[String]) -> Result<bool, Failure> {

@@ -6,15 +6,12 @@ use std::path::Path;
 use std::{env, fs};
 
 use crate::conformance::REFERENCE_APP;
-use crate::install;
 use crate::tally::Tally;
+use crate::unit_tests;
 use crate::workspace::{Failure, Workspace};
 
-/// Runs the tests, but only with `--all`.
+/// Runs the tests.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
-    if !workspace.is_thorough {
-        return Ok(Tally::default());
-    }
     let folder = workspace.target.join("brokers");
     let programs = folder.join("bin");
     fs::create_dir_all(&programs)?;
@@ -32,17 +29,16 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let path = path.map_err(|error| Failure(error.to_string()))?;
     let mut test = workspace.cargo(["test", "--tests", "--all-features", "--locked", "--no-fail-fast"]);
     test.args(["-p", "wingbeat-nats", "-p", "wingbeat-redis"]);
-    let mut output = workspace.run(test.env("PATH", &path))?;
+    let mut tally = unit_tests::run(workspace, test.args(["--", "--skip", "erlang::"]).env("PATH", &path))?;
 
-    install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
     let app = workspace.build(REFERENCE_APP)?;
     for setup in ["nats", "sentinel", "cluster"] {
         let mut campaign = workspace.command("node");
         campaign.args(["--test", "--test-force-exit", "conformance/nodes/campaign/campaign.test.js"]);
         campaign.env("PATH", &path).env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_CAMPAIGN_SETUP", setup);
-        output += &workspace.run(&mut campaign)?;
+        tally += Tally::of(&workspace.run(&mut campaign)?);
     }
-    Ok(Tally::of(&output))
+    Ok(tally)
 }
 
 /// Downloads a server into the folder, and makes it available as the program.

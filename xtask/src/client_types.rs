@@ -9,7 +9,6 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use crate::install;
 use crate::workspace::{Failure, Workspace};
 
 const FOLDER: &str = "crates/cli/src/client/generated";
@@ -39,7 +38,6 @@ pub(crate) fn check(workspace: &Workspace) -> Result<(), Failure> {
 
 fn generate(workspace: &Workspace) -> Result<Files, Failure> {
     let tools = workspace.root.join("conformance/browser");
-    install::npm_packages(workspace, &tools)?;
     let output = workspace.target.join("npm/types");
     if output.exists() {
         fs::remove_dir_all(&output)?;

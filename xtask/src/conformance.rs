@@ -2,12 +2,14 @@
 //! clients of other projects, and pages in Chromium. The suites find the programs in environment variables such as
 //! `WINGBEAT_REFERENCE_APP`.
 
+use std::ffi::OsStr;
+use std::path::PathBuf;
 use std::process::Command;
 
 use clap::Subcommand;
 
-use crate::platforms::wasm;
 use crate::server::Server;
+use crate::steps::Step;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 use crate::{autobahn, client_types, install, pack};
@@ -38,35 +40,56 @@ pub(crate) enum Suite {
     Proxies,
     /// Tests the browser client, and its npm package.
     Client,
-    /// Tests the chat in a real browser.
+    /// Tests the chat and two examples in a real browser.
     Browser,
     /// Tests the Rust client for channels in a real browser.
     Wasm,
     /// Tests the inspector's page in a real browser.
     Inspector,
-    /// Tests our server through the inspector's proxy, with npm's phoenix, ws, Chromium and the Autobahn suite.
+    /// Tests our server through the inspector's proxy, with npm's phoenix, ws and Chromium.
     Watched,
 }
 
 impl Suite {
+    /// Installs what the suite needs, and runs it.
     pub(crate) fn run(&self, workspace: &Workspace) -> Result<Tally, Failure> {
+        let steps: Vec<&Step> = self.steps().iter().map(|name| Step::named(name)).collect::<Result<_, _>>()?;
+        install::tools(workspace, &steps.iter().flat_map(|step| step.tools()).collect::<Vec<_>>())?;
         match self {
             Self::Transcripts { url, names } => transcripts(workspace, url.as_deref(), names),
-            Self::Phoenix => phoenix(workspace),
-            Self::Nodes => nodes(workspace),
-            Self::Supabase => supabase(workspace),
-            Self::Api => api(workspace),
             Self::Autobahn(selection) => selection.run(workspace),
-            Self::Peers => peers(workspace),
-            Self::Proxies => proxies(workspace),
-            Self::Client => client(workspace),
-            Self::Browser => browser(workspace),
-            Self::Wasm => wasm::check(workspace),
-            Self::Inspector => inspector(workspace),
-            Self::Watched => watched(workspace),
+            _ => steps.into_iter().try_fold(Tally::default(), |mut tally, step| {
+                tally += (step.run)(workspace)?;
+                Ok(tally)
+            }),
+        }
+    }
+
+    /// The steps of `cargo xtask test` that run the suite.
+    fn steps(&self) -> &'static [&'static str] {
+        match self {
+            Self::Transcripts { .. } => &["transcripts"],
+            Self::Phoenix => &["npm-phoenix", "phoenix"],
+            Self::Nodes => &["nodes"],
+            Self::Supabase => &["supabase"],
+            Self::Api => &["api"],
+            Self::Autobahn(_) => &["autobahn"],
+            Self::Peers => &["peers"],
+            Self::Proxies => &["proxies"],
+            Self::Client => &["client"],
+            Self::Browser => &["chat", "browser"],
+            Self::Wasm => &["wasm"],
+            Self::Inspector => &["inspector"],
+            Self::Watched => &["watched"],
         }
     }
 }
+
+/// The files of `conformance/phoenix` that test npm's phoenix in Node.
+const NPM_PHOENIX_TESTS: [&str; 2] = ["phoenix.test.js", "phoenix-1.7.test.js"];
+
+/// The files of `conformance/browser` that test examples. The others test the chat.
+const EXAMPLE_TESTS: [&str; 2] = ["board.test.js", "hello.test.js"];
 
 pub(crate) const PACKAGE: &str = "wingbeat-conformance";
 pub(crate) const REFERENCE_APP: &str = "reference-app";
@@ -90,15 +113,33 @@ pub(crate) fn transcripts(workspace: &Workspace, url: Option<&str>, names: &[Str
     Ok(Tally::of(&output))
 }
 
-/// Runs the clients for Phoenix channels in Node and Python, over WebSocket and long poll.
+/// A command that runs these test files in `folder`, with the options of its `package.json`.
+fn npm_test<I: IntoIterator<Item: AsRef<OsStr>>>(workspace: &Workspace, folder: &str, files: I) -> Command {
+    let mut npm = workspace.command("npm");
+    npm.args(["test", "--silent", "--"]).args(files).current_dir(workspace.root.join(folder));
+    npm
+}
+
+/// The test files in `folder` and below it, except the named ones.
+fn tests_except(workspace: &Workspace, folder: &str, names: &[&str]) -> Result<Vec<PathBuf>, Failure> {
+    let files = workspace.files(&[&format!("{folder}/*.test.js")])?.into_iter();
+    Ok(files.filter(|path| path.exists() && !names.iter().any(|name| path.ends_with(name))).collect())
+}
+
+/// Runs npm's phoenix, unmodified, over WebSocket and long poll.
+pub(crate) fn npm_phoenix(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut npm = npm_test(workspace, "conformance/phoenix", NPM_PHOENIX_TESTS);
+    Ok(Tally::of(&workspace.run(npm.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?))?))
+}
+
+/// Runs the other tests of clients for Phoenix channels, in Node, Chromium and Python.
 pub(crate) fn phoenix(workspace: &Workspace) -> Result<Tally, Failure> {
     let folder = workspace.root.join("conformance/phoenix");
-    install::npm_packages(workspace, &folder)?;
-    install::python_packages(workspace, &folder)?;
     let app = workspace.build(REFERENCE_APP)?;
     let run =
         |command: &mut Command| workspace.try_run(command.current_dir(&folder).env("WINGBEAT_REFERENCE_APP", &app));
-    let npm = run(workspace.command("npm").args(["test", "--silent"]))?;
+    let files = tests_except(workspace, "conformance/phoenix", &NPM_PHOENIX_TESTS)?;
+    let npm = run(&mut npm_test(workspace, "conformance/phoenix", files))?;
     let python = run(workspace.command(folder.join(".venv/bin/python")).arg("python_client.py"))?;
     together([npm, python])
 }
@@ -106,8 +147,6 @@ pub(crate) fn phoenix(workspace: &Workspace) -> Result<Tally, Failure> {
 /// Tests with many clients in Node.js: cut connections, several nodes. `--all` uses as many clients as a real server
 /// has, runs each scenario on both brokers, and repeats some tests with routing by topic.
 pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
-    install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
-    install::proxies(workspace)?;
     let (app, binary) = (workspace.build(REFERENCE_APP)?, workspace.build("wingbeat")?);
     let mut npm = workspace.command("npm");
     npm.args(["test", "--silent"]).current_dir(workspace.root.join("conformance/nodes"));
@@ -124,8 +163,6 @@ pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
 /// Runs the clients of Supabase in Node, Chromium and Python.
 pub(crate) fn supabase(workspace: &Workspace) -> Result<Tally, Failure> {
     let folder = workspace.root.join("conformance/supabase");
-    install::npm_packages(workspace, &folder)?;
-    install::python_packages(workspace, &folder)?;
     let app = workspace.build("supabase-app")?;
     let (binary, replay) = (workspace.build("wingbeat")?, workspace.build_example("replay")?);
     let run =
@@ -139,8 +176,6 @@ pub(crate) fn supabase(workspace: &Workspace) -> Result<Tally, Failure> {
 /// Tests the HTTP API of `wingbeat serve` with Schemathesis, curl and Python. `--all` fuzzes for longer.
 pub(crate) fn api(workspace: &Workspace) -> Result<Tally, Failure> {
     let folder = workspace.root.join("conformance/api");
-    install::python_packages(workspace, &folder)?;
-    install::programs(workspace, &[("curl", "curl")])?;
     let mut python = workspace.command(folder.join(".venv/bin/python"));
     python.arg(folder.join("api.py")).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     if workspace.is_thorough {
@@ -159,7 +194,6 @@ fn together(outcomes: [(bool, String); 2]) -> Result<Tally, Failure> {
 /// Tests the browser client: its types, its modules in Node, and its npm package.
 pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
     let browser = workspace.root.join("conformance/browser");
-    install::npm_packages(workspace, &browser)?;
     workspace.run(workspace.command("npm").args(["run", "--silent", "types"]).current_dir(browser))?;
     client_types::check(workspace)?;
     let node = |folder: &str| {
@@ -168,8 +202,6 @@ pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
         node
     };
     let modules = workspace.try_run(&mut node("crates/channels/js"))?;
-    // The tests of the package use npm's phoenix, React and Vue, which are installed there.
-    install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
     let tarball = pack::run(workspace)?;
     let mut package = node("conformance/package");
     package.env("WINGBEAT_PACKAGE", tarball).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
@@ -177,23 +209,24 @@ pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
     together([modules, workspace.try_run(&mut package)?])
 }
 
+/// Tests the chat in a browser, with the program that `cargo run` builds.
+pub(crate) fn chat(workspace: &Workspace) -> Result<Tally, Failure> {
+    let files = tests_except(workspace, "conformance/browser", &EXAMPLE_TESTS)?;
+    let mut npm = npm_test(workspace, "conformance/browser", files);
+    npm.env("WINGBEAT_CHAT", workspace.build("wingbeat-chat")?).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
+    Ok(Tally::of(&workspace.run(npm.envs(install::browser_for_pages()))?))
+}
+
+/// Tests the pages of the examples in a browser.
 pub(crate) fn browser(workspace: &Workspace) -> Result<Tally, Failure> {
-    let folder = workspace.root.join("conformance/browser");
-    install::npm_packages(workspace, &folder)?;
-    // The test uses a proxy from there that blocks WebSockets.
-    install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
-    install::brokers(workspace)?;
-    let (binary, board) = (workspace.build("wingbeat")?, workspace.build_example("board")?);
-    let mut npm = workspace.command("npm");
-    npm.args(["test", "--silent"]).current_dir(folder).env("WINGBEAT_BINARY", binary).env("BOARD_EXAMPLE", board);
-    npm.env("HELLO_EXAMPLE", workspace.build_example("hello")?);
+    let mut npm = npm_test(workspace, "conformance/browser", EXAMPLE_TESTS);
+    npm.env("BOARD_EXAMPLE", workspace.build_example("board")?).env("HELLO_EXAMPLE", workspace.build_example("hello")?);
     Ok(Tally::of(&workspace.run(npm.envs(install::browser_for_pages()))?))
 }
 
 /// Tests the inspector's page: its types, its modules in Node, and the page in Chromium.
 pub(crate) fn inspector(workspace: &Workspace) -> Result<Tally, Failure> {
     let folder = workspace.root.join("conformance/inspector");
-    install::npm_packages(workspace, &folder)?;
     workspace.run(workspace.command("npm").args(["run", "--silent", "types"]).current_dir(&folder))?;
     let page = workspace.root.join("crates/inspector/src/ui");
     let modules = workspace.try_run(workspace.command("node").arg("--test").current_dir(page))?;
@@ -203,35 +236,23 @@ pub(crate) fn inspector(workspace: &Workspace) -> Result<Tally, Failure> {
     together([modules, workspace.try_run(npm.envs(install::browser_for_pages()))?])
 }
 
-/// Repeats tests through the inspector's proxy: they must pass as they do without it. `--all` adds Autobahn.
+/// Repeats tests through the inspector's proxy: they must pass as they do without it.
 pub(crate) fn watched(workspace: &Workspace) -> Result<Tally, Failure> {
     let app = workspace.build(REFERENCE_APP)?;
     let client = workspace.build("peer-client")?;
     let node = |folder: &str, tests: &[&str]| {
         let folder = workspace.root.join("conformance").join(folder);
-        install::npm_packages(workspace, &folder)?;
         let mut node = workspace.command("node");
         node.args(["--test", "--test-force-exit"]).args(tests).current_dir(folder);
         node.env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_PEER_CLIENT", &client);
         workspace.try_run(node.env("WINGBEAT_THROUGH_PROXY", "true"))
     };
-    let clients =
-        together([node("phoenix", &["phoenix.test.js"])?, node("peers", &["ws.test.js", "chromium.test.js"])?]);
-    if !workspace.is_thorough {
-        return clients;
-    }
-    let server = Server::start_with(&app, &["--through-proxy"], workspace.is_verbose)?;
-    let url = format!("ws://{}/echo", server.address);
-    let mut tally = autobahn::Selection::of_server(url).run(workspace)?;
-    tally += clients?;
-    Ok(tally)
+    together([node("phoenix", &["phoenix.test.js"])?, node("peers", &["ws.test.js", "chromium.test.js"])?])
 }
 
 /// Tests our server behind proxies, and our clients through proxies.
 pub(crate) fn proxies(workspace: &Workspace) -> Result<Tally, Failure> {
     let folder = workspace.root.join("conformance/proxies");
-    install::npm_packages(workspace, &folder)?;
-    install::proxies(workspace)?;
     let app = workspace.build("proxied-app")?;
     let client = workspace.build("peer-client")?;
     let mut npm = workspace.command("npm");
@@ -243,8 +264,6 @@ pub(crate) fn proxies(workspace: &Workspace) -> Result<Tally, Failure> {
 /// Tests our server and client with implementations in Node, Python and Chromium.
 pub(crate) fn peers(workspace: &Workspace) -> Result<Tally, Failure> {
     let folder = workspace.root.join("conformance/peers");
-    install::npm_packages(workspace, &folder)?;
-    install::python_packages(workspace, &folder)?;
     let app = workspace.build(REFERENCE_APP)?;
     let client = workspace.build("peer-client")?;
     let http2 = workspace.build("http2-app")?;

@@ -37,8 +37,9 @@ pub(crate) fn run(workspace: &Workspace, seconds: u64, only: &[String]) -> Resul
     let is_verbose = workspace.is_verbose;
     let workspace = &workspace.quiet();
     if !workspace.has_nightly() {
-        println!("there is no nightly toolchain, which the fuzzer wants: only the seeds are run");
-        return seeds(workspace);
+        let mut tally = Tally::skip("fuzzing", "it needs a nightly toolchain of rustup, so only the seeds run");
+        tally += seeds(workspace)?;
+        return Ok(tally);
     }
     if !workspace.try_run(&mut workspace.nightly_cargo(&["fuzz", "--version"]))?.0 {
         workspace.run(&mut workspace.cargo(["install", "--locked", "cargo-fuzz"]))?;
@@ -76,7 +77,7 @@ fn all_targets(targets: &[String], run: impl Fn(&str) -> Result<(), Failure> + S
     });
     let findings = findings.into_inner().expect("no panic");
     if findings.is_empty() {
-        return Ok(Tally { passed: targets.len() as u64, failed: 0 });
+        return Ok(Tally::passed(targets.len() as u64));
     }
     let shown: Vec<String> = findings.iter().map(Failure::to_string).collect();
     let (passed, failed) = (targets.len() - findings.len(), findings.len());

@@ -4,9 +4,8 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
-use crate::install;
 use crate::tally::Tally;
-use crate::workspace::{Failure, Priority, Workspace};
+use crate::workspace::{Failure, Workspace};
 
 /// The table: one line per function, with name and instructions.
 const TABLE: &str = "bench/guard/instructions.tsv";
@@ -31,7 +30,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
         counts.iter().for_each(|count| println!("{:<24}{:>8}", count.name, count.instructions));
     }
     if wrong.is_empty() {
-        return Ok(Tally { passed: counts.len() as u64, failed: 0 });
+        return Ok(Tally::passed(counts.len() as u64));
     }
     let advice = format!("If it is meant to be so: cargo xtask bench guard --update, and commit {TABLE}");
     Err(Failure(format!("{}\n{advice}", wrong.join("\n"))))
@@ -47,10 +46,9 @@ pub(crate) fn update(workspace: &Workspace) -> Result<(), Failure> {
 }
 
 fn count(workspace: &Workspace) -> Result<Vec<Count>, Failure> {
-    install::valgrind(workspace)?;
     let program = workspace.build_published("wingbeat-bench-guard", "wingbeat-bench-guard")?;
     // The program has time limits, so it must not wait behind other steps.
-    let quiet = workspace.quiet().with_priority(Priority::Normal);
+    let quiet = workspace.quiet().with_low_priority(false);
     let operations = quiet.run(&mut workspace.command(&program))?;
     let one = |line: &str| {
         let parse_line = || {

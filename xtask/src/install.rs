@@ -1,148 +1,211 @@
-//! Installs what the tests need: browsers, proxies, Erlang, Python's venv, npm packages and test suites.
+//! Installs the tools that steps need, and says beforehand which.
 
+use std::env;
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
-/// Chromium without its user interface, which opens pages faster. The program and its package have this name.
+/// Chromium without its user interface, which is smaller and opens pages faster. The program and its package have this
+/// name.
 const HEADLESS_SHELL: &str = "chromium-headless-shell";
 
-/// Installs everything that is missing.
-pub(crate) fn all(workspace: &Workspace) -> Result<Tally, Failure> {
-    system_packages(workspace)?;
-    for folder in workspace.npm_folders()? {
-        npm_packages(workspace, &folder)?;
+/// Something that a step needs, besides Rust. The tests start servers themselves; the system need not run them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Tool {
+    /// A package of the system, and one of its files: the name of a program, or an absolute path.
+    System { package: &'static str, file: &'static str },
+    /// The browser in the variable `CHROMIUM`, the headless shell, or the whole Chromium.
+    AnyBrowser,
+    /// Python's module for virtual environments, which Debian packages separately.
+    Venv,
+    /// The npm packages of a folder.
+    Npm(&'static str),
+    /// The Python packages of a folder, which its `setup.sh` puts into a virtual environment.
+    Python(&'static str),
+}
+
+/// A program whose package has the same name.
+pub(crate) const fn program(name: &'static str) -> Tool {
+    Tool::System { package: name, file: name }
+}
+
+impl Tool {
+    /// The tools that install this one.
+    fn installers(self) -> &'static [Self] {
+        match self {
+            Self::Npm(_) => const { &[Self::System { package: "nodejs", file: "node" }, program("npm")] },
+            Self::Python(_) => &[Self::Venv],
+            _ => &[],
+        }
     }
-    proxies(workspace)?;
-    brokers(workspace)?;
-    programs(workspace, &[("escript", "erlang-base")])?;
-    // Not every system has this package. The tests then use the whole Chromium.
-    let _ = programs(workspace, &[(HEADLESS_SHELL, HEADLESS_SHELL)]);
-    autobahn(workspace)?;
-    for folder in ["conformance/api", "conformance/peers", "conformance/phoenix", "xtask/lints"] {
-        python_packages(workspace, &workspace.root.join(folder))?;
+
+    fn is_installed(self, workspace: &Workspace) -> bool {
+        // The installation writes `done` last. While it is newer than the `sources`, the packages are up to date.
+        let is_current = |folder: &str, done: &str, sources: &[&str]| {
+            let changed = |file: &str| workspace.root.join(folder).join(file).metadata().ok()?.modified().ok();
+            sources.iter().all(|source| changed(done) > changed(source))
+        };
+        match self {
+            Self::System { file, .. } => find(file).is_some(),
+            Self::AnyBrowser => browser_for_pages().is_some(),
+            Self::Venv => succeeds(Command::new("python3").args(["-c", "import ensurepip, venv"])),
+            Self::Npm(folder) => is_current(folder, "node_modules/.package-lock.json", &["package-lock.json"]),
+            Self::Python(folder) => {
+                is_current(folder, ".venv/done", &["setup.sh", "requirements.txt", "port.py", "sdists.sha256"])
+            }
+        }
     }
-    Ok(Tally::PASSED)
+
+    fn system_package(self) -> Option<&'static str> {
+        match self {
+            Self::System { package, .. } => Some(package),
+            Self::AnyBrowser => Some(HEADLESS_SHELL),
+            Self::Venv => Some("python3-venv"),
+            Self::Npm(_) | Self::Python(_) => None,
+        }
+    }
 }
 
-fn system_packages(workspace: &Workspace) -> Result<(), Failure> {
-    let missing: Vec<&str> = [
-        ("chromium", succeeds("chromium", &["--version"])),
-        ("python3-venv", succeeds("python3", &["-c", "import ensurepip, venv"])),
-        ("nodejs", succeeds("node", &["--version"])),
-        ("npm", succeeds("npm", &["--version"])),
-        ("valgrind", succeeds("valgrind", &["--version"])),
-    ]
-    .into_iter()
-    .filter_map(|(package, there)| (!there).then_some(package))
-    .collect();
-    apt_packages(workspace, &missing)
+impl fmt::Display for Tool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Npm(folder) => write!(f, "{folder}/node_modules"),
+            Self::Python(folder) => write!(f, "{folder}/.venv"),
+            _ => f.write_str(self.system_package().unwrap_or_default()),
+        }
+    }
 }
 
-/// Installs the proxies for the tests: nginx with its stream module and haproxy for servers, tinyproxy and microsocks
-/// for clients, and curl, which asks whether a server is ready. The tests start them, not the system.
-pub(crate) fn proxies(workspace: &Workspace) -> Result<(), Failure> {
-    let missing: Vec<&str> = [
-        ("curl", succeeds("curl", &["--version"])),
-        ("nginx-light", succeeds("nginx", &["-v"])),
-        ("libnginx-mod-stream", Path::new("/usr/lib/nginx/modules/ngx_stream_module.so").exists()),
-        ("haproxy", succeeds("haproxy", &["-v"])),
-        ("tinyproxy", succeeds("tinyproxy", &["-v"])),
-        // It has no option that succeeds without starting it.
-        ("microsocks", is_there("microsocks")),
-    ]
-    .into_iter()
-    .filter_map(|(package, there)| (!there).then_some(package))
-    .collect();
-    apt_packages(workspace, &missing)
+/// Tools that are not installed.
+#[derive(Debug)]
+pub(crate) struct Missing(Vec<Tool>);
+
+impl Missing {
+    /// The missing ones among `tools` and their installers, each once.
+    pub(crate) fn among(workspace: &Workspace, tools: impl IntoIterator<Item = Tool>) -> Self {
+        let mut wanted = Vec::new();
+        for tool in tools.into_iter().flat_map(|tool| tool.installers().iter().copied().chain([tool])) {
+            if !wanted.contains(&tool) {
+                wanted.push(tool);
+            }
+        }
+        wanted.retain(|tool| !tool.is_installed(workspace));
+        Self(wanted)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Says what [`Self::install`] will do. If that needs a password, `sudo` asks for it now, before other output.
+    pub(crate) fn announce(&self) {
+        let (system, local): (Vec<Tool>, _) = self.0.iter().partition(|tool| tool.system_package().is_some());
+        let (has_system, has_local) = (!system.is_empty(), !local.is_empty());
+        if has_system {
+            println!("will install on this system, with apt-get: {}", Self(system));
+        }
+        if has_local {
+            println!("will install in this checkout, with npm and pip: {}", Self(local));
+        }
+        if has_system && !is_root() {
+            // If this fails, so does the installation, which then names its command.
+            let _ = Command::new("sudo").arg("--validate").status();
+        }
+    }
+
+    /// Installs as many of the tools as it can.
+    pub(crate) fn install(&self, workspace: &Workspace) -> Result<(), Failure> {
+        let packages: Vec<&str> = self.0.iter().filter_map(|tool| tool.system_package()).collect();
+        let mut failures = Vec::from_iter(system_packages(workspace, packages).err());
+        for tool in &self.0 {
+            let mut command = match *tool {
+                Tool::Npm(folder) => {
+                    let mut npm = workspace.command("npm");
+                    npm.args(["ci", "--no-audit", "--no-fund", "--ignore-scripts"]);
+                    npm.current_dir(workspace.root.join(folder));
+                    npm
+                }
+                Tool::Python(folder) => workspace.command(workspace.root.join(folder).join("setup.sh")),
+                _ => continue,
+            };
+            failures.extend(workspace.run(&mut command).err());
+        }
+        let failures: Vec<String> = failures.into_iter().map(|Failure(text)| text).collect();
+        if failures.is_empty() { Ok(()) } else { Err(Failure(failures.join("\n"))) }
+    }
 }
 
-/// Installs the message brokers that connect nodes. The tests start them, not the system.
-pub(crate) fn brokers(workspace: &Workspace) -> Result<(), Failure> {
-    programs(workspace, &[("nats-server", "nats-server"), ("redis-server", "redis-server")])
+impl fmt::Display for Missing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.iter().map(Tool::to_string).collect::<Vec<_>>().join(", "))
+    }
 }
 
-/// Installs the package of each program that is missing.
-pub(crate) fn programs(workspace: &Workspace, wanted: &[(&str, &str)]) -> Result<(), Failure> {
-    let missing = wanted.iter().filter(|(program, _)| !is_there(program));
-    apt_packages(workspace, &missing.map(|(_, package)| *package).collect::<Vec<_>>())
+/// Announces and installs those of the tools that are missing.
+pub(crate) fn tools(workspace: &Workspace, tools: &[Tool]) -> Result<(), Failure> {
+    let missing = Missing::among(workspace, tools.iter().copied());
+    missing.announce();
+    missing.install(workspace)
 }
 
-/// Installs valgrind, which counts instructions.
-pub(crate) fn valgrind(workspace: &Workspace) -> Result<(), Failure> {
-    if succeeds("valgrind", &["--version"]) { Ok(()) } else { apt_packages(workspace, &["valgrind"]) }
-}
-
-fn apt_packages(workspace: &Workspace, missing: &[&str]) -> Result<(), Failure> {
-    if missing.is_empty() {
+fn system_packages(workspace: &Workspace, mut packages: Vec<&str>) -> Result<(), Failure> {
+    if packages.is_empty() {
         return Ok(());
     }
-    let help = |_| Failure(format!("please install {}: the tests need it", missing.join(", ")));
-    let apt = || {
-        let mut command = workspace.command("apt-get");
-        command.env("DEBIAN_FRONTEND", "noninteractive");
-        command
+    let apt = |arguments: &[&str], packages: &[&str]| {
+        let mut words = vec!["env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-q"];
+        if !is_root() {
+            words.splice(..0, ["sudo", "--non-interactive"]);
+        }
+        workspace.run(workspace.command(words[0]).args(&words[1..]).args(arguments).args(packages))
     };
-    workspace.run(apt().args(["update", "-q"])).map_err(help)?;
-    workspace.run(apt().args(["install", "-q", "-y", "--no-install-recommends"]).args(missing))?;
-    Ok(())
+    let installed = apt(&["update"], &[]).and_then(|_| {
+        // Not every system has the headless shell.
+        if !succeeds(Command::new("apt-cache").args(["show", HEADLESS_SHELL])) {
+            packages.iter_mut().filter(|name| **name == HEADLESS_SHELL).for_each(|name| *name = "chromium");
+        }
+        apt(&["install", "-y", "--no-install-recommends"], &packages)
+    });
+    installed.map(drop).map_err(|Failure(output)| {
+        Failure(format!("{output}\nplease install these packages, which tests need: {}", packages.join(" ")))
+    })
 }
 
-/// The variable that makes tests of pages use the headless shell, unless it is missing or the user names a browser.
-/// Tests of the network and of tabs keep the whole Chromium.
+/// The variable that names the browser for tests of pages. Tests of the network and of tabs need the whole Chromium.
 pub(crate) fn browser_for_pages() -> Option<(&'static str, PathBuf)> {
-    let shell = find(HEADLESS_SHELL).filter(|_| std::env::var_os("CHROMIUM").is_none())?;
-    Some(("CHROMIUM", shell))
+    let named = env::var_os("CHROMIUM").map(PathBuf::from);
+    Some(("CHROMIUM", named.or_else(|| find(HEADLESS_SHELL)).or_else(|| find("chromium"))?))
 }
 
-fn is_there(program: &str) -> bool {
-    find(program).is_some()
+/// Looks for a program. Debian installs servers in `/usr/sbin`, which is not in the `PATH` of ordinary users.
+fn find(file: &str) -> Option<PathBuf> {
+    let path = env::var_os("PATH").unwrap_or_default();
+    let folders = env::split_paths(&path).chain([Path::new("/usr/sbin").to_owned()]);
+    folders.map(|folder| folder.join(file)).find(|path| path.exists())
 }
 
-/// Looks for the program in PATH.
-fn find(program: &str) -> Option<PathBuf> {
-    std::env::split_paths(&std::env::var_os("PATH")?).map(|folder| folder.join(program)).find(|path| path.exists())
+fn is_root() -> bool {
+    Command::new("id").arg("-u").output().is_ok_and(|id| id.stdout == b"0\n")
 }
 
-/// Whether the program exists and succeeds with these arguments.
-fn succeeds(program: &str, arguments: &[&str]) -> bool {
-    let mut command = Command::new(program);
-    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+fn succeeds(command: &mut Command) -> bool {
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     command.status().is_ok_and(|status| status.success())
 }
 
-/// Installs the npm packages of `folder`. npm writes a copy of the lock file into `node_modules`; while this copy is
-/// newer, the packages are up to date.
-pub(crate) fn npm_packages(workspace: &Workspace, folder: &Path) -> Result<(), Failure> {
-    let changed = |path: &str| folder.join(path).metadata().and_then(|file| file.modified()).ok();
-    if changed("node_modules/.package-lock.json") > changed("package-lock.json") {
-        return Ok(());
-    }
-    let npm = ["ci", "--no-audit", "--no-fund", "--ignore-scripts"];
-    workspace.run(workspace.command("npm").args(npm).current_dir(folder)).map(drop)
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Installs the Autobahn test suite, in its own Python environment next to its scripts.
-pub(crate) fn autobahn(workspace: &Workspace) -> Result<(), Failure> {
-    let folder = workspace.root.join("conformance/autobahn");
-    let changed = |path: &str| folder.join(path).metadata().and_then(|file| file.modified()).ok();
-    // `setup.sh` writes this file last.
-    let built = changed(".venv/site/autobahntestsuite/__main__.py");
-    if ["setup.sh", "port.py", "sdists.sha256"].into_iter().all(|source| built > changed(source)) {
-        return Ok(());
+    #[test]
+    fn only_missing_tools_are_named_and_each_once() {
+        let absent = Tool::System { package: "absent", file: "no-such-program" };
+        let tools = [program("sh"), absent, Tool::Npm("no/folder"), absent];
+        let Missing(missing) = Missing::among(&Workspace::find().unwrap(), tools);
+        let installers = Tool::Npm("").installers();
+        let missing = Missing(missing.into_iter().filter(|tool| !installers.contains(tool)).collect());
+        assert_eq!(missing.to_string(), "absent, no/folder/node_modules");
     }
-    workspace.run(&mut workspace.command(folder.join("setup.sh"))).map(drop)
-}
-
-/// Installs the packages in the folder's `requirements.txt`, in its own Python environment.
-pub(crate) fn python_packages(workspace: &Workspace, folder: &Path) -> Result<(), Failure> {
-    let changed = |path: &str| folder.join(path).metadata().and_then(|file| file.modified()).ok();
-    // `setup.sh` writes this file last.
-    let built = changed(".venv/done");
-    if ["setup.sh", "requirements.txt"].into_iter().all(|source| built > changed(source)) {
-        return Ok(());
-    }
-    workspace.run(&mut workspace.command(folder.join("setup.sh"))).map(drop)
 }

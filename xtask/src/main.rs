@@ -11,6 +11,7 @@ mod documents;
 mod fuzz;
 mod guard;
 mod install;
+mod mistakes;
 mod pack;
 mod platforms;
 mod projects;
@@ -21,6 +22,7 @@ mod scripts;
 mod server;
 mod spec;
 mod specs;
+mod steps;
 mod suite;
 mod tally;
 mod unit_tests;
@@ -30,6 +32,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
+use suite::Selection;
 use workspace::{Failure, Workspace};
 
 /// Tests, measures and checks Wingbeat.
@@ -42,15 +45,18 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Installs what the tests need, and runs all of them. A change can land when they pass.
+    /// Installs what the tests of the product need, and runs them.
     Test {
         /// Run only these steps; --list prints their names.
         #[arg(value_name = "STEP")]
         only: Vec<String>,
-        /// Add the long runs: all schedules and Autobahn cases, fuzzing, the API check, current brokers, emulators.
+        /// Run the other steps that a change must pass: lints, types, documents, platforms, projects, more suites.
+        #[arg(long, conflicts_with_all = ["only", "all", "quick"])]
+        rest: bool,
+        /// Run all steps, and the long runs: all schedules and cases, fuzzing, the API check, current brokers, emulators.
         #[arg(long)]
         all: bool,
-        /// Check the latest change within five minutes: format, lints, documents, and its packages' fast tests.
+        /// Check the latest change: format, lints, documents, and its packages' fast tests.
         #[arg(long, conflicts_with = "all")]
         quick: bool,
         /// Print the names of the steps, and exit.
@@ -76,6 +82,9 @@ enum Command {
     },
     /// Runs a benchmark and prints a table, or one JSON object per line.
     Bench {
+        /// The profile of our programs; `release` is that of `cargo install`.
+        #[arg(long, default_value = workspace::PROFILE)]
+        profile: String,
         /// The benchmark and its arguments: codec, guard, nodes, rooms, or one that `cargo xtask bench help` lists.
         #[arg(value_name = "NAME", trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
@@ -101,12 +110,17 @@ fn main() -> ExitCode {
 fn run(command: Command) -> Result<bool, Failure> {
     let workspace = Workspace::find()?;
     match command {
-        Command::Test { list: true, .. } => {
-            suite::steps().for_each(|step| println!("{:<12} {}", step.name, step.about));
-            Ok(true)
+        Command::Test { list: true, .. } => suite::list().map(|()| true),
+        Command::Test { only, quick: true, .. } => quick::run(&workspace.incremental(), &only),
+        Command::Test { only, rest, all, .. } => {
+            let selection = match (only.is_empty(), all, rest) {
+                (false, ..) => Selection::Named(&only),
+                (true, true, _) => Selection::All,
+                (true, false, true) => Selection::Rest,
+                (true, false, false) => Selection::Product,
+            };
+            suite::run(&if all { workspace.thorough() } else { workspace }, &selection)
         }
-        Command::Test { only, quick: true, .. } => quick::run(&workspace, &only),
-        Command::Test { only, all, .. } => suite::run(&if all { workspace.thorough() } else { workspace }, &only),
         Command::Spec { name } => {
             let findings = spec::check(&workspace, &name)?;
             println!("{}\n{}", findings.text, findings.tally);
@@ -122,11 +136,14 @@ fn run(command: Command) -> Result<bool, Failure> {
             println!("{tally}");
             Ok(tally.failed == 0)
         }
-        Command::Bench { arguments } => bench::run(&workspace, &arguments),
+        Command::Bench { profile, arguments } => bench::run(&workspace, &profile, &arguments),
         Command::Pack => {
             println!("{}", pack::run(&workspace)?.display());
             Ok(true)
         }
-        Command::ClientTypes => client_types::renew(&workspace).map(|()| true),
+        Command::ClientTypes => {
+            install::tools(&workspace, steps::WEB_TOOLS)?;
+            client_types::renew(&workspace).map(|()| true)
+        }
     }
 }

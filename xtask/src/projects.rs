@@ -25,7 +25,6 @@ const DEPENDENCIES: &str = "conformance/projects/dependencies.txt";
 /// Builds and tests all projects.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let tools = workspace.root.join("conformance/browser");
-    install::npm_packages(workspace, &tools)?;
     let types = tools.join("node_modules/.bin/tsc");
     workspace.run(workspace.command(types).args(["--project", "conformance/projects"]))?;
     let binary = workspace.build("wingbeat")?;
@@ -114,12 +113,9 @@ impl<'w> ProjectsFolder<'w> {
     /// Checks formatting and lints, and runs the tests.
     fn test(&self, project: &Path) -> Result<Tally, Failure> {
         self.run(project, &mut self.workspace.cargo(["fmt", "--check"]))?;
-        let mut test = self.workspace.cargo(["test", "--color", "never"]);
-        // Unlike `cargo clippy`, this reuses the compiled dependencies.
-        let output = self.run(project, test.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"))?;
+        let output = self.workspace.run_linted(self.workspace.cargo(["test"]).current_dir(project))?;
         match Tally::of(&output) {
             Tally { passed: 0, .. } => Err(Failure(format!("{} has no tests: {output}", project.display()))),
-            _ if output.contains("warning: ") => Err(Failure(output)),
             tally => Ok(tally),
         }
     }

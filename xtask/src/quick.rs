@@ -1,4 +1,5 @@
-//! `cargo xtask test --quick`: checks the latest change within five minutes, in a checkout that was built before.
+//! `cargo xtask test --quick`: checks the latest change within five minutes. Its builds are incremental, so only
+//! the first one in a checkout takes longer.
 //!
 //! A change in `channels` affects most test programs, and to link and run them all takes too long. So clippy checks all
 //! code, but only the changed packages run their integration tests.
@@ -6,28 +7,26 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::process::Command;
 use std::thread;
 
 use cargo_metadata::{Package, Target};
 
-use crate::report::Report;
+use crate::report::{Report, Verdict};
+use crate::steps::{STEPS, Step};
 use crate::tally::Tally;
-use crate::workspace::{Failure, Priority, Workspace};
-use crate::{suite, unit_tests};
+use crate::unit_tests::{self, Group};
+use crate::workspace::{Failure, Workspace};
+use crate::{install, suite};
 
 /// The maximum number of packages whose integration tests run.
 const MAX_PACKAGES: usize = 2;
 
-/// The schedules of each simulation.
-const SCHEDULES: u32 = 500;
-
 /// Parts of the names of tests that take 20 s or more, alone or as a group.
 const SLOW_TESTS: &[&str] = &[
     "as_bsd::",
-    "each_message_is_answered_however_the_network_cuts_it",
     "limits_and_endings_are_the_same_over_both_transports",
     "slow_clients_are_disconnected_by_default",
-    "the_compiler_names_the_cause",
     "ws_l9_answers_are_bounded",
 ];
 
@@ -49,29 +48,34 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<bool, Failur
     let has_tests = !tests.packages.is_empty() && is_wanted("test");
     let has_client = is_wanted("client") && files.iter().any(|file| file.starts_with(BROWSER_CLIENT));
 
+    let steps: Vec<&str> =
+        beside.iter().copied().chain(has_tests.then_some("test")).chain(has_client.then_some("client")).collect();
+    let tools = STEPS.iter().filter(|step| steps.contains(&step.name)).flat_map(Step::tools);
+    install::tools(workspace, &tools.collect::<Vec<_>>())?;
+
     let report = Report::default();
-    let run = |workspace: &Workspace, name: &str| {
-        suite::steps().filter(|step| step.name == name).for_each(|step| step.report_to(&report, workspace));
+    let run = |name: &str| {
+        STEPS.iter().filter(|step| step.name == name).for_each(|step| suite::run_step(&report, workspace, step));
     };
-    first.into_iter().filter(|name| is_wanted(name)).for_each(|name| run(workspace, name));
+    first.into_iter().filter(|name| is_wanted(name)).for_each(run);
     if has_tests || (!tests.packages.is_empty() && is_wanted("build")) {
-        report.step("build", "the tests of the change compile", || tests.build(workspace));
+        report.step("build", "the tests of the change compile", workspace, |workspace| tests.build(workspace));
     }
     thread::scope(|scope| {
-        scope.spawn(|| beside.iter().for_each(|name| run(&workspace.with_priority(Priority::Low), name)));
-        if has_tests && !report.has_failed("build") {
-            report.step("test", "the fast tests of the change", || tests.run(workspace));
+        scope.spawn(|| beside.iter().copied().for_each(run));
+        if has_tests && report.verdict("build") == Some(Verdict::Passed) {
+            report.step("test", "the fast tests of the change", workspace, |workspace| tests.run(workspace));
         }
         if has_client {
-            run(workspace, "client");
+            run("client");
         }
     });
-    let left_out: Vec<_> = suite::steps().map(|step| step.name).filter(|name| !report.has_ended(name)).collect();
-    if report.has_ended("test") {
+    let left_out: Vec<_> = STEPS.iter().map(|step| step.name).filter(|name| report.verdict(name).is_none()).collect();
+    if report.verdict("test").is_some() {
         let names: Vec<_> = tests.packages.iter().map(|package| package.name.as_str()).collect();
         println!("left out: slow tests, and the integration tests of all packages except {}", names.join(" and "));
     }
-    println!("left out: the steps {}\nrun `cargo xtask test` before the change lands", left_out.join(", "));
+    println!("left out: the steps {}\nrun `.ci/run` before the change lands", left_out.join(", "));
     Ok(report.finish())
 }
 
@@ -117,23 +121,16 @@ impl Tests<'_> {
         if unit_tests::has_nextest(workspace)? {
             unit_tests::list_programs(workspace, &self.targets())?;
         } else {
-            workspace.run(self.cargo_test(workspace).arg("--no-run"))?;
+            workspace.run(self.select(&mut workspace.cargo(["test", "--no-run"])))?;
         }
         Ok(Tally::PASSED)
     }
 
     fn run(&self, workspace: &Workspace) -> Result<Tally, Failure> {
-        let mut runner = if unit_tests::has_nextest(workspace)? {
-            let packages: String =
-                self.packages.iter().map(|package| format!(" | package(={})", package.name)).collect();
-            let mut nextest = unit_tests::listed_programs(workspace);
-            nextest.args(["--filterset", &format!("kind(lib){packages}")]);
-            nextest
-        } else {
-            self.cargo_test(workspace)
-        };
-        runner.args(["--no-fail-fast", "--"]).args(SLOW_TESTS.iter().flat_map(|name| ["--skip", name]));
-        Ok(Tally::of(&workspace.run(runner.envs(unit_tests::schedules(SCHEDULES)).env("RUST_BACKTRACE", "0"))?))
+        let packages: String = self.packages.iter().map(|package| format!(" | package(={})", package.name)).collect();
+        let mut runner = unit_tests::runner(workspace, &format!("kind(lib){packages}"), |test| self.select(test))?;
+        runner.args(Group::Ordinary.filter()).args(SLOW_TESTS.iter().flat_map(|name| ["--skip", name]));
+        unit_tests::run(workspace, &mut runner)
     }
 
     /// The options that select the test programs in the whole workspace. `--package` would select other features, and
@@ -150,10 +147,9 @@ impl Tests<'_> {
     }
 
     /// Without nextest, only `--package` can select the tests of a package.
-    fn cargo_test(&self, workspace: &Workspace) -> std::process::Command {
-        let mut test = workspace.cargo(["test", "--tests", "--all-features", "--locked"]);
-        test.args(self.packages.iter().flat_map(|package| ["--package", package.name.as_str()]));
-        test
+    fn select<'c>(&self, test: &'c mut Command) -> &'c mut Command {
+        test.args(["--tests", "--all-features", "--locked"]);
+        test.args(self.packages.iter().flat_map(|package| ["--package", package.name.as_str()]))
     }
 }
 
@@ -168,7 +164,7 @@ mod tests {
         for (files, names, targets) in [
             ("README.md crates/jwt/README.md deny.toml bench/guard/src/main.rs", "", ""),
             ("xtask/src/deleted.rs", "xtask", "--bin=xtask --test=layering"),
-            ("crates/channels-client/src/lib.rs", "wingbeat-channels-client", "--lib --test=rows"),
+            ("crates/channels-client/src/lib.rs", "wingbeat-channels-client", "--lib --test=all"),
             (
                 "crates/channels/js/a.js crates/jwt/a.rs crates/jwt/b.rs",
                 "wingbeat-jwt wingbeat-channels",

@@ -2,28 +2,33 @@
 
 use cargo_metadata::{Package, Target};
 
-use crate::platforms::skipped;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
 /// The commits or tags of all releases. Programs that were written for one of them must still compile.
-const RELEASES: &[&str] = &["1d4bedf97319c4f3f154553f9f4c10630f770498", "8addc16330a0c62e9a4551fbaed70e12e27224bc"];
+const RELEASES: &[&str] = &[
+    "1d4bedf97319c4f3f154553f9f4c10630f770498",
+    "8addc16330a0c62e9a4551fbaed70e12e27224bc",
+    "c077ef258ba6d720bbc70723fb51a302e16c52e0",
+];
 
 /// Builds the documentation. `--all` repeats this with the compiler and the settings of docs.rs.
 pub(crate) fn documentation(workspace: &Workspace) -> Result<Tally, Failure> {
     let arguments = ["doc", "--workspace", "--lib", "--no-deps", "--all-features", "--locked"];
-    // With an example, cargo selects the features of the tests, and reuses the dependencies that clippy has checked.
-    workspace.run(workspace.cargo(arguments).args(["--example", "echo"]).env("RUSTDOCFLAGS", "-D warnings"))?;
+    // With an example, cargo selects the features of the tests, and reuses the crates that clippy has checked.
+    workspace.run_linted(workspace.cargo(arguments).args(["--example", "echo"]).env("RUSTDOCFLAGS", "-D warnings"))?;
     if !workspace.is_thorough {
         return Ok(Tally::PASSED);
     }
     if !workspace.has_nightly() {
-        skipped("the settings of docs.rs", "they need a nightly toolchain of rustup");
-        return Ok(Tally::PASSED);
+        return Ok(Tally {
+            passed: 1,
+            ..Tally::skip("the settings of docs.rs", "they need a nightly toolchain of rustup")
+        });
     }
     let mut doc = workspace.nightly_cargo(&arguments);
     doc.env("RUSTDOCFLAGS", "--cfg docsrs -D warnings").env("CARGO_TARGET_DIR", workspace.target.join("docsrs"));
-    workspace.run(&mut doc).map(|_| Tally { passed: 2, failed: 0 })
+    workspace.run(&mut doc).map(|_| Tally::passed(2))
 }
 
 /// Packages all crates. Only `--all` builds each package: that takes minutes, and finds only files that were left out.
@@ -41,12 +46,8 @@ pub(crate) fn packages(workspace: &Workspace) -> Result<Tally, Failure> {
     workspace.run(&mut package).map(|_| Tally::PASSED)
 }
 
-/// Compares the API of each library with each release that had it, but only with `--all`. A comparison counts as one
-/// test.
+/// Compares the API of each library with each release that had it. A comparison counts as one test.
 pub(crate) fn api(workspace: &Workspace) -> Result<Tally, Failure> {
-    if !workspace.is_thorough {
-        return Ok(Tally::default());
-    }
     let libraries: Vec<_> = RELEASES.iter().map(|release| libraries(workspace, release)).collect::<Result<_, _>>()?;
     if !workspace.try_run(&mut workspace.cargo(["semver-checks", "--version"]))?.0 {
         workspace.run(&mut workspace.cargo(["install", "--locked", "cargo-semver-checks"]))?;
@@ -62,7 +63,7 @@ pub(crate) fn api(workspace: &Workspace) -> Result<Tally, Failure> {
         }
     }
     if failures.is_empty() {
-        return Ok(Tally { passed, failed: 0 });
+        return Ok(Tally::passed(passed));
     }
     Err(Failure(format!("{}\n{passed} passed, {} failed", failures.join("\n"), failures.len())))
 }

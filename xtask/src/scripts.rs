@@ -7,7 +7,6 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::install;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
@@ -20,8 +19,6 @@ const NO_TYPES: &str = "error TS7016:";
 /// Runs all three tools, each of which counts as one test.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let lints = workspace.root.join("xtask/lints");
-    install::npm_packages(workspace, &lints)?;
-    install::python_packages(workspace, &lints)?;
     let (scripts, python) = (files(workspace, JAVASCRIPT)?, files(workspace, PYTHON)?);
 
     let mut biome = workspace.command(lints.join("node_modules/.bin/biome"));
@@ -31,7 +28,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
 
     let faults = [faults(workspace, &mut biome)?, faults(workspace, &mut ruff)?, types(workspace, &scripts)?];
     let faults: Vec<String> = faults.into_iter().flatten().collect();
-    if faults.is_empty() { Ok(Tally { passed: 3, failed: 0 }) } else { Err(Failure(faults.join("\n"))) }
+    if faults.is_empty() { Ok(Tally::passed(3)) } else { Err(Failure(faults.join("\n"))) }
 }
 
 /// The project's files that match, relative to its folder. Git still lists a file that was deleted and not committed.
@@ -56,7 +53,6 @@ fn types(workspace: &Workspace, scripts: &[PathBuf]) -> Result<Option<String>, F
         return Ok(None);
     }
     let browser = workspace.root.join("conformance/browser");
-    install::npm_packages(workspace, &browser)?;
     // The compiler takes either files or a configuration, so the files have to be in one.
     let paths: Vec<PathBuf> = names.iter().map(|name| workspace.root.join(name)).collect();
     let base = workspace.root.join("xtask/lints/tsconfig.json");

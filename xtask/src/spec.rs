@@ -162,7 +162,7 @@ fn judge(spec: &Spec, rows: &[Row<'_>], tests: &BTreeSet<String>) -> Findings {
     for fault in &faults {
         let _ = write!(text, "\n{fault}");
     }
-    Findings { tally: Tally { passed: covered.len() as u64, failed: faults.len() as u64 }, text }
+    Findings { tally: Tally { passed: covered.len() as u64, failed: faults.len() as u64, skipped: 0 }, text }
 }
 
 #[cfg(test)]
@@ -240,7 +240,7 @@ mod tests {
             let spec = Spec { name: "", prefix: "ws", waiting, declined };
             let tests = tests.iter().map(|&test| test.to_owned()).collect();
             let findings = judge(&spec, &parse(TABLE).unwrap(), &tests);
-            assert_eq!(findings.tally, Tally { passed, failed }, "{name}: {}", findings.text);
+            assert_eq!(findings.tally, Tally { passed, failed, skipped: 0 }, "{name}: {}", findings.text);
         }
         for broken in ["A1\tMUST\tC\tone", "A1\tOUGHT\tC\tone\tx", "Row\tMUST\tC\tone\tx"] {
             assert!(parse(&format!("head\n{broken}\n")).is_err(), "{broken}");

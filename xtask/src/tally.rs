@@ -1,18 +1,30 @@
-//! Counts passed and failed tests in the output of test runners.
+//! Counts passed, failed and skipped tests in the output of test runners.
 
 use std::fmt;
 use std::ops::AddAssign;
 
-/// The numbers of passed and failed tests.
+/// The numbers of passed, failed and skipped tests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Tally {
     pub(crate) passed: u64,
     pub(crate) failed: u64,
+    pub(crate) skipped: u64,
 }
 
 impl Tally {
     /// The result of a successful check that counts as one test.
-    pub(crate) const PASSED: Self = Self { passed: 1, failed: 0 };
+    pub(crate) const PASSED: Self = Self::passed(1);
+
+    /// The result of `count` tests that have all passed.
+    pub(crate) const fn passed(count: u64) -> Self {
+        Self { passed: count, failed: 0, skipped: 0 }
+    }
+
+    /// Says that a check does not run, and why. It counts as one skipped test.
+    pub(crate) fn skip(what: &str, reason: &str) -> Self {
+        println!("{:<12} skipped {what}: {reason}", "");
+        Self { skipped: 1, ..Self::default() }
+    }
 
     /// Adds up the summaries of nextest, `cargo test`, `node --test` and our own runners in an output.
     pub(crate) fn of(output: &str) -> Self {
@@ -24,10 +36,13 @@ impl Tally {
             match words[..] {
                 ["#" | "ℹ", "pass", count] => tally.passed += number(count),
                 ["#" | "ℹ", "fail", count] => tally.failed += number(count),
+                ["#" | "ℹ", "skipped", count] => tally.skipped += number(count),
                 ["test", "result:", ..] if nextest => {}
                 ["Summary", ..] | ["test", "result:", ..] | [_, "passed", _, "failed", ..] => {
                     tally.passed += number_before("passed", &words);
                     tally.failed += number_before("failed", &words) + number_before("timed", &words);
+                    // nextest also calls the tests of other steps skipped.
+                    tally.skipped += if nextest { 0 } else { number_before("skipped", &words) };
                 }
                 _ => {}
             }
@@ -46,7 +61,7 @@ impl Tally {
                 all += line.split([' ', ',']).filter_map(|word| word.parse::<u64>().ok()).sum::<u64>();
             }
         }
-        Self { passed: all.saturating_sub(failed), failed }
+        Self { passed: all.saturating_sub(failed), failed, skipped: 0 }
     }
 }
 
@@ -62,12 +77,14 @@ impl AddAssign for Tally {
     fn add_assign(&mut self, other: Self) {
         self.passed += other.passed;
         self.failed += other.failed;
+        self.skipped += other.skipped;
     }
 }
 
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} passed, {} failed", self.passed, self.failed)
+        write!(f, "{} passed, {} failed", self.passed, self.failed)?;
+        if self.skipped > 0 { write!(f, ", {} skipped", self.skipped) } else { Ok(()) }
     }
 }
 
@@ -93,17 +110,29 @@ mod tests {
             ("ours", "82 passed, 1 failed, 3 skipped", 82, 1),
             ("prose", "all of the 12 passed through here", 0, 0),
         ] {
-            assert_eq!(Tally::of(output), Tally { passed, failed }, "{name}");
+            let tally = Tally::of(output);
+            assert_eq!((tally.passed, tally.failed), (passed, failed), "{name}");
+        }
+    }
+
+    #[test]
+    fn skipped_tests_count_unless_a_filter_has_left_them_out() {
+        for (output, skipped) in [
+            ("ℹ pass 8\nℹ skipped 2", 2),
+            ("82 passed, 1 failed, 3 skipped", 3),
+            ("     Summary [   3.017s] 21 tests run: 21 passed, 3000 skipped", 0),
+        ] {
+            assert_eq!(Tally::of(output).skipped, skipped, "{output}");
         }
     }
 
     #[test]
     fn reads_what_autobahn_prints() {
         let line = "server: 290 OK, 1 NON-STRICT, 3 INFORMATIONAL, 1 FAILED, 0 UNCLEAN, 0 UNIMPLEMENTED, 2 MISSING";
-        assert_eq!(Tally::of_autobahn(line), Tally { passed: 297, failed: 0 });
+        assert_eq!(Tally::of_autobahn(line), Tally { passed: 297, failed: 0, skipped: 0 });
         let output =
             format!("{line}\nFAILING: 6.4.1(NON-STRICT/OK) 7.1.1(FAILED/OK 1000) 9.1.1(MISSING) 9.1.2(MISSING)\n");
-        assert_eq!(Tally::of_autobahn(&output), Tally { passed: 293, failed: 4 });
-        assert_eq!(Tally::of_autobahn(&output.repeat(2)), Tally { passed: 586, failed: 8 });
+        assert_eq!(Tally::of_autobahn(&output), Tally { passed: 293, failed: 4, skipped: 0 });
+        assert_eq!(Tally::of_autobahn(&output.repeat(2)), Tally { passed: 586, failed: 8, skipped: 0 });
     }
 }

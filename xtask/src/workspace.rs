@@ -5,8 +5,8 @@ use std::fmt;
 use std::io::{self, BufRead as _, BufReader, PipeReader};
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use cargo_metadata::{MetadataCommand, Package};
 
@@ -20,19 +20,16 @@ pub(crate) struct Workspace {
     pub(crate) target: PathBuf,
     /// Whether to print the output of commands while they run.
     pub(crate) is_verbose: bool,
-    priority: Priority,
+    /// Whether commands leave the cores to those of other steps.
+    is_low_priority: bool,
+    /// Whether builds keep the files that make the next build faster, and line numbers for backtraces.
+    is_incremental: bool,
+    /// The latest line that a command has printed.
+    progress: Arc<Mutex<String>>,
     /// Whether test suites with a short and a long set run the long one.
     pub(crate) is_thorough: bool,
     /// Whether this process has already built all programs.
     is_built: Arc<AtomicBool>,
-}
-
-/// The priority of commands. The numbers are those of `nice`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Priority {
-    Normal = 0,
-    Low = 15,
-    Lowest = 17,
 }
 
 /// Why a command failed, as text for the terminal.
@@ -66,7 +63,9 @@ impl Workspace {
             root,
             target,
             is_verbose: false,
-            priority: Priority::Normal,
+            is_low_priority: false,
+            is_incremental: false,
+            progress: Arc::default(),
             is_thorough: false,
             is_built: Arc::default(),
         })
@@ -87,19 +86,33 @@ impl Workspace {
         Self { is_thorough: true, ..self.clone() }
     }
 
-    /// A copy that runs commands at this priority.
-    pub(crate) fn with_priority(&self, priority: Priority) -> Self {
-        Self { priority, ..self.clone() }
+    /// A copy that runs commands at a low priority, or at the normal one.
+    pub(crate) fn with_low_priority(&self, is_low_priority: bool) -> Self {
+        Self { is_low_priority, ..self.clone() }
+    }
+
+    /// A copy for builds that will be repeated after small changes.
+    pub(crate) fn incremental(&self) -> Self {
+        Self { is_incremental: true, ..self.clone() }
+    }
+
+    /// A copy whose commands have a [`progress`](Self::progress) of their own.
+    pub(crate) fn for_step(&self) -> Self {
+        Self { progress: Arc::default(), ..self.clone() }
+    }
+
+    /// The latest line that a command has printed, such as the crate that cargo compiles.
+    pub(crate) fn progress(&self) -> String {
+        self.progress.lock().expect("no panic").clone()
     }
 
     /// A command that runs `program` in the project's folder.
     ///
     /// Some tests start cargo themselves, so every command gets the environment for cargo.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
-        let is_low = self.priority != Priority::Normal;
-        let mut command = if is_low { Command::new("nice") } else { Command::new(&program) };
-        if is_low {
-            command.args(["-n", &(self.priority as u8).to_string()]).arg(program);
+        let mut command = if self.is_low_priority { Command::new("nice") } else { Command::new(&program) };
+        if self.is_low_priority {
+            command.args(["-n", "15"]).arg(program);
         }
         // This reporter repeats the failed tests at the end.
         command.current_dir(&self.root).env("NODE_OPTIONS", "--test-reporter=spec");
@@ -109,9 +122,11 @@ impl Workspace {
             command.env_remove(name);
         }
         command.env_remove("CARGO_MANIFEST_DIR");
-        // On CI, the files for later builds would be lost.
-        if std::env::var_os("CI").is_some() {
-            command.env("CARGO_INCREMENTAL", "0");
+        // Both cost time and most of the disk space, and the tests run without backtraces.
+        if !self.is_incremental {
+            for (name, value) in [("CARGO_INCREMENTAL", "0"), ("CARGO_PROFILE_DEV_DEBUG", "false")] {
+                command.env(name, std::env::var_os(name).unwrap_or(value.into()));
+            }
         }
         command
     }
@@ -145,7 +160,7 @@ impl Workspace {
     /// Builds all programs, tests and examples with the features of the tests. One set of features avoids compiling a
     /// crate twice.
     pub(crate) fn build_all(&self) -> Result<(), Failure> {
-        self.run(&mut self.cargo(["build", "--quiet", "--workspace", "--all-features", "--all-targets", "--locked"]))?;
+        self.run(&mut self.cargo(["build", "--workspace", "--all-features", "--all-targets", "--locked"]))?;
         self.is_built.store(true, Ordering::Relaxed);
         Ok(())
     }
@@ -192,6 +207,15 @@ impl Workspace {
         }
     }
 
+    /// Runs a command of cargo with clippy as the compiler of the workspace's own crates, and fails at a warning. Unlike
+    /// `cargo clippy`, this works for any command, so that lints and builds share their compiled files.
+    pub(crate) fn run_linted(&self, cargo: &mut Command) -> Result<String, Failure> {
+        let output =
+            self.run(cargo.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver").env("CARGO_TERM_COLOR", "never"))?;
+        let has_warning = output.lines().any(|line| line.starts_with("warning: ") && line.contains(" generated "));
+        if has_warning { Err(Failure(output)) } else { Ok(output) }
+    }
+
     /// Runs a command, and returns only its standard output.
     pub(crate) fn output(&self, command: &mut Command) -> Result<Vec<u8>, Failure> {
         let output = command.stdin(std::process::Stdio::null()).output()?;
@@ -222,6 +246,9 @@ impl Workspace {
             if self.is_verbose {
                 println!("{line}");
             }
+            if !line.trim().is_empty() {
+                line.trim().clone_into(&mut self.progress.lock().expect("no panic"));
+            }
             output.push_str(&line);
             output.push('\n');
         }
@@ -236,12 +263,6 @@ impl Workspace {
     /// The packages that go to the registry.
     pub(crate) fn published_packages(&self) -> Result<Vec<Package>, Failure> {
         Ok(self.packages()?.into_iter().filter(|package| package.publish.is_none()).collect())
-    }
-
-    /// The folders with npm packages, found by their committed lock files.
-    pub(crate) fn npm_folders(&self) -> Result<Vec<PathBuf>, Failure> {
-        let lock_files = self.files(&["*package-lock.json"])?;
-        Ok(lock_files.iter().filter_map(|path| Some(path.parent()?.to_owned())).collect())
     }
 
     /// The files of the project that match `patterns`: those in git, and new ones that git does not ignore.

@@ -34,7 +34,6 @@ mod limits;
 mod long_poll;
 #[cfg(feature = "axum")]
 mod middleware;
-mod mistakes;
 mod model;
 #[cfg(feature = "axum")]
 mod mounted;

@@ -159,7 +159,7 @@ fn without_a_secret_it_uses_a_random_one() {
 }
 
 #[test]
-fn sigint_and_sigterm_end_it_in_time() {
+fn sigint_and_sigterm_end_it_within_five_seconds_in_real_time() {
     for signal in ["-INT", "-TERM"] {
         let mut server = Server::local();
         // An open connection with an incomplete request must not delay the end.

@@ -10,7 +10,7 @@ use clap::CommandFactory as _;
 use super::usage::Usage;
 use super::{Fault, Project, fault, list};
 use crate::specs::SPECS;
-use crate::suite;
+use crate::steps::STEPS;
 use crate::workspace::Failure;
 
 const XTASK: &str = "cargo xtask";
@@ -43,6 +43,9 @@ impl Project<'_> {
             words.get(at + 1).copied().filter(|value| !is_placeholder(value))
         };
         match words {
+            ["xtask", "bench", "--profile", _, words @ ..] => {
+                return self.cargo(&[&["xtask", "bench"], words].concat());
+            }
             ["xtask", "bench", "codec" | "guard" | "nodes" | "rooms", ..] => return Ok(None),
             // The arguments belong to the program `bench`.
             ["xtask", "bench", words @ ..] if !words.is_empty() => return self.arguments("bench", words),
@@ -121,7 +124,7 @@ impl Project<'_> {
             Usage::parse(&if program == XTASK { xtask_help(commands) } else { (self.help)(program, commands)? });
         if program == XTASK {
             usage.values = match commands {
-                ["test"] => suite::steps().map(|step| step.name.to_owned()).collect(),
+                ["test"] => STEPS.iter().map(|step| step.name.to_owned()).collect(),
                 ["spec"] => SPECS.iter().map(|spec| spec.name.to_owned()).collect(),
                 ["fuzz"] => self.fuzz_targets(),
                 _ => usage.values,

@@ -2,7 +2,7 @@
 
 use cargo_metadata::MetadataCommand;
 
-use super::toolchain::Toolchain;
+use super::toolchain::{Toolchain, skip};
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
@@ -37,7 +37,10 @@ pub(crate) fn targets(workspace: &Workspace) -> Result<Tally, Failure> {
     let libraries: Vec<_> = in_c.filter_map(|package| package.links.as_ref()).collect();
     let (mut tally, mut failures) = (Tally::default(), Vec::new());
     for &(target, usual, thorough) in TARGETS {
-        let Some(toolchain) = Toolchain::with_target(workspace, target)? else { continue };
+        let Some(toolchain) = Toolchain::with_target(workspace, target)? else {
+            tally += skip(target);
+            continue;
+        };
         let mut clippy = toolchain
             .cargo(workspace, &["clippy", "--quiet", "--keep-going", "--target", target, "--all-features", "--locked"]);
         clippy.args(if workspace.is_thorough { thorough } else { usual });
@@ -53,11 +56,11 @@ pub(crate) fn targets(workspace: &Workspace) -> Result<Tally, Failure> {
     if failures.is_empty() { Ok(tally) } else { Err(Failure(failures.join("\n"))) }
 }
 
-/// Checks the facade and the program with the compiler that `rust-version` names, but only with `--all`.
+/// Checks the facade and the program with the compiler that `rust-version` names.
 pub(crate) fn oldest(workspace: &Workspace) -> Result<Tally, Failure> {
     let version = concat!(env!("CARGO_PKG_RUST_VERSION"), ".0");
-    let Some(toolchain) = workspace.is_thorough.then(|| Toolchain::of_version(workspace, version)).flatten() else {
-        return Ok(Tally::default());
+    let Some(toolchain) = Toolchain::of_version(workspace, version) else {
+        return Ok(skip(&format!("Rust {version}")));
     };
     let check = ["check", "-p", "wingbeat", "-p", "wingbeat-cli", "--all-features", "--locked"];
     workspace.run(&mut toolchain.cargo(workspace, &check)).map(|_| Tally::PASSED)

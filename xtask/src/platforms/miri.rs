@@ -1,6 +1,5 @@
 //! Runs the tests of the files with `unsafe` under Miri, which finds undefined behaviour.
 
-use super::skipped;
 use super::toolchain::{Toolchain, succeeds};
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
@@ -8,14 +7,10 @@ use crate::workspace::{Failure, Workspace};
 /// The modules of `wingbeat-websocket` with `unsafe`. Miri cannot make the system call of `send_queue.rs`.
 const MODULES: [&str; 3] = ["mask::", "utf8::", "utf8_check::"];
 
-/// Runs the tests, but only with `--all`.
+/// Runs the tests.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
-    if !workspace.is_thorough {
-        return Ok(Tally::default());
-    }
     if !succeeds(workspace, "rustup", &["component", "add", "--toolchain", "nightly", "miri", "rust-src"]) {
-        skipped("Miri", "it needs a nightly toolchain of rustup");
-        return Ok(Tally::default());
+        return Ok(Tally::skip("Miri", "it needs a nightly toolchain of rustup"));
     }
     let test = ["miri", "test", "--quiet", "--lib", "--locked", "-p", "wingbeat-websocket", "--"];
     let mut miri = Toolchain::Rustup("nightly".to_owned()).cargo(workspace, &test);

@@ -25,17 +25,14 @@ fn run_emulated(
     exceptions: &[Exception],
 ) -> Result<Tally, Failure> {
     test.args(["--quiet", "--lib", "--tests", "--all-features", "--locked", "--no-fail-fast"]);
-    test.args(packages.iter().flat_map(|package| ["-p", package])).env("RUST_BACKTRACE", "0").arg("--");
+    test.args(packages.iter().flat_map(|package| ["-p", package])).arg("--");
     // The simulations make no system calls, so a twentieth of their schedules is enough here.
     test.envs(unit_tests::schedules(500));
+    let mut tally = Tally::default();
     for (name, reason) in exceptions {
-        skipped(name, reason);
+        tally += Tally::skip(name, reason);
         test.args(["--skip", name]);
     }
-    Ok(Tally::of(&workspace.run(&mut test)?))
-}
-
-/// Says that a check does not run, and why.
-pub(crate) fn skipped(what: &str, reason: &str) {
-    println!("{:<12} skipped {what}: {reason}", "");
+    tally += unit_tests::run(workspace, &mut test)?;
+    Ok(tally)
 }

@@ -1,8 +1,8 @@
 //! Runs tests for aarch64 under qemu, which emulates the processor and passes system calls to this machine.
 
-use super::toolchain::Toolchain;
+use super::toolchain::{Toolchain, skip};
 use super::{Exception, run_emulated};
-use crate::install;
+use crate::install::{self, Tool};
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
@@ -17,15 +17,13 @@ const EXCEPTIONS: &[Exception] = &[
     ("moments_are_logged", "qemu translates new code so slowly that the server warns of a blocked worker"),
 ];
 
-/// Runs the tests, but only with `--all`.
+/// Runs the tests.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
-    if !workspace.is_thorough {
-        return Ok(Tally::default());
-    }
-    let Some(toolchain) = Toolchain::with_target(workspace, TARGET)? else { return Ok(Tally::default()) };
-    install::programs(workspace, &[("qemu-aarch64", "qemu-user")])?;
+    let Some(toolchain) = Toolchain::with_target(workspace, TARGET)? else { return Ok(skip(TARGET)) };
     let compiler = "aarch64-linux-gnu-gcc";
-    install::programs(workspace, &[(compiler, "libc6-dev-arm64-cross"), (compiler, "gcc-aarch64-linux-gnu")])?;
+    let needed =
+        [("qemu-user", "qemu-aarch64"), ("libc6-dev-arm64-cross", compiler), ("gcc-aarch64-linux-gnu", compiler)];
+    install::tools(workspace, &needed.map(|(package, file)| Tool::System { package, file }))?;
     let mut test = toolchain.cargo(workspace, &["test", "--target", TARGET]);
     test.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", compiler);
     test.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER", "qemu-aarch64 -L /usr/aarch64-linux-gnu");

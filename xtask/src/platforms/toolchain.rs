@@ -4,7 +4,7 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::skipped;
+use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
 /// A version for which conda-forge has the standard libraries of macOS, Windows, aarch64 and wasm32.
@@ -21,7 +21,7 @@ pub(super) enum Toolchain {
 }
 
 impl Toolchain {
-    /// A compiler for `target`. Without one, this prints that the target is skipped.
+    /// A compiler for `target`, if there is one or it can be installed.
     pub(super) fn with_target(workspace: &Workspace, target: &str) -> Result<Option<Self>, Failure> {
         let libraries = workspace.output(workspace.command("rustc").args(["--print", "sysroot"]))?;
         let has_target = |root: &Path| root.join("lib/rustlib").join(target).join("lib").exists();
@@ -30,10 +30,10 @@ impl Toolchain {
             return Ok(Some(Self::Own));
         }
         let library = format!("rust-std-{target}={CONDA_VERSION}");
-        Ok(Self::from_conda(workspace, CONDA_VERSION, &library, has_target).or_else(|| missing(target)))
+        Ok(Self::from_conda(workspace, CONDA_VERSION, &library, has_target))
     }
 
-    /// A compiler of `version`, such as `1.89.0`. Without one, this prints that the version is skipped.
+    /// A compiler of `version`, such as `1.89.0`, if there is one or it can be installed.
     pub(super) fn of_version(workspace: &Workspace, version: &str) -> Option<Self> {
         let install = ["toolchain", "install", version, "--profile", "minimal", "--no-self-update"];
         if succeeds(workspace, "rustup", &["run", version, "rustc", "--version"])
@@ -42,7 +42,6 @@ impl Toolchain {
             return Some(Self::Rustup(version.to_owned()));
         }
         Self::from_conda(workspace, version, "rust", |root| root.join("bin/cargo").exists())
-            .or_else(|| missing(&format!("Rust {version}")))
     }
 
     fn from_conda(
@@ -85,9 +84,9 @@ impl Toolchain {
     }
 }
 
-fn missing(what: &str) -> Option<Toolchain> {
-    skipped(what, "neither rustup nor conda-forge (micromamba) could install it");
-    None
+/// Says that the checks with a compiler do not run.
+pub(super) fn skip(compiler: &str) -> Tally {
+    Tally::skip(compiler, "neither rustup nor conda-forge (micromamba) could install it")
 }
 
 pub(super) fn succeeds(workspace: &Workspace, program: &str, arguments: &[&str]) -> bool {

@@ -1,32 +1,34 @@
 //! Builds the Rust client for channels as WebAssembly, with the example of its guide, and tests both in Chromium.
 
-use super::toolchain::Toolchain;
+use super::toolchain::{Toolchain, skip};
 use crate::conformance::REFERENCE_APP;
-use crate::install;
 use crate::tally::Tally;
-use crate::workspace::{Failure, Priority, Workspace};
+use crate::workspace::{Failure, Workspace};
 
 pub(super) const TARGET: &str = "wasm32-unknown-unknown";
 
-pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
-    let Some(toolchain) = Toolchain::with_target(workspace, TARGET)? else { return Ok(Tally::default()) };
+/// Lints and builds the example and the probe, and writes the JavaScript that loads them.
+pub(crate) fn build(workspace: &Workspace) -> Result<Tally, Failure> {
+    let Some(toolchain) = Toolchain::with_target(workspace, TARGET)? else { return Ok(skip(TARGET)) };
     let folder = workspace.root.join("conformance/wasm");
     let cargo = |arguments: &[&str]| {
-        let mut cargo = toolchain.cargo(&workspace.with_priority(Priority::Low), arguments);
+        let mut cargo = toolchain.cargo(workspace, arguments);
         cargo.current_dir(&folder).env("CARGO_TARGET_DIR", workspace.target.join("wasm"));
         cargo
     };
     workspace.run(&mut cargo(&["fmt", "--all", "--check"]))?;
-    // With the same profile, both commands use the same compiled macros.
-    workspace.run(&mut cargo(&["clippy", "--locked", "--target", TARGET, "--release", "--", "-D", "warnings"]))?;
-    workspace.run(&mut cargo(&["build", "--locked", "--target", TARGET, "--release"]))?;
-    // Unlike `cargo clippy`, the wrapper does not compile the dependencies a second time.
-    let mut bindgen = cargo(&["run", "--quiet", "--locked", "--color", "never", "-p", "bindgen"]);
-    let output = workspace.run(bindgen.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"))?;
-    if output.contains("--> bindgen/") {
-        return Err(Failure(output));
+    workspace.run_linted(&mut cargo(&["build", "--locked", "--target", TARGET, "--release"]))?;
+    workspace.run_linted(&mut cargo(&["run", "--locked", "-p", "bindgen"]))?;
+    Ok(Tally::PASSED)
+}
+
+/// Runs the tests. After the step that calls [`build`], nothing is left to compile.
+pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
+    let built = build(workspace)?;
+    if built != Tally::PASSED {
+        return Ok(built);
     }
-    install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
+    let folder = workspace.root.join("conformance/wasm");
     let mut npm = workspace.command("npm");
     npm.args(["test", "--silent"]).current_dir(folder).env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
     Ok(Tally::of(&workspace.run(&mut npm)?))

@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::toolchain::Toolchain;
+use super::toolchain::{Toolchain, skip};
 use super::{Exception, run_emulated};
 use crate::autobahn::Selection;
 use crate::conformance::REFERENCE_APP;
-use crate::install;
+use crate::install::{self, Tool};
 use crate::server::Server;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
@@ -24,27 +24,25 @@ const EXCEPTIONS: &[Exception] = &[
     ("may_break_off", NO_RESET),
     ("a_refusal_is_reported_even_if_the_server_did_not_read_the_request", NO_RESET),
     ("a_flood_of_connections", "wine is too slow for the number of echoes that the test expects during a flood"),
-    ("the_compiler_names_the_cause", "it needs a compiler for Windows"),
 ];
 
-/// Runs the tests of the crates, but only with `--all`.
+/// Runs the tests of the crates.
 pub(crate) fn tests(workspace: &Workspace) -> Result<Tally, Failure> {
-    let Some((toolchain, wine)) = prepare(workspace)? else { return Ok(Tally::default()) };
+    let Some((toolchain, wine)) = prepare(workspace)? else { return Ok(skip(TARGET)) };
     let mut test = toolchain.cargo(workspace, &["test", "--target", TARGET]);
     test.env("CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUNNER", wine.launcher("wine", None)?);
     run_emulated(workspace, test, PACKAGES, EXCEPTIONS)
 }
 
-/// Tests the program, and the reference app with Autobahn and npm's phoenix, but only with `--all`.
+/// Tests the program, and the reference app with Autobahn and npm's phoenix.
 pub(crate) fn programs(workspace: &Workspace) -> Result<Tally, Failure> {
-    let Some((toolchain, wine)) = prepare(workspace)? else { return Ok(Tally::default()) };
+    let Some((toolchain, wine)) = prepare(workspace)? else { return Ok(skip(TARGET)) };
     let mut build = toolchain.cargo(workspace, &["build", "--target", TARGET, "--locked", "--example", "echo"]);
     build.args(["-p", "wingbeat", "-p", "wingbeat-cli", "-p", "wingbeat-conformance"]);
     workspace.run(build.args(["--bin", "wingbeat", "--bin", REFERENCE_APP]))?;
     let built = Toolchain::folder(workspace).join(TARGET).join("debug");
     let app = wine.launcher(REFERENCE_APP, Some(&built.join("reference-app.exe")))?;
 
-    install::npm_packages(workspace, &workspace.root.join("conformance/phoenix"))?;
     let mut node = workspace.command("node");
     node.args(["--test", "--test-force-exit", "--test-concurrency=1"]).current_dir(workspace.root.join("conformance"));
     node.args(["phoenix/phoenix.test.js", "phoenix/phoenix-1.7.test.js", "windows/program.test.js"]);
@@ -58,9 +56,6 @@ pub(crate) fn programs(workspace: &Workspace) -> Result<Tally, Failure> {
 }
 
 fn prepare(workspace: &Workspace) -> Result<Option<(Toolchain, Wine)>, Failure> {
-    if !workspace.is_thorough {
-        return Ok(None);
-    }
     Toolchain::with_target(workspace, TARGET)?.map(|toolchain| Ok((toolchain, Wine::install(workspace)?))).transpose()
 }
 
@@ -71,8 +66,8 @@ struct Wine {
 
 impl Wine {
     fn install(workspace: &Workspace) -> Result<Self, Failure> {
-        let needed = [("wine", "wine"), ("wine", "wine64"), (COMPILER, "gcc-mingw-w64-x86-64-win32")];
-        install::programs(workspace, &needed)?;
+        let needed = [("wine", "wine"), ("wine64", "wine"), ("gcc-mingw-w64-x86-64-win32", COMPILER)];
+        install::tools(workspace, &needed.map(|(package, file)| Tool::System { package, file }))?;
         let wine = Self { folder: workspace.target.join("wine") };
         fs::create_dir_all(&wine.folder)?;
         let compile = |source: &str, output: &Path, options: &[&str]| {

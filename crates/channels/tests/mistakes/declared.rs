@@ -1,4 +1,4 @@
-//! Wrong types and signatures. `declared.stderr` names lines of this file and private types: update it with them.
+//! Wrong types and signatures. `declared.stderr` has the compiler's errors, which name private types, too.
 
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, RawEvent, Refusal, Routes,

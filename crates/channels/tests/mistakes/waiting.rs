@@ -1,4 +1,4 @@
-//! What may not be held while a callback waits. `waiting.stderr` names lines of this file: update it with them.
+//! What may not be held while a callback waits. `waiting.stderr` has the compiler's errors.
 
 use std::sync::Mutex;
 

@@ -1,0 +1,202 @@
+//! The steps of `cargo xtask test`: what each checks, and what it needs. `suite.rs` says when they run.
+
+use crate::install::{Tool, program};
+use crate::platforms::{compiled, miri, qemu, wasm, wine};
+use crate::tally::Tally;
+use crate::unit_tests::{self, Group};
+use crate::workspace::{Failure, Workspace};
+use crate::{
+    autobahn, brokers, conformance, dependencies, documents, fuzz, guard, mistakes, projects, release, scripts, spec,
+};
+
+/// A step: one check with its own result.
+pub(crate) struct Step {
+    pub(crate) name: &'static str,
+    pub(crate) about: &'static str,
+    pub(crate) kind: Kind,
+    /// Lists of the tools without which the step cannot run.
+    needs: &'static [&'static [Tool]],
+    /// Whether the step runs only with `--all`.
+    pub(crate) is_long: bool,
+    pub(crate) run: Check,
+}
+
+type Check = fn(&Workspace) -> Result<Tally, Failure>;
+
+/// What a step means for the steps beside it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// The step keeps the cores busy: a compiler, a linter or a simulation.
+    Computes,
+    /// The tests wait for events, so a delay cannot fail them.
+    Waits,
+    /// The tests measure time on the real clock. No step that computes runs beside them.
+    MeasuresTime,
+}
+
+impl Step {
+    const fn new(name: &'static str, kind: Kind, run: Check, about: &'static str) -> Self {
+        Self { name, about, kind, needs: &[], is_long: false, run }
+    }
+
+    const fn needs(self, needs: &'static [&'static [Tool]]) -> Self {
+        Self { needs, ..self }
+    }
+
+    const fn long(self) -> Self {
+        Self { is_long: true, ..self }
+    }
+
+    /// The step with this name.
+    pub(crate) fn named(name: &str) -> Result<&'static Self, Failure> {
+        let step = STEPS.iter().find(|step| step.name == name);
+        step.ok_or_else(|| Failure(format!("there is no step {name}; --list names them")))
+    }
+
+    /// The tools that the step needs.
+    pub(crate) fn tools(&self) -> impl Iterator<Item = Tool> {
+        self.needs.iter().copied().flatten().copied()
+    }
+}
+
+pub(crate) const BROKERS: &[Tool] = &[program("nats-server"), program("redis-server")];
+pub(crate) const VALGRIND: &[Tool] = &[program("valgrind")];
+/// TypeScript, the bundlers and Playwright.
+pub(crate) const WEB_TOOLS: &[Tool] = &[Tool::Npm("conformance/browser")];
+/// npm's phoenix and ws, which several suites import.
+const NPM_PHOENIX: &[Tool] = &[Tool::Npm("conformance/phoenix")];
+const PAGES: &[Tool] = &[Tool::AnyBrowser, Tool::Npm("conformance/browser")];
+const CHROMIUM: &[Tool] = &[program("chromium")];
+const AUTOBAHN: &[Tool] = &[Tool::Python("conformance/autobahn")];
+const PEERS: &[Tool] = &[Tool::Npm("conformance/peers")];
+/// nginx and haproxy stand in front of servers, tinyproxy and microsocks in front of clients.
+const PROXIES: &[Tool] = &[
+    program("curl"),
+    Tool::System { package: "nginx-light", file: "nginx" },
+    Tool::System { package: "libnginx-mod-stream", file: "/usr/lib/nginx/modules/ngx_stream_module.so" },
+    program("haproxy"),
+    program("tinyproxy"),
+    program("microsocks"),
+];
+
+use Kind::{Computes, MeasuresTime, Waits};
+
+/// All steps. The suite itself carries out `install`, because only it knows the other steps of a run.
+#[rustfmt::skip]
+pub(crate) const STEPS: &[Step] = &[
+    Step::new("install", Waits, |_| Ok(Tally::PASSED),
+        "the tools of the other steps; alone, those of all steps"),
+    Step::new("build", Computes, unit_tests::build,
+        "programs, tests and examples compile, with all features"),
+    Step::new("test", Waits, |workspace| Group::Ordinary.run(workspace),
+        "the Rust tests, with real NATS and Redis").needs(&[BROKERS]),
+    Step::new("doctest", Computes, doc_tests,
+        "the examples in the documentation"),
+    Step::new("npm-phoenix", Waits, conformance::npm_phoenix,
+        "npm's phoenix, 1.7 and the latest, by WebSocket and long poll").needs(&[NPM_PHOENIX]),
+    Step::new("chat", MeasuresTime, conformance::chat,
+        "the chat in a real browser").needs(&[PAGES, NPM_PHOENIX]),
+    Step::new("real-time", MeasuresTime, |workspace| Group::RealTime.run(workspace),
+        "the Rust tests that need the real clock").needs(&[BROKERS]),
+    Step::new("transcripts", MeasuresTime, |workspace| conformance::transcripts(workspace, None, &[]),
+        "recorded conversations with a real Phoenix server, replayed"),
+    Step::new("autobahn", MeasuresTime, autobahn::core,
+        "the core of the Autobahn suite, as server and client (--all: every case, also over TLS)").needs(&[AUTOBAHN]),
+
+    Step::new("fmt", Computes, |workspace| cargo(workspace, "fmt --all -- --check --color never"),
+        "the sources are formatted"),
+    Step::new("deny", Computes, dependencies::check,
+        "licences and sources of the dependencies, against deny.toml"),
+    Step::new("spec", Computes, spec::check_all,
+        "each row of the specifications has a test with its id in the name"),
+    Step::new("clippy", Computes, clippy,
+        "no warning, all targets, all features"),
+    Step::new("doc", Computes, release::documentation,
+        "the documentation builds without a warning (--all: also as on docs.rs)"),
+    Step::new("package", Computes, release::packages,
+        "every crate can be packaged for the registry (--all: and built from its package)"),
+    Step::new("scripts", Computes, scripts::check,
+        "new JavaScript and Python: Biome, Ruff, and types")
+        .needs(&[WEB_TOOLS, NPM_PHOENIX, &[Tool::Npm("xtask/lints"), Tool::Python("xtask/lints")]]),
+    Step::new("documents", Computes, documents::check,
+        "references in Markdown files and comments: files, headings, commands, rows"),
+    Step::new("projects", Computes, projects::check,
+        "new projects outside the checkout, and the tutorial: build, tests, browser")
+        .needs(&[PAGES, &[program("curl")]]),
+    Step::new("features", Computes, |workspace| cargo(workspace, "check --workspace --no-default-features --locked"),
+        "builds without default features"),
+    Step::new("fuzz", Computes, fuzz::check,
+        "the fuzz targets with their seeds, whole and damaged (--all: a minute of fuzzing each)"),
+    Step::new("mistakes", Computes, mistakes::check,
+        "the compiler names the cause of typical mistakes"),
+    Step::new("simulations", Computes, |workspace| Group::Simulations.run(workspace),
+        "2,000 schedules each of histories, presence, rooms and the network (--all: 10,000 of the first three)"),
+    Step::new("guard", Computes, guard::check,
+        "the instructions that hot functions take").needs(&[VALGRIND]),
+    Step::new("targets", Computes, compiled::targets,
+        "types and lints for macOS, Windows, FreeBSD, 32-bit ARM and wasm32"),
+    Step::new("wasm-build", Computes, wasm::build,
+        "the Rust client for channels and its example compile for browsers"),
+    Step::new("erlang", Waits, |workspace| Group::Erlang.run(workspace),
+        "a real Erlang reads our packets for Phoenix")
+        .needs(&[BROKERS, &[Tool::System { package: "erlang-base", file: "escript" }]]),
+    Step::new("client", Waits, conformance::client,
+        "the browser client: its types, its own tests, and the package for npm").needs(&[PAGES, NPM_PHOENIX]),
+    Step::new("api", Waits, conformance::api,
+        "the HTTP API, fuzzed from its OpenAPI file (--all: for longer); curl and Python")
+        .needs(&[&[program("curl"), Tool::Python("conformance/api")]]),
+    Step::new("peers", Waits, conformance::peers,
+        "ws, Python's websockets and Chromium, compressed")
+        .needs(&[CHROMIUM, PEERS, &[Tool::Python("conformance/peers")]]),
+    Step::new("proxies", Waits, conformance::proxies,
+        "our server behind nginx and haproxy, our clients behind tinyproxy and microsocks")
+        .needs(&[PROXIES, PEERS, &[Tool::Npm("conformance/proxies")]]),
+    Step::new("inspector", Waits, conformance::inspector,
+        "the inspector's page in a real browser").needs(&[&[Tool::AnyBrowser, Tool::Npm("conformance/inspector")]]),
+    Step::new("watched", Waits, conformance::watched,
+        "npm's phoenix, ws and Chromium through the inspector's proxy").needs(&[CHROMIUM, NPM_PHOENIX, PEERS]),
+    Step::new("deflate", Waits, autobahn::deflate,
+        "the Autobahn suite's cases of compression with small messages").needs(&[AUTOBAHN]),
+    Step::new("phoenix", MeasuresTime, conformance::phoenix,
+        "our browser client and a Python client; npm's phoenix in Chromium, in crowds and on bad connections")
+        .needs(&[CHROMIUM, NPM_PHOENIX, &[Tool::Python("conformance/phoenix")]]),
+    Step::new("nodes", MeasuresTime, conformance::nodes,
+        "several nodes on NATS and Redis: deploys and kills (--all: a large deploy)")
+        .needs(&[BROKERS, PROXIES, NPM_PHOENIX]),
+    Step::new("supabase", MeasuresTime, conformance::supabase,
+        "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")
+        .needs(&[CHROMIUM, NPM_PHOENIX, &[Tool::Npm("conformance/supabase"), Tool::Python("conformance/supabase")]]),
+    Step::new("browser", MeasuresTime, conformance::browser,
+        "the examples hello and board in a real browser").needs(&[PAGES, NPM_PHOENIX, BROKERS]),
+    Step::new("wasm", MeasuresTime, wasm::check,
+        "the Rust client for channels, and its example, in a real browser").needs(&[CHROMIUM, WEB_TOOLS, NPM_PHOENIX]),
+
+    Step::new("oldest", Computes, compiled::oldest,
+        "the oldest supported compiler").long(),
+    Step::new("semver", Computes, release::api,
+        "no library breaks the API of a release").long(),
+    Step::new("brokers", MeasuresTime, brokers::check,
+        "the adapters and a campaign of faults, with a current NATS and Valkey").needs(&[NPM_PHOENIX]).long(),
+    Step::new("wine", MeasuresTime, wine::tests,
+        "the tests of server and clients for Windows").long(),
+    Step::new("windows", MeasuresTime, wine::programs,
+        "the program for Windows, Autobahn, npm's phoenix").needs(&[AUTOBAHN, NPM_PHOENIX]).long(),
+    Step::new("qemu", MeasuresTime, qemu::check,
+        "the tests of protocols and transport for aarch64").long(),
+    Step::new("miri", Computes, miri::check,
+        "the files with unsafe code, under Miri").long(),
+];
+
+/// Runs a command of cargo, which counts as one test.
+fn cargo(workspace: &Workspace, arguments: &str) -> Result<Tally, Failure> {
+    workspace.run(&mut workspace.cargo(arguments.split(' '))).map(|_| Tally::PASSED)
+}
+
+fn clippy(workspace: &Workspace) -> Result<Tally, Failure> {
+    let check = ["check", "--workspace", "--all-targets", "--all-features", "--locked", "--keep-going"];
+    workspace.run_linted(&mut workspace.cargo(check)).map(|_| Tally::PASSED)
+}
+
+fn doc_tests(workspace: &Workspace) -> Result<Tally, Failure> {
+    unit_tests::run(workspace, &mut workspace.cargo(["test", "--workspace", "--all-features", "--locked", "--doc"]))
+}
