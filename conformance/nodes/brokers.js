@@ -2,13 +2,16 @@
 // address. NATS then still has its streams. Redis has lost everything, because it writes nothing to disk; a test
 // expects this.
 
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdir, mkdtemp, rm } from "node:fs/promises";
-import { connect, createServer } from "node:net";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
+
+import { pathOf, skipWithout } from "../installed.mjs";
+import { holdPort } from "../port.mjs";
 
 /** @typedef {{ program: string, scheme: string, arguments: (port: number, folder: string) => string[] }} Kind */
 
@@ -27,27 +30,14 @@ const KINDS = {
   },
 };
 
-/** The brokers. Tests skip those that are not installed. */
-export const BROKERS = Object.entries(KINDS).map(([name, { program }]) => {
-  const isThere = spawnSync(program, ["--version"]).status === 0;
-  return { name, skip: isThere ? false : `${program} is not installed` };
-});
+/** The brokers. Outside CI, tests skip those that are not installed. */
+export const BROKERS = Object.entries(KINDS).map(([name, { program }]) => ({ name, skip: skipWithout(program) }));
 
 /**
  * The brokers for a scenario that is the same on each. With ONE_BROKER, it runs only on the one with this name.
  * @param {keyof typeof KINDS} name
  */
 export const allOrOnly = (name) => BROKERS.filter((broker) => !process.env.ONE_BROKER || broker.name === name);
-
-/** Returns a free port. */
-export async function freePort() {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
-  server.close();
-  await once(server, "close");
-  return port;
-}
 
 /** @param {number} port */
 export async function untilListening(port) {
@@ -78,12 +68,12 @@ export class Broker {
    * @param {keyof typeof KINDS} name
    */
   static async start(t, name) {
-    const broker = new Broker(KINDS[name], await freePort(), await mkdtemp(join(tmpdir(), `wingbeat-${name}-`)));
-    await broker.start();
+    const broker = new Broker(KINDS[name], await holdPort(), await mkdtemp(join(tmpdir(), `wingbeat-${name}-`)));
     t.after(async () => {
       await broker.kill();
       await rm(broker.#folder, { recursive: true });
     });
+    await broker.start();
     return broker;
   }
 
@@ -103,7 +93,8 @@ export class Broker {
   }
 
   async start() {
-    this.#child = spawn(this.#kind.program, this.#kind.arguments(this.#port, this.#folder), { stdio: "ignore" });
+    const program = pathOf(this.#kind.program);
+    this.#child = spawn(program, this.#kind.arguments(this.#port, this.#folder), { stdio: "ignore" });
     await untilListening(this.#port);
   }
 

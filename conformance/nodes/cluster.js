@@ -7,6 +7,8 @@ import { connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 
+import { holdAddress } from "../port.mjs";
+
 const binary = process.env.WINGBEAT_REFERENCE_APP;
 
 /** The name of the cluster. */
@@ -34,11 +36,13 @@ export class Node {
   /** Starts a node, and waits until it listens. @param {string[]} options */
   static async launch(options, program = binary) {
     if (!program) throw new Error("WINGBEAT_REFERENCE_APP must name the reference app; `cargo xtask conformance nodes` does");
-    const child = spawn(program, ["--listen", "127.0.0.1:0", ...options], { stdio: ["ignore", "pipe", "inherit"] });
+    // The clients of a node that was killed keep trying its address. They must not reach the node of another test.
+    const address = await holdAddress();
+    const child = spawn(program, ["--listen", address, ...options], { stdio: ["ignore", "pipe", "inherit"] });
     for await (const line of createInterface({ input: child.stdout })) {
       if (!line.startsWith("listening on ")) continue;
       child.stdout.resume();
-      return new Node(child, line.slice("listening on ".length));
+      return new Node(child, address);
     }
     throw new Error("a node ended before it listened");
   }

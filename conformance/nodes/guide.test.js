@@ -8,9 +8,11 @@ import { once } from "node:events";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { test } from "node:test";
+import { describe, test } from "node:test";
 
-import { BROKERS, Broker, freePort, untilListening } from "./brokers.js";
+import { pathOf } from "../installed.mjs";
+import { holdPort } from "../port.mjs";
+import { BROKERS, Broker, untilListening } from "./brokers.js";
 import { Listener, Speaker } from "./fleet.js";
 
 const page = await readFile(new URL("../../docs/guide/deploy.md", import.meta.url), "utf8");
@@ -70,11 +72,11 @@ const PROXIES = {
 
 async function startProxy(t, name, ports) {
   const folder = await mkdtemp(join(tmpdir(), `wingbeat-${name}-`));
-  const port = await freePort();
+  const port = await holdPort();
   const file = join(folder, "proxy.conf");
   const text = PROXIES[name].text(port);
-  await writeFile(file, text.replaceAll("4001", `${ports[0]}`).replaceAll("4002", `${ports[1]}`));
-  const child = spawn(name, PROXIES[name].options(folder, file), { stdio: ["ignore", "ignore", "inherit"] });
+  await writeFile(file, text.replaceAll(/\b400([12])\b/g, (_, node) => `${ports[node - 1]}`));
+  const child = spawn(pathOf(name), PROXIES[name].options(folder, file), { stdio: ["ignore", "ignore", "inherit"] });
   t.after(async () => {
     const ended = once(child, "exit");
     child.kill("SIGKILL");
@@ -87,41 +89,44 @@ async function startProxy(t, name, ports) {
 
 const { skip } = BROKERS.find(({ name }) => name === "nats");
 
-for (const name of Object.keys(PROXIES)) {
-  test(`nodes are replaced behind ${name} as the guide says`, { skip, timeout: 120_000 }, async (t) => {
-    const nats = await Broker.start(t, "nats");
-    const ports = [await freePort(), await freePort()];
-    const units = ports.map((port) => new Unit(port, nats.url));
-    t.after(() => {
-      for (const { child } of units) child?.kill("SIGKILL");
-    });
-    await Promise.all(units.map((unit) => unit.start()));
-    const address = await startProxy(t, name, ports);
+// The tests mostly wait, so they run at the same time.
+describe("the guide to deploying", { concurrency: true }, () => {
+  for (const name of Object.keys(PROXIES)) {
+    test(`nodes are replaced behind ${name} as the guide says`, { skip, timeout: 120_000 }, async (t) => {
+      const nats = await Broker.start(t, "nats");
+      const ports = [await holdPort(), await holdPort()];
+      const units = ports.map((port) => new Unit(port, nats.url));
+      t.after(() => {
+        for (const { child } of units) child?.kill("SIGKILL");
+      });
+      await Promise.all(units.map((unit) => unit.start()));
+      const address = await startProxy(t, name, ports);
 
-    const listeners = Array.from({ length: 30 }, (_, index) => new Listener(index, address, "log:deploy"));
-    t.after(() => {
-      for (const listener of listeners) listener.leave();
-    });
-    await Promise.all(listeners.map(({ joined }) => joined));
+      const listeners = Array.from({ length: 30 }, (_, index) => new Listener(index, address, "log:deploy"));
+      t.after(() => {
+        for (const listener of listeners) listener.leave();
+      });
+      await Promise.all(listeners.map(({ joined }) => joined));
 
-    let said = 0;
-    const sayOn = async (port, count) => {
-      const speaker = await Speaker.start(`127.0.0.1:${port}`, ["log:deploy"]);
-      for (let left = count; left > 0; left -= 1) await speaker.say("log:deploy", ++said);
-      speaker.disconnect();
-    };
-    for (const [index, unit] of units.entries()) {
-      const other = ports[1 - index];
-      await sayOn(ports[index], 10);
-      const stopped = unit.stop();
-      await sayOn(other, 50);
-      await stopped;
-      await unit.start();
-      await sayOn(other, 10);
-    }
-    await Promise.all(listeners.map((listener) => listener.hears(said)));
-    assert.deepEqual(listeners.map((listener) => listener.fault(said)).filter(Boolean), []);
-    const recovered = listeners.filter(({ states }) => states.includes("recovered")).length;
-    assert.ok(recovered >= listeners.length / 2, `only ${recovered} clients had to come back`);
-  });
-}
+      let said = 0;
+      const sayOn = async (port, count) => {
+        const speaker = await Speaker.start(`127.0.0.1:${port}`, ["log:deploy"]);
+        for (let left = count; left > 0; left -= 1) await speaker.say("log:deploy", ++said);
+        speaker.disconnect();
+      };
+      for (const [index, unit] of units.entries()) {
+        const other = ports[1 - index];
+        await sayOn(ports[index], 10);
+        const stopped = unit.stop();
+        await sayOn(other, 50);
+        await stopped;
+        await unit.start();
+        await sayOn(other, 10);
+      }
+      await Promise.all(listeners.map((listener) => listener.hears(said)));
+      assert.deepEqual(listeners.map((listener) => listener.fault(said)).filter(Boolean), []);
+      const recovered = listeners.filter(({ states }) => states.includes("recovered")).length;
+      assert.ok(recovered >= listeners.length / 2, `only ${recovered} clients had to come back`);
+    });
+  }
+});

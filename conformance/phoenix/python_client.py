@@ -12,6 +12,7 @@ import asyncio
 import itertools
 import logging
 import os
+import socket
 import sys
 import time
 import traceback
@@ -39,7 +40,12 @@ AT_ONCE = ReconnectPolicy(
 class App:
     """The reference app. It listens on a free port, and on the same one again after a restart."""
 
-    address = "127.0.0.1:0"
+    def __init__(self):
+        # A bound socket keeps the port from other tests while the app is stopped. It does not listen, so the app can.
+        self.held = socket.socket()
+        self.held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self.held.bind(("127.0.0.1", 0))
+        self.address = f"127.0.0.1:{self.held.getsockname()[1]}"
 
     async def start(self):
         self.process = await asyncio.create_subprocess_exec(
@@ -51,7 +57,6 @@ class App:
         )
         async for line in self.process.stdout:
             if line.startswith(b"listening on "):
-                self.address = line.decode().split()[-1]
                 return
         raise RuntimeError("the reference app ended before it listened")
 

@@ -4,12 +4,15 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 
+import { holdAddress } from "../port.mjs";
+
 const binary = process.env.WINGBEAT_REFERENCE_APP;
 
-/** Starts the app, on a free port unless an address is given. */
-export async function start(address = "127.0.0.1:0") {
+/** Starts the app. After a stop, its address stays reserved: pass it here to start the app there again. */
+export async function start(address) {
   if (!binary) throw new Error("WINGBEAT_REFERENCE_APP must name the reference app; `cargo xtask conformance phoenix` does");
-  const child = spawn(binary, ["--listen", address], { stdio: ["ignore", "pipe", "inherit"], env: { ...process.env, RUST_BACKTRACE: "0" } });
+  const listen = address ?? (await holdAddress());
+  const child = spawn(binary, ["--listen", listen], { stdio: ["ignore", "pipe", "inherit"], env: { ...process.env, RUST_BACKTRACE: "0" } });
   const exited = once(child, "exit");
   const lines = createInterface({ input: child.stdout });
   for await (const line of lines) {

@@ -3,14 +3,16 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 
+import { holdPort } from "../port.mjs";
+
 /** The line that a program prints when it listens, on standard output or in its log. */
-const LISTENING = /listening (?:on http:\/\/|address=)(\S+:(\d+))/;
+const LISTENING = /listening (?:on http:\/\/|address=)(\S+:\d+)/;
 
 export class Program {
   /** @type {import("node:child_process").ChildProcess | null} */
   #process = null;
-  /** The port that the system has chosen, kept when the program starts again. */
-  #port = "0";
+  /** Stays reserved while the program is stopped. */
+  #port = 0;
   /** All that the program has printed since it started. */
   output = "";
   url = "";
@@ -35,9 +37,10 @@ export class Program {
 
   /** Starts the program. After a stop, it uses the same port again. @param {NodeJS.ProcessEnv} [env] */
   async start(env = {}) {
+    this.#port ||= await holdPort();
     const child = spawn(process.env.CARGO ?? "cargo", ["run", "--quiet"], {
       cwd: this.folder,
-      env: { ...process.env, PORT: this.#port, ...env },
+      env: { ...process.env, PORT: `${this.#port}`, ...env },
       stdio: ["ignore", "pipe", "pipe"],
     });
     this.#process = child;
@@ -45,9 +48,8 @@ export class Program {
     await new Promise((resolve, reject) => {
       const hear = (/** @type {Buffer} */ text) => {
         this.output += text;
-        const [, address, port = ""] = LISTENING.exec(this.output) ?? [];
+        const [, address] = LISTENING.exec(this.output) ?? [];
         if (address === undefined) return;
-        this.#port = port;
         this.url = `http://${address}`;
         resolve(null);
       };

@@ -5,22 +5,15 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmod, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
-import { connect, createServer } from "node:net";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 
-const folderOfThis = import.meta.dirname;
+import { pathOf } from "../installed.mjs";
+import { holdAddress } from "../port.mjs";
 
-/** Returns the address of a free port. */
-async function freeAddress() {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address();
-  server.close();
-  await once(server, "close");
-  return `127.0.0.1:${port}`;
-}
+const folderOfThis = import.meta.dirname;
 
 /** Creates a folder that proxies can read if they run as another user. */
 async function makeFolder() {
@@ -72,7 +65,7 @@ export async function startAll(t) {
   const folder = await makeFolder();
   const app = await startApp(t, folder);
   const names = ["NGINX", "NGINX_UNIX", "NGINX_STREAM", "NGINX_TLS", "HAPROXY", "HAPROXY_TLS", "HAPROXY_HTTP"];
-  const lanes = Object.fromEntries(await Promise.all(names.map(async (name) => [name, await freeAddress()])));
+  const lanes = Object.fromEntries(await Promise.all(names.map(async (name) => [name, await holdAddress()])));
   const { forwarded, proxied, encrypted } = app.addresses;
   const values = { FOLDER: folder, UNIX: app.unix, FORWARDED: forwarded, PROXIED: proxied, ENCRYPTED: encrypted, ...lanes };
   const authorities = join(folder, "certificate.pem");
@@ -83,8 +76,8 @@ export async function startAll(t) {
     await writeFile(join(folder, name), text.replaceAll(/@([A-Z_]+)@/g, (_, key) => values[key]));
   }
   const quiet = { stdio: ["ignore", "ignore", "inherit"] };
-  const nginx = start(t, "nginx", ["-p", folder, "-c", join(folder, "nginx.conf")], quiet);
-  const haproxy = start(t, "haproxy", ["-db", "-q", "-f", join(folder, "haproxy.cfg")], quiet);
+  const nginx = start(t, pathOf("nginx"), ["-p", folder, "-c", join(folder, "nginx.conf")], quiet);
+  const haproxy = start(t, pathOf("haproxy"), ["-db", "-q", "-f", join(folder, "haproxy.cfg")], quiet);
   // Remove the folder last, because the proxies write to it until they end.
   t.after(() => rm(folder, { recursive: true, force: true }));
   for (const name of names) await listening(lanes[name], name.startsWith("NGINX") ? nginx : haproxy);
@@ -93,22 +86,22 @@ export async function startAll(t) {
 
 /** Starts tinyproxy, a proxy for clients that supports CONNECT. Returns its address. */
 export async function startTinyproxy(t, { name, password } = {}) {
-  const [folder, address] = [await makeFolder(), await freeAddress()];
+  const [folder, address] = [await makeFolder(), await holdAddress()];
   t.after(() => rm(folder, { recursive: true, force: true }));
   const lines = [`Port ${address.split(":")[1]}`, "Listen 127.0.0.1", "LogLevel Critical"];
   if (name) lines.push(`BasicAuth ${name} ${password}`);
   const path = join(folder, "tinyproxy.conf");
   await writeFile(path, `${lines.join("\n")}\n`);
-  await listening(address, start(t, "tinyproxy", ["-d", "-c", path], { stdio: ["ignore", "ignore", "inherit"] }));
+  await listening(address, start(t, pathOf("tinyproxy"), ["-d", "-c", path], { stdio: ["ignore", "ignore", "inherit"] }));
   return address;
 }
 
 /** The same with SOCKS5 and microsocks. */
 export async function startMicrosocks(t, { name, password } = {}) {
-  const address = await freeAddress();
+  const address = await holdAddress();
   const who = name ? ["-u", name, "-P", password] : [];
   const args = ["-i", "127.0.0.1", "-p", address.split(":")[1], ...who];
   // microsocks logs every connection.
-  await listening(address, start(t, "microsocks", args, { stdio: "ignore" }));
+  await listening(address, start(t, pathOf("microsocks"), args, { stdio: "ignore" }));
   return address;
 }

@@ -5,16 +5,19 @@ import { createHmac } from "node:crypto";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 
+import { holdAddress } from "../port.mjs";
+
 const binary = process.env.WINGBEAT_SUPABASE_APP;
 const SECRET = "a secret of the conformance tests, long enough";
 
 /** An API key that is not a token. */
 export const API_KEY = "sb_publishable_conformance";
 
-/** Starts the server, on a free port unless an address is given. */
-export async function start(address = "127.0.0.1:0") {
+/** Starts the server. After a stop, its address stays reserved: pass it here to start the server there again. */
+export async function start(address) {
   if (!binary) throw new Error("WINGBEAT_SUPABASE_APP must name the server; `cargo xtask conformance supabase` does");
-  const child = spawn(binary, ["--listen", address, "--jwt-secret", SECRET, "--api-key", API_KEY], {
+  const listen = address ?? (await holdAddress());
+  const child = spawn(binary, ["--listen", listen, "--jwt-secret", SECRET, "--api-key", API_KEY], {
     stdio: ["ignore", "pipe", "inherit"],
     env: { ...process.env, RUST_BACKTRACE: "0" },
   });

@@ -8,7 +8,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { freePort, untilListening } from "../brokers.js";
+import { pathOf } from "../../installed.mjs";
+import { holdPort } from "../../port.mjs";
+import { untilListening } from "../brokers.js";
 import { Relay } from "../relay.js";
 
 /** The timeout of one command, and of all attempts of `eventually`, in milliseconds. */
@@ -62,20 +64,10 @@ export class Server {
    * @param {number} count
    */
   static async prepare(t, count) {
-    // The relays listen first, so that none of them takes a port that is chosen for a server.
-    const relays = await Promise.all(Array.from({ length: count }, () => Relay.start(t, 0)));
-    /** @type {number[]} */
-    const ports = [];
-    const newPort = async () => {
-      let port = await freePort();
-      while (ports.includes(port)) port = await freePort();
-      ports.push(port);
-      return port;
-    };
     const servers = [];
-    for (const relay of relays) {
-      relay.target = await newPort();
-      const server = new Server(relay, await newPort(), await mkdtemp(join(tmpdir(), "wingbeat-campaign-")));
+    while (servers.length < count) {
+      const relay = await Relay.start(t, await holdPort());
+      const server = new Server(relay, await holdPort(), await mkdtemp(join(tmpdir(), "wingbeat-campaign-")));
       t.after(async () => {
         server.#isRemoved = true;
         await server.kill();
@@ -102,7 +94,7 @@ export class Server {
   async start() {
     if (this.#isRemoved) return;
     const [program = "", ...options] = this.#command;
-    this.#child = spawn(program, options, { cwd: this.folder, stdio: "ignore" });
+    this.#child = spawn(pathOf(program), options, { cwd: this.folder, stdio: "ignore" });
     this.exited = once(this.#child, "exit");
     const hasEnded = await Promise.race([untilListening(this.port), this.exited]);
     if (hasEnded) throw new Error(`${program} ended before it listened`);
