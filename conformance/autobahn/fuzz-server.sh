@@ -6,7 +6,7 @@ url=${1:?url}; shift
 set -f
 OUT=${OUT:-$(mktemp -d -t fuzz-server.XXXXXX)}; mkdir -p "$OUT"; rm -f "$OUT/index.json"
 mkspec "$OUT/spec.json" "$OUT" "$url" "${AGENT:-server}" "$@"
-timeout -k 5 "${TIMEOUT:-900}" "$PY" -m autobahntestsuite fuzzingclient "$OUT/spec.json" > "$OUT/run.log" 2>&1
+timeout -k 5 "${TIMEOUT:-900}" "$PY" "$HERE/suite.py" fuzzingclient "$OUT/spec.json" > "$OUT/run.log" 2>&1
 rc=$?
 [ $rc -eq 0 ] || echo "runner exit $rc (124 = timeout), see $OUT/run.log"
 "$PY" "$HERE/summary.py" "$OUT" "$OUT/spec.json" || rc=1
