@@ -124,16 +124,19 @@ impl Client {
 
 /// Reads once and appends to `input`. Returns 0 at the end of the stream, and an error at the deadline.
 pub(super) fn read(stream: &mut TcpStream, input: &mut Vec<u8>, deadline: Instant) -> io::Result<usize> {
-    let left = deadline.saturating_duration_since(Instant::now());
-    if left.is_zero() {
-        return Err(io::Error::new(ErrorKind::TimedOut, "nothing came"));
-    }
-    stream.set_read_timeout(Some(left))?;
     let mut chunk = [0; 64 * 1024];
-    let count = stream.read(&mut chunk).map_err(|error| match error.kind() {
-        ErrorKind::WouldBlock => io::Error::new(ErrorKind::TimedOut, "nothing came"),
-        _ => error,
-    })?;
+    let count = loop {
+        let left = deadline.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            return Err(io::Error::new(ErrorKind::TimedOut, "nothing came"));
+        }
+        stream.set_read_timeout(Some(left))?;
+        match stream.read(&mut chunk) {
+            // Linux interrupts a read with a timeout if the process is stopped and continued.
+            Err(error) if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::WouldBlock) => {}
+            outcome => break outcome?,
+        }
+    };
     input.extend_from_slice(&chunk[..count]);
     Ok(count)
 }

@@ -51,12 +51,13 @@ pub fn replay(transcript: &Transcript, host: &str) -> Result {
         token: None,
         sessions: BTreeMap::new(),
         exchanges: BTreeMap::new(),
+        sent_at: Instant::now(),
     };
     let steps = &transcript.steps;
     for (index, step) in steps.iter().enumerate() {
         replay.close_finished_clients(index)?;
         if step.kind == Kind::Http && step.dir == Direction::Send && index > 0 {
-            pause(step.t.saturating_sub(steps[index - 1].t));
+            pause(step.t.saturating_sub(steps[index - 1].t), host).map_err(io_difference)?;
         }
         replay.step(step).map_err(|Difference(what)| Difference(format!("step {index} ({}): {what}", step.conn)))?;
     }
@@ -74,6 +75,8 @@ struct Replay<'t> {
     sessions: BTreeMap<String, String>,
     /// Requests without a response, by the name of their connection.
     exchanges: BTreeMap<&'t str, Exchange>,
+    /// The time just before the last frame was sent.
+    sent_at: Instant,
 }
 
 impl<'t> Replay<'t> {
@@ -111,6 +114,7 @@ impl<'t> Replay<'t> {
 
     fn send(&mut self, step: &'t Step) -> Result {
         let bytes = if step.kind == Kind::Text { Vec::new() } else { unhex(&step.data)? };
+        self.sent_at = Instant::now();
         let client = self.client(&step.conn)?;
         let mut sent = Ok(());
         let written = client.send(|connection, output| {
@@ -238,8 +242,10 @@ impl<'t> Replay<'t> {
             )));
         }
         if close.first == Side::Server && wait >= MIN_IDLE_TIME {
-            let took = start.elapsed();
-            if took + EARLIER < wait || took > wait + LATER {
+            // The server's timeout began after the last frame was sent, and before its answer was read. The replay may
+            // have been delayed between the two.
+            let (at_most, took) = (self.sent_at.elapsed(), start.elapsed());
+            if at_most + EARLIER < wait || took > wait + LATER {
                 return Err(Difference(format!("{conn}: closed after {took:?} instead of {wait:?}")));
             }
         }
@@ -257,11 +263,13 @@ struct Polled {
 }
 
 /// Repeats a pause of the recording. Some pauses trigger a timeout; others make sure that a poll arrives before its
-/// answer.
-fn pause(ms: u64) {
+/// answer. The pause begins when the server has answered another request: a server that is behind has then caught up.
+fn pause(ms: u64, host: &str) -> io::Result<()> {
     if ms >= 50 {
+        Exchange::begin(&format!("GET /health HTTP/1.1\r\nHost: {host}\r\n\r\n"), host)?.finish(deadline())?;
         std::thread::sleep(Duration::from_millis(ms));
     }
+    Ok(())
 }
 
 /// The code and reason of a Close as a client reports them: 1005 if it had no code.
