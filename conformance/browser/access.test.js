@@ -45,8 +45,11 @@ for (const [size, viewport] of Object.entries({ wide: WIDE, narrow: NARROW })) {
       await carl.enter("Carl the Absentminded");
       await carl.page.context().clock.fastForward(60_000);
       await ada.sees("Carl the Absentminded away");
+      // The notice lasts only a few seconds. axe needs a running clock.
+      await ada.stopClock();
       await bert.message.pressSequentially("And");
       await ada.page.getByText("Bert is typing").waitFor();
+      await ada.resumeClock();
       await check("talk");
 
       if (size === "narrow") await ada.page.getByRole("button", { name: /^Rooms/ }).click();

@@ -69,6 +69,7 @@ export class Character {
     const tab = new Character(await this.page.context().newPage());
     await tab.page.goto(`${new URL(this.page.url()).origin}/#token=${token}`);
     await tab.connected();
+    await tab.joined();
     return tab;
   }
 
@@ -102,6 +103,30 @@ export class Character {
     await this.name.fill(name);
     await this.page.getByRole("button", { name: "Enter" }).click();
     await this.connected();
+    await this.joined();
+  }
+
+  /**
+   * Waits until the page has joined its room for the first time, which is later than its connection. Before that, it
+   * sends nothing about typing, and nobody's arrival is news.
+   */
+  async joined() {
+    await this.page.locator("#people > :not([hidden])").getByText(/^\d+ here$/).waitFor({ state: "attached" });
+  }
+
+  /** Stops the clock of the page, so that no timer fires before the test moves or resumes the clock. */
+  async stopClock() {
+    const { clock } = this.page.context();
+    const now = await this.page.evaluate(() => Date.now());
+    // `pauseAt` fails if its time has passed when it arrives. A fixed time does not pass.
+    await clock.setFixedTime(now);
+    await clock.pauseAt(now);
+    await clock.setSystemTime(now);
+  }
+
+  /** Lets the clock of the page run again. */
+  async resumeClock() {
+    await this.page.context().clock.resume();
   }
 
   /** Waits until the page says that it is connected. */

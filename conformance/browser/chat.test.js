@@ -1,5 +1,5 @@
-// Tests the chat of `wingbeat serve` in Chromium: messages, rooms, limits, logins with valid and forged tokens, and
-// long polling where WebSockets are blocked. If the server stops and starts again, the pages reconnect by themselves.
+// Tests the chat in Chromium: messages, rooms, limits, logins with valid and forged tokens, and long polling where
+// WebSockets are blocked. If the server stops and starts again, the pages reconnect by themselves.
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
@@ -35,6 +35,7 @@ async function saidToAll(speaker, message, ...readers) {
 
 test("two characters in global read what both say, in order", async (t) => {
   const { ada, bert } = await twoCharacters(t);
+  const began = Date.now();
   await saidToAll(ada, "Good evening.", bert);
   await saidToAll(bert, "Is it?", ada);
   // Both send at the same time. The messages of one person must stay in order. The order between the two is not
@@ -57,7 +58,10 @@ test("two characters in global read what both say, in order", async (t) => {
   }
   const lines = await ada.lines();
   for (const { who, mine } of lines) assert.equal(mine, who === "Ada", "own words are marked, and no others");
-  for (const { when } of lines) assert.ok(Math.abs(Date.now() - Date.parse(when ?? "")) < 60_000, `${when}`);
+  for (const { when } of lines) {
+    const at = Date.parse(when ?? "");
+    assert.ok(began <= at && at <= Date.now(), `${when}`);
+  }
   assert.deepEqual([...ada.faults, ...bert.faults], []);
 });
 
@@ -177,11 +181,15 @@ for (const hindrance of ["cut", "hang", "mute"]) {
 
 test("what is said while the server is away is sent when it is back", async (t) => {
   const { server, ada, bert } = await twoCharacters(t);
+  // A message waits for 10 s. For Ada's page, the server is away for one second, however long its start takes.
+  await ada.stopClock();
   await server.stop("SIGKILL");
   await Promise.all([ada.lost(), bert.lost()]);
   await ada.say("Can you hear me?");
+  await ada.page.context().clock.runFor(1000);
   await ada.page.getByText("will be sent when the connection is back").waitFor();
   await server.start();
+  await ada.resumeClock();
   // Bert may reconnect only after Ada's message was sent, so only her page is sure to show it.
   await ada.reads("Can you hear me?");
   await ada.page.getByText("will be sent when the connection is back").waitFor({ state: "detached" });
@@ -233,6 +241,7 @@ test("a server told to stop closes with 1012 and ends within five seconds", asyn
 test("who floods a room is refused, and the room is not", async (t) => {
   const { ada, bert } = await twoCharacters(t);
   const token = await ada.page.evaluate(() => sessionStorage.getItem("wingbeat.token"));
+  const began = performance.now();
   const refused = await ada.page.evaluate(async (token) => {
     const { Socket } = await import(String(new URL("/wingbeat.js", location.href)));
     const socket = new Socket("/socket", { params: { token } });
@@ -247,7 +256,9 @@ test("who floods a room is refused, and the room is not", async (t) => {
     socket.disconnect();
     return answers.filter(Boolean).length;
   }, token);
-  assert.ok(refused >= 20 && refused <= 30, `${refused} of 60`);
+  // The limit is a burst of 30 messages, and 3 more each second.
+  const more = Math.floor((3 * (performance.now() - began)) / 1000);
+  assert.ok(refused >= 30 - more && refused <= 30, `${refused} of 60, in the time for ${more} more than the burst`);
   await saidToAll(bert, "What was that?", ada);
 });
 

@@ -16,7 +16,7 @@ const browser = await launch();
 after(() => browser.close());
 
 /**
- * Starts a server with metrics, and a proxy in front of it that can cut connections.
+ * Starts `wingbeat serve` with metrics, and a proxy in front of it that can cut connections.
  * @param {import("node:test").TestContext} t
  */
 async function start(t) {
@@ -70,6 +70,8 @@ test("who was offline reads all that others wrote, once and in order", async (t)
   await sayAll(bert, missed);
   await ada.page.context().setOffline(false);
   await ada.connected();
+  // A message before Ada's join would count as recovered, too.
+  await ada.reads("missed 24");
   await bert.say("After.");
   await ada.reads("After.");
   assert.deepEqual(await texts(ada), ["Before.", ...missed, "After."]);
@@ -86,7 +88,7 @@ test("who was offline reads all that others wrote, once and in order", async (t)
 });
 
 test("a page that is loaded again shows what was said", async (t) => {
-  const { url } = await start(t);
+  const { url } = await Server.start(t);
   const ada = await Character.arrive(browser, url);
   await ada.enter("Ada");
   await ada.say("Still here?");

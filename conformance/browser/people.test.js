@@ -31,9 +31,6 @@ async function twoCharacters(t) {
  */
 const pass = (character, milliseconds) => character.page.context().clock.fastForward(milliseconds);
 
-/** Stops the clock of a page, so that no timer fires before the test moves the clock. @param {Character} character */
-const stopClock = (character) => character.page.context().clock.pauseAt(Date.now() + 1000);
-
 /** @param {Character} character the page that must announce this news to screen readers @param {string} news */
 const hears = (character, news) => character.page.locator("#news").getByText(news, { exact: true }).waitFor();
 
@@ -110,7 +107,7 @@ test("who loads the page again was never gone", async (t) => {
 
 test("who types is seen to, for a few seconds or until it is said", async (t) => {
   const { ada, bert } = await twoCharacters(t);
-  await stopClock(ada);
+  await Promise.all([ada.stopClock(), bert.stopClock()]);
   await bert.message.pressSequentially("Well");
   await readsOfTyping(ada, "Bert is typing");
   assert.equal(await typingWords(bert), "", "one knows it of oneself");
@@ -134,14 +131,12 @@ test("who types is seen to, for a few seconds or until it is said", async (t) =>
 
 test("several who type are told of together", async (t) => {
   const { server, ada, bert } = await twoCharacters(t);
-  await stopClock(ada);
+  await ada.stopClock();
   await bert.message.pressSequentially("x");
   await readsOfTyping(ada, "Bert is typing");
   for (const [name, words] of [["Carl", "Bert and Carl are typing"], ["Dora", "3 people are typing"]]) {
     const other = await Character.arrive(browser, server.url, { viewport: NARROW });
     await other.enter(`${name}`);
-    // The page sends nothing about typing before it has joined the room.
-    await other.page.getByRole("heading", { name: /^[34] here$/, includeHidden: true }).waitFor({ state: "attached" });
     await other.message.pressSequentially("x");
     await readsOfTyping(ada, `${words}`);
   }
@@ -151,6 +146,9 @@ test("several who type are told of together", async (t) => {
 
 test("who does nothing for a minute is away, until the next sign of life", async (t) => {
   const { ada, bert } = await twoCharacters(t);
+  // The minute begins with this sign of life, however long the login took.
+  await bert.stopClock();
+  await bert.page.mouse.move(80, 80);
   await pass(bert, MINUTE - 5000);
   await bert.page.mouse.move(100, 100);
   await bert.page.mouse.move(120, 120);
@@ -159,6 +157,7 @@ test("who does nothing for a minute is away, until the next sign of life", async
   await ada.reads("Not away.");
   assert.deepEqual(await ada.people(), ["Ada you", "Bert"]);
 
+  await bert.resumeClock();
   await pass(bert, MINUTE);
   await ada.sees("Bert away");
   await bert.sees("Bert you away");
@@ -194,6 +193,10 @@ test("who is away stays so over a lost connection", async (t) => {
   await Promise.all([ada.lost(), bert.lost()]);
   await server.start();
   await Promise.all([ada.connected(), bert.connected()]);
+  // Until Ada has joined again, her page shows the old list.
+  await ada.say("Back.");
+  await ada.reads("Back.");
+  await ada.seesNumber(2);
   await ada.sees("Bert away");
   assert.deepEqual(await ada.people(), ["Ada you", "Bert away"]);
 });

@@ -1,13 +1,17 @@
-// Runs the program under test, by default `wingbeat serve`, on a free port. After a stop it starts again at the same
-// port, because open pages reconnect there.
+// Runs the program under test, by default the chat, on a free port. After a stop it starts again at the same port,
+// because open pages reconnect there.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import { holdAddress } from "../port.mjs";
 
-const BINARY = process.env.WINGBEAT_BINARY ?? fileURLToPath(new URL("../../target/release/wingbeat", import.meta.url));
+const CHAT = process.env.WINGBEAT_CHAT ?? fileURLToPath(new URL("../../target/debug/wingbeat-chat", import.meta.url));
 const SECRET = "a secret of the tests, long enough to be taken, and known to nobody else in this world";
+
+/** The server refuses settings that it does not know, such as the variables that name programs for the tests. */
+const ENVIRONMENT = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("WINGBEAT_")));
 
 export class Server {
   /** @type {import("node:child_process").ChildProcess | null} */
@@ -15,7 +19,7 @@ export class Server {
   /** The output of the server on stderr, for the error of a failed test. */
   #stderr = "";
   /** @type {[string, ...string[]]} */
-  #command = [BINARY, "serve"];
+  #command = [CHAT];
   url = "";
 
   /**
@@ -36,11 +40,10 @@ export class Server {
    * @param {string} [secret]
    */
   async start(secret = SECRET) {
-    const listen = this.url === "" ? "127.0.0.1:0" : new URL(this.url).host;
+    const listen = this.url === "" ? await holdAddress() : new URL(this.url).host;
     const [program, ...options] = this.#command;
     const child = spawn(program, options, {
-      // The server refuses settings that it does not know.
-      env: { ...process.env, WINGBEAT_BINARY: undefined, WINGBEAT_LISTEN: listen, WINGBEAT_SECRET: secret },
+      env: { ...ENVIRONMENT, WINGBEAT_LISTEN: listen, WINGBEAT_SECRET: secret },
       stdio: ["ignore", "pipe", "pipe"],
     });
     this.#process = child;
