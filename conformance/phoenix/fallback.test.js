@@ -63,12 +63,15 @@ for (const name of NAMES) {
       });
     }
 
-    test("a WebSocket that gets through is kept, and nothing is remembered", limit, async () => {
+    test("a WebSocket that gets through is kept, and nothing is remembered", limit, async (t) => {
+      t.mock.timers.enable({ apis: ["setTimeout"] });
       const sessionStorage = memory();
       const socket = connect(server.address, { longPollFallbackMs: 200, sessionStorage });
       const channel = await join(socket, "room:no-fallback");
-      // Wait twice as long as the fallback would take.
-      await answer(channel.push("silent", {}, 400));
+      // The client has sent a ping when the connection opened. Its reply comes before this one.
+      await answer(channel.push("echo", {}));
+      // Twice as long as the fallback would take.
+      t.mock.timers.tick(400);
       assert.ok(socket.isConnected());
       assert.notEqual(socket.transport, LongPoll);
       assert.equal(sessionStorage.kept.size, 0);

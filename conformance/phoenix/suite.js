@@ -221,17 +221,17 @@ function ending(run) {
 
 function connecting(run) {
   const skip = run.longPoll && "a long poll needs no heartbeat";
-  test("heartbeats are answered", { ...limit, skip }, async () => {
+  test("heartbeats are answered", { ...limit, skip }, async (t) => {
+    // The interval is also the timeout for the reply, so the clock stands still while the test waits for it.
+    t.mock.timers.enable({ apis: ["setTimeout"] });
     const socket = run.connect({ heartbeatIntervalMs: 20 });
-    let beats = 0;
-    await new Promise((resolve) => {
-      socket.onMessage(({ topic, event, payload }) => {
-        if (topic !== "phoenix") return;
-        assert.equal(event, "phx_reply");
-        assert.equal(payload.status, "ok");
-        if (++beats === 3) resolve();
-      });
-    });
+    await new Promise((resolve) => socket.onOpen(resolve));
+    for (let beats = 0; beats < 3; beats++) {
+      const reply = new Promise((resolve) => socket.onMessage(resolve));
+      t.mock.timers.tick(20);
+      const { topic, event, payload } = await reply;
+      assert.deepEqual([topic, event, payload.status], ["phoenix", "phx_reply", "ok"]);
+    }
   });
 
   test("a ping is answered", limit, async () => {
