@@ -169,15 +169,15 @@ test("cl_in9_a_lost_connection_is_said_and_what_is_kept_is_read_anew", async () 
   const { onlooker, server, page } = await Onlooker.arrive(browser);
   await onlooker.counts("25 lines");
   const status = page.getByRole("status").first();
-  await server.drop();
-  await status.getByText("Reconnecting").waitFor();
+  await server.restart(() => status.getByText("Reconnecting").waitFor());
   await status.getByText("Connected").waitFor();
   await server.hears("watch", 2);
   await onlooker.counts("25 lines");
   await page.getByRole("button", { name: "Pause" }).click();
-  await server.drop();
-  await status.getByText("Reconnecting").waitFor();
-  server.say(new RecordingBuilder().frame(1, "client", "text", "after the restart").rows);
+  await server.restart(async () => {
+    await status.getByText("Reconnecting").waitFor();
+    server.say(new RecordingBuilder().frame(1, "client", "text", "after the restart").rows);
+  });
   await status.getByText("Connected").waitFor();
   await onlooker.counts("25 lines");
   await page.getByRole("button", { name: "Pause" }).click();

@@ -85,6 +85,8 @@ export class SimulatedServer {
   #watched = { query: "" };
   /** @type {(() => void) | null} ends the wait for new rows */
   #wake = null;
+  /** @type {Promise<unknown>} the end of the last restart */
+  #back = Promise.resolve();
 
   /** Serves the page as the real server does. @param {import("playwright-core").Page} page */
   async serve(page) {
@@ -109,6 +111,7 @@ export class SimulatedServer {
       this.#socket = socket;
       socket.onMessage(async (message) => {
         const [joinRef, ref, topic, event, payload] = JSON.parse(`${message}`);
+        await this.#back;
         const [status, response] = await this.#answer(event, payload).then(
           (response) => ["ok", response],
           (refusal) => ["error", refusal.response ?? { message: `${refusal}` }],
@@ -125,9 +128,13 @@ export class SimulatedServer {
     }
   }
 
-  /** Closes the connection, like a server that restarts. */
-  drop() {
-    return this.#socket?.close({ code: 1012 });
+  /**
+   * Closes the connection, like a server that restarts. It answers nothing until `meanwhile` has ended.
+   * @param {() => Promise<unknown>} meanwhile
+   */
+  async restart(meanwhile) {
+    this.#back = Promise.resolve(this.#socket?.close({ code: 1012 })).then(meanwhile);
+    await this.#back;
   }
 
   /** Adds rows. @param {Row[]} rows */
