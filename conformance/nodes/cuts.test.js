@@ -41,10 +41,10 @@ test("clients that are cut off at random miss nothing", { timeout: 300_000 }, as
   proxy.cutWithin(CUT_WITHIN);
 
   const speaker = await Speaker.start(node.address, names);
-  const end = performance.now() + seconds * 1_000;
+  const count = (seconds * perSecond) / topics;
   const said = new Map();
   const speak = async (/** @type {string} */ topic) => {
-    for (let n = 1; performance.now() < end; n += 1) {
+    for (let n = 1; n <= count; n += 1) {
       await Promise.all([speaker.say(topic, n), pause((1_000 * topics) / perSecond)]);
       said.set(topic, n);
     }
@@ -57,6 +57,6 @@ test("clients that are cut off at random miss nothing", { timeout: 300_000 }, as
   assert.deepEqual(faults.slice(0, 10), []);
   // The call of `cutWithin` has cut all connections once, which does not count.
   assert.ok(proxy.cuts > clients / 10, `only ${proxy.cuts} connections were cut off later`);
-  const total = [...said.values()].reduce((sum, count) => sum + count);
+  const total = [...said.values()].reduce((sum, last) => sum + last);
   t.diagnostic(`${clients} clients heard ${total} messages of ${topics} topics over ${proxy.cuts} cuts`);
 });
