@@ -40,9 +40,12 @@ fn without_a_rate_each_waits_for_its_answer() {
 
 #[test]
 fn a_terminal_shows_the_progress() {
-    let server = Reference::start();
-    let mut screen = Screen::start(&["bench", "--rate", "100", "--duration", "1", &server.url("/echo")]);
+    let (listener, url) = listen();
+    let mut screen = Screen::start(&["bench", "--rate", "100", "--duration", "0.3", &url]);
+    let peer = Peer::accept_on(&listener);
+    // The bar stays while the program waits for answers.
     screen.watch("a bar", |shown| shown.contains('█') && shown.contains(" answers, "));
+    peer.echo();
     let (left, status) = screen.end();
     assert!(status == Some(0) && left.starts_with("connections  1, open after ") && !left.contains('█'), "{left}");
 }

@@ -3,16 +3,17 @@
 
 mod secrets;
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
 
-use crate::support::{Ended, Peer, accept, listen, read_request, run, wingbeat};
+use crate::support::{Ended, Peer, accept, listen, read_request, read_some, run, wingbeat};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use wingbeat::websocket::Received;
+use wingbeat_engine::testing::HeldPort;
 
 /// Runs a server on its own thread. Tests join the thread, to check that the server has finished its part.
 fn serving<T: Send + 'static>(serve: impl FnOnce() -> T + Send + 'static) -> thread::JoinHandle<T> {
@@ -215,8 +216,8 @@ fn each_kind_of_failure_has_its_status() {
     assert_eq!((ended.status, &*ended.stdout, &*ended.stderr), (Some(4), "", said));
     refusing.join().expect("its part");
 
-    let (listener, url) = listen();
-    drop(listener);
+    let closed = HeldPort::take();
+    let url = format!("ws://{}/there", closed.address());
     for (args, status, said) in [
         (&["connect", "localhost:4000"][..], 2, "ws://"),
         (&["connect", "ws://h", "-H", "no colon"], 2, "expected a name and a value"),
@@ -261,7 +262,7 @@ fn errors_suggest_the_right_url() {
         let (listener, url) = listen();
         let server = serving(move || {
             let mut stream = accept(&listener);
-            assert!(stream.read(&mut [0; 4096]).expect("a request, or a hello of TLS") > 0);
+            assert!(read_some(&mut stream, &mut [0; 4096]).expect("a request, or a hello of TLS") > 0);
             stream.write_all(answer.as_bytes()).expect("room");
         });
         let ended = run(&["connect", &url.replace("ws:", &format!("{scheme}:"))], b"");
@@ -343,7 +344,7 @@ fn tls_with_a_private_authority() {
             if is_trusted {
                 assert_eq!(Peer::accept(stream, None).echo(), Some(1000));
             } else {
-                assert!(stream.read(&mut [0]).is_err());
+                assert!(read_some(&mut stream, &mut [0]).is_err());
             }
         }
     });

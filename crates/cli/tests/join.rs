@@ -10,6 +10,7 @@ use crate::support::screen::Screen;
 use crate::support::{Ended, Peer, listen, run, wingbeat};
 use serde_json::{Value, json};
 use wingbeat::websocket::Received;
+use wingbeat_engine::testing::HeldPort;
 
 /// The lines without their times, sorted, because replies and events can arrive in any order.
 fn sorted(stdout: &str) -> Vec<String> {
@@ -86,6 +87,8 @@ fn params_and_token_reach_the_server() {
 fn each_kind_of_failure_has_its_status() {
     let server = Reference::start();
     let [socket, reject] = ["/socket", "/reject_socket"].map(|path| server.url(path));
+    let port = HeldPort::take();
+    let closed = format!("ws://{}/socket", port.address());
     for (args, input, status, said) in [
         (&[&*socket, "room:deny"][..], &b""[..], 4, r#"the server refused the join: {"reason":"unauthorized"}"#),
         (
@@ -94,7 +97,7 @@ fn each_kind_of_failure_has_its_status() {
             4,
             "the server answered 401 Unauthorized\ndenied: because",
         ),
-        (&["ws://127.0.0.1:1/socket", "room:a"], b"", 3, "Connection refused"),
+        (&[&closed, "room:a"], b"", 3, "Connection refused"),
         (&["localhost/socket", "room:a"], b"", 2, "is not the URL of a socket"),
         (&[&socket, "room:a", "--params", "{"], b"", 2, "expected JSON"),
         (&[&socket, "room:a"], b"echo {\n", 1, "line 1: expected EVENT [JSON]"),
@@ -234,9 +237,10 @@ fn a_topic_without_a_history_is_reported() {
     assert!(ended.status == Some(2) && ended.stderr.contains("must be a JSON object"), "{ended:?}");
 }
 
-/// After SIGCONT, the timers fire before the program knows that its socket is readable.
+/// After SIGCONT, the timers fire before the program knows that its socket is readable. The other replies
+/// must come within the timeout of one second.
 #[test]
-fn replies_that_arrive_while_the_program_is_stopped_are_in_time() {
+fn replies_that_arrive_while_the_program_is_stopped_are_not_late_in_real_time() {
     for stopped_at in ["phx_join", "phx_leave"] {
         let (listener, url) = listen();
         let mut child = wingbeat(&["join", &url, "room:1", "--timeout", "1"]).spawn().expect("the binary");

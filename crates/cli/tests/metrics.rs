@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-const SOCKET: &str = "wingbeat::chat::character::CharacterSocket";
+const SOCKET: &str = "wingbeat_chat::character::CharacterSocket";
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A running server with its addresses. It is killed at the end of the test.
@@ -55,6 +55,7 @@ impl Server {
                 return;
             }
             assert!(begun.elapsed() < PATIENCE, "{figures:#?} are not {expected:#?}");
+            std::thread::sleep(Duration::from_millis(5));
         }
     }
 }

@@ -50,7 +50,7 @@ fn assert_is_finished(place: &Place) {
 
 #[test]
 fn ch_x7_a_project_gets_wingbeat_from_where_the_program_was_installed_from() {
-    let place = Place::new(Path::new(env!("CARGO_TARGET_TMPDIR")).join("installed"));
+    let place = Place::new(Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("installed-{}", std::process::id())));
     fs::create_dir(place.0.join("bin")).unwrap();
     let program = place.0.join("bin/wingbeat");
     fs::hard_link(env!("CARGO_BIN_EXE_wingbeat"), &program).unwrap();

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use wingbeat_engine::testing::Server;
 
+use crate::listen::Folder;
 use crate::support::{run, wingbeat};
 
 /// Runs a server with these options until it logs `expected`. Panics with its log if it does not.
@@ -26,26 +27,32 @@ fn logs(options: &[&str], expected: &str) {
     assert!(log.contains(expected), "expected {expected:?} in:\n{log}");
 }
 
-#[test]
-fn broker_ca_is_trusted_for_nats_and_redis() {
+/// Writes a certificate for 127.0.0.1 and its key, and returns their paths.
+fn certificate(folder: &Folder) -> [String; 2] {
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
-    let folder = std::env::temp_dir().join(format!("wingbeat-broker-ca-{}", std::process::id()));
-    let [certificate, key] = ["certificate.pem", "key.pem"].map(|name| folder.join(name));
-    fs::create_dir_all(&folder).expect("there can be a folder");
-    fs::write(&certificate, own.cert.pem()).expect("it can be written");
-    fs::write(&key, own.signing_key.serialize_pem()).expect("it can be written");
-    let ca = certificate.to_str().expect("text");
-    if let Some(nats) = Server::nats(&format!("tls {{ cert_file: {certificate:?}, key_file: {key:?} }}")) {
-        let url = format!("tls://{}", nats.address());
-        logs(&["--nats", &url, "--broker-ca", ca], "NATS is connected");
-        logs(&["--nats", &url], "NATS refuses this node");
-    }
-    let tls =
-        format!("port 0\ntls-port PORT\ntls-auth-clients no\ntls-cert-file {certificate:?}\ntls-key-file {key:?}");
-    if let Some(redis) = Server::redis(&tls) {
-        logs(&["--redis", &format!("rediss://{}", redis.address()), "--broker-ca", ca], "Redis is connected");
-    }
-    fs::remove_dir_all(&folder).expect("it can be removed");
+    [("certificate.pem", own.cert.pem()), ("key.pem", own.signing_key.serialize_pem())].map(|(name, pem)| {
+        fs::write(folder.path(name), pem).expect("it can be written");
+        folder.path(name)
+    })
+}
+
+#[test]
+fn broker_ca_is_trusted_for_nats() {
+    let folder = Folder::new("nats-ca");
+    let [ca, key] = certificate(&folder);
+    let Some(nats) = Server::nats(&format!("tls {{ cert_file: {ca:?}, key_file: {key:?} }}")) else { return };
+    let url = format!("tls://{}", nats.address());
+    logs(&["--nats", &url, "--broker-ca", &ca], "NATS is connected");
+    logs(&["--nats", &url], "NATS refuses this node");
+}
+
+#[test]
+fn broker_ca_is_trusted_for_redis() {
+    let folder = Folder::new("redis-ca");
+    let [ca, key] = certificate(&folder);
+    let tls = format!("port 0\ntls-port PORT\ntls-auth-clients no\ntls-cert-file {ca:?}\ntls-key-file {key:?}");
+    let Some(redis) = Server::redis(&tls) else { return };
+    logs(&["--redis", &format!("rediss://{}", redis.address()), "--broker-ca", &ca], "Redis is connected");
 }
 
 #[test]

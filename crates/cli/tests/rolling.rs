@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use wingbeat::websocket::{CloseCode, Connection, Limits, Received, Role};
 
-const CLIENTS: usize = 300;
+use crate::support::read_some;
+
 /// The timeout for everything that should happen.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The time in which the process must end.
@@ -136,7 +137,7 @@ impl Client {
                 return received;
             }
             let mut piece = [0; 4096];
-            match self.stream.read(&mut piece) {
+            match read_some(&mut self.stream, &mut piece) {
                 Ok(0) | Err(_) => return None,
                 Ok(count) => self.input.extend_from_slice(&piece[..count]),
             }
@@ -179,52 +180,58 @@ impl Drop for SetOnDrop<'_> {
     }
 }
 
-/// Restarts the server under load, and ends the old one with `signal`. Returns the clients' counters, how long the old
-/// server took to end, and whether it succeeded.
-fn restart(signal: &str) -> (Tally, Duration, bool) {
+/// Restarts the server under the load of `clients`, and ends the old one with `signal`. Returns their counters, how
+/// long the old server took to end, and whether it succeeded.
+fn restart(signal: &str, clients: usize) -> (Tally, Duration, bool) {
     let mut old = Server::start("127.0.0.1:0");
     let (tally, is_over) = (Tally::default(), AtomicBool::new(false));
     let address = old.address.clone();
     let (took, is_in_order) = std::thread::scope(|scope| {
         // If an assertion fails, the clients must stop too, because the scope waits for their threads.
         let _end = SetOnDrop(&is_over);
-        for _ in 0..CLIENTS {
+        for _ in 0..clients {
             scope.spawn(|| client(&address, &is_over, &tally));
         }
-        eventually("all are busy", || tally.replies.load(Ordering::Relaxed) > 5 * CLIENTS);
-        eventually("all are there", || tally.opened.load(Ordering::Relaxed) == CLIENTS);
+        eventually("all are busy", || tally.replies.load(Ordering::Relaxed) > 5 * clients);
+        eventually("all are there", || tally.opened.load(Ordering::Relaxed) == clients);
         let _new = Server::start(&address);
         let ended = old.end(signal);
-        eventually("all are back", || tally.opened.load(Ordering::Relaxed) >= 2 * CLIENTS);
+        eventually("all are back", || tally.opened.load(Ordering::Relaxed) >= 2 * clients);
         let before = tally.replies.load(Ordering::Relaxed);
-        eventually("all are busy again", || tally.replies.load(Ordering::Relaxed) > before + 5 * CLIENTS);
+        eventually("all are busy again", || tally.replies.load(Ordering::Relaxed) > before + 5 * clients);
         is_over.store(true, Ordering::Relaxed);
         // The new server must run until all clients have stopped.
-        eventually("they have stopped", || tally.stopped.load(Ordering::Relaxed) == CLIENTS);
+        eventually("they have stopped", || tally.stopped.load(Ordering::Relaxed) == clients);
         ended
     });
     (tally, took, is_in_order)
 }
 
+/// The old server gives its clients only three seconds to close.
 #[test]
-fn a_rolling_restart_closes_with_1012_and_refuses_nobody() {
-    let (tally, took, is_in_order) = restart("-TERM");
+fn a_rolling_restart_closes_with_1012_and_refuses_nobody_in_real_time() {
+    const CLIENTS: usize = 300;
+
+    let (tally, took, is_in_order) = restart("-TERM", CLIENTS);
     assert!(is_in_order && took < DEADLINE, "{took:?}");
     assert_eq!(tally.restarts.into_inner(), CLIENTS, "each got 1012 before the end");
     assert_eq!((tally.broken.into_inner(), tally.refused.into_inner()), (0, 0));
     assert_eq!(tally.opened.into_inner(), 2 * CLIENTS);
 }
 
+/// Shows that the clients notice a broken connection, for which a few are enough.
 #[test]
 fn a_killed_server_breaks_all_connections() {
-    let (tally, _, is_in_order) = restart("-KILL");
+    const CLIENTS: usize = 5;
+
+    let (tally, _, is_in_order) = restart("-KILL", CLIENTS);
     assert!(!is_in_order);
     assert_eq!(tally.restarts.into_inner(), 0);
     assert!(tally.broken.into_inner() >= CLIENTS, "all of them lost their connection");
 }
 
 #[test]
-fn a_second_signal_ends_it_at_once() {
+fn a_second_signal_ends_it_at_once_in_real_time() {
     let mut server = Server::start("127.0.0.1:0");
     // This client does not answer the Close, so the server would wait for it after the first signal.
     let mut mute = Client::open(&server.address).unwrap();

@@ -3,11 +3,12 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::sync::mpsc;
 
 use wingbeat_engine::testing::Server;
 
 use crate::listen::Folder;
-use crate::support::{Ended, wingbeat};
+use crate::support::{Ended, PATIENCE, wingbeat};
 
 /// It is base64, so that it can be the content of a key.
 const MARKER: &str = "MarkedSecret0MarkedSecret0Marked";
@@ -91,13 +92,14 @@ fn the_help_shows_no_secret_of_the_environment() {
     }
 }
 
-/// Starts a server that logs everything, sends it the requests, and returns its log.
-fn log_of(args: &[&str], requests: &[String]) -> Ended {
+/// Starts a server that logs everything, sends it the requests, and waits until it has logged all of `expected`.
+/// Returns its log.
+fn log_of(args: &[&str], requests: &[String], expected: &[&str]) -> Ended {
     let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0"]);
     command.args(args).env("RUST_LOG", "trace").env("WINGBEAT_SECRET", MARKER);
     let mut child = command.spawn().expect("the binary");
-    let mut stderr = child.stderr.take().expect("piped");
-    let log = std::thread::spawn(move || std::io::read_to_string(&mut stderr).expect("text"));
+    let (stderr, (sender, lines)) = (BufReader::new(child.stderr.take().expect("piped")), mpsc::channel());
+    std::thread::spawn(move || stderr.lines().try_for_each(|line| sender.send(line.expect("text") + "\n")));
     let mut line = String::new();
     BufReader::new(child.stdout.as_mut().expect("piped")).read_line(&mut line).expect("text");
     for request in requests {
@@ -106,8 +108,17 @@ fn log_of(args: &[&str], requests: &[String]) -> Ended {
         stream.write_all(request.as_bytes()).expect("it reads");
         stream.read_exact(&mut [0; 12]).expect("an answer");
     }
+    // A worker may answer before it logs.
+    let (mut log, is_complete) = (String::new(), |log: &str| expected.iter().all(|text| log.contains(text)));
+    while !is_complete(&log)
+        && let Ok(line) = lines.recv_timeout(PATIENCE)
+    {
+        log += &line;
+    }
     child.kill().expect("it runs");
-    Ended { stderr: log.join().expect("the log"), ..Ended::of(child) }
+    log.extend(lines);
+    assert!(is_complete(&log), "expected {expected:?} in:\n{log}");
+    Ended { stderr: log, ..Ended::of(child) }
 }
 
 #[test]
@@ -126,23 +137,27 @@ fn the_log_shows_no_secret_of_a_request() {
     ];
     let requests = requests.map(|start| format!("{} HTTP/1.1\r\n{headers}", start.replace('$', MARKER)));
     let secret_key = format!("sb_secret_{MARKER}");
-    let ended =
-        log_of(&["--supabase", "--supabase-jwt-secret", MARKER, "--supabase-secret-key", &secret_key], &requests);
-    assert!(ended.stderr.contains("CONNECTED TO") && ended.stderr.contains("a handshake was refused"), "{ended:?}");
+    let args = ["--supabase", "--supabase-jwt-secret", MARKER, "--supabase-secret-key", &secret_key];
+    let ended = log_of(&args, &requests, &["CONNECTED TO", "a handshake was refused"]);
     assert_hidden(&ended, "requests");
 }
 
+fn assert_password_is_hidden(option: &str, server: &Server) {
+    let url = server.url().replace("://", &format!("://default:{MARKER}@"));
+    assert_hidden(&log_of(&[option, &url], &[], &["refuses this node"]), option);
+}
+
 #[test]
-fn the_log_shows_no_password_of_a_broker() {
+fn the_log_shows_no_password_of_nats() {
+    let Some(server) = Server::nats("authorization { token: another }") else { return };
+    assert_password_is_hidden("--nats", &server);
+}
+
+#[test]
+fn the_log_shows_no_password_of_redis() {
     // A Redis without HELLO repeats the arguments of that command.
-    for (option, server) in [
-        ("--nats", Server::nats("authorization { token: another }")),
-        ("--redis", Server::redis("requirepass another")),
-        ("--redis", Server::redis("rename-command HELLO \"\"")),
-    ] {
-        let Some(server) = server else { continue };
-        let ended = log_of(&[option, &server.url().replace("://", &format!("://default:{MARKER}@"))], &[]);
-        assert!(ended.stderr.contains("refuses this node"), "{ended:?}");
-        assert_hidden(&ended, option);
+    for config in ["requirepass another", "rename-command HELLO \"\""] {
+        let Some(server) = Server::redis(config) else { return };
+        assert_password_is_hidden("--redis", &server);
     }
 }

@@ -3,6 +3,8 @@
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
+use crate::support::place::Place;
+
 const SECRET: &str = "abcdefghabcdefghabcdefghabcdefghabcdefghabcdefghabcdefghabcdefgh";
 /// `Phoenix.Token.sign(secret, "user socket", 99, signed_at: 1_700_000_000)`
 const SIGNED: &str = "SFMyNTY.g2gDYWNuBgAAaOXPiwFiAAFRgA.KiyL7EsFgkkZXwQ4MprBUGYECVHYTtPI83H-5QIZBik";
@@ -24,7 +26,8 @@ fn fed(args: &[&str], input: &str) -> Output {
     let mut command = token(args);
     let mut child =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
-    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+    // The program may have ended without reading its input.
+    let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
     child.wait_with_output().unwrap()
 }
 
@@ -119,7 +122,8 @@ fn where_the_secret_comes_from() {
     let from_input = [&verify[..], &["--secret-file", "-"]].concat();
     assert_eq!(printed(&fed(&from_input, SECRET)), "99");
     assert_eq!(printed(&fed(&from_input, &format!("{SECRET}\n"))), "99");
-    let file = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join("a-secret");
+    let place = Place::outside("secret");
+    let file = place.0.join("a-secret");
     std::fs::write(&file, format!("{SECRET}\r\n")).unwrap();
     assert_eq!(printed(&fed(&[&verify[..], &["--secret-file", file.to_str().unwrap()]].concat(), "")), "99");
     let token_from_input = ["verify", "-", "--max-age", "infinity", "--secret", SECRET];

@@ -14,7 +14,7 @@ use wingbeat::websocket::handshake::{HeadLimits, UpgradeRequest, parse_head, wri
 use wingbeat::websocket::{CloseCode, CloseFrame, Connection, Limits, Received, Role};
 
 /// The timeout for a peer that sends nothing.
-const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The binary with these arguments, with pipes for input and output, and with an empty environment.
 pub(crate) fn wingbeat(args: &[&str]) -> Command {
@@ -122,7 +122,7 @@ impl<S: Read + Write> Peer<S> {
                 return received;
             }
             let mut chunk = [0; 4096];
-            match self.stream.read(&mut chunk) {
+            match read_some(&mut self.stream, &mut chunk) {
                 Ok(count @ 1..) => self.input.extend_from_slice(&chunk[..count]),
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
                     panic!("the client says nothing")
@@ -181,12 +181,22 @@ impl<S: Read + Write> Peer<S> {
     }
 }
 
+/// Reads once. Linux interrupts a read that has a timeout if the process is stopped and continued, which is no error.
+pub(crate) fn read_some(stream: &mut impl Read, input: &mut [u8]) -> std::io::Result<usize> {
+    loop {
+        match stream.read(input) {
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            result => return result,
+        }
+    }
+}
+
 /// Reads the head of a request, and returns it with the bytes after it.
 pub(crate) fn read_request<S: Read>(stream: &mut S) -> (axum::http::Request<()>, Vec<u8>) {
     let mut input = Vec::new();
     loop {
         let mut chunk = [0; 4096];
-        let count = stream.read(&mut chunk).expect("a request");
+        let count = read_some(stream, &mut chunk).expect("a request");
         assert!(count > 0, "the client hung up");
         input.extend_from_slice(&chunk[..count]);
         if let Some((request, used)) = parse_head(&input, HeadLimits::DEFAULT).expect("a head") {
