@@ -28,12 +28,7 @@ fn bind_tcp(address: SocketAddr, count: usize, config: &Config) -> Result<(Vec<A
     // configuration allows that, first bind a socket that does not share, to check that the port is free.
     let first = bind_one(address, config.shared_port).map_err(fail)?;
     let local = first.local_addr().map_err(fail)?;
-    let listeners = if count == 1 {
-        vec![first]
-    } else {
-        drop(first);
-        (0..count).map(|_| bind_one(local, true)).collect::<Result<_, _>>().map_err(fail)?
-    };
+    let listeners = listen(first, count).map_err(fail)?;
     if let Some(bytes) = config.send_buffer_bytes {
         let limit = |listener| SockRef::from(listener).set_send_buffer_size(bytes);
         listeners.iter().try_for_each(limit).map_err(fail)?;
@@ -41,12 +36,24 @@ fn bind_tcp(address: SocketAddr, count: usize, config: &Config) -> Result<(Vec<A
     Ok((listeners.into_iter().map(Acceptor::tcp).collect(), local))
 }
 
+/// Makes `count` listeners on the port of `first`.
+fn listen(first: TcpListener, count: usize) -> io::Result<Vec<TcpListener>> {
+    let listen = |socket: TcpListener| SockRef::from(&socket).listen(BACKLOG).map(|()| socket);
+    if count == 1 {
+        return Ok(vec![listen(first)?]);
+    }
+    // `first` stays bound meanwhile, so that the system gives its port to no other socket. Linux lets the listeners
+    // bind the port because `first` does not listen.
+    let local = first.local_addr()?;
+    (0..count).map(|_| listen(bind_one(local, true)?)).collect()
+}
+
+/// A socket that is bound, but does not listen yet.
 fn bind_one(address: SocketAddr, is_shared: bool) -> io::Result<TcpListener> {
     let socket = RawSocket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
     prepare_listener(&socket, address, is_shared)?;
     socket.bind(&address.into())?;
-    socket.listen(BACKLOG)?;
     Ok(socket.into())
 }
 
@@ -59,8 +66,9 @@ mod tests {
     fn a_port_is_shared_among_workers_but_not_taken_from_others() {
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
         let (alone, shared) = (Config::default(), Config::default().with_shared_port(true));
-        let (listeners, local) = bind_tcp(any, 3, &alone).expect("a loopback port");
-        assert_eq!(listeners.len(), 3);
+        let workers = if crate::system::balances_listeners() { 3 } else { 1 };
+        let (listeners, local) = bind_tcp(any, workers, &alone).expect("a loopback port");
+        assert_eq!(listeners.len(), workers);
         for count in [1, 3] {
             let error = bind_tcp(local, count, &alone).expect_err("the port is taken").to_string();
             assert!(error.starts_with(&format!("cannot listen on {local}: Address")), "{error}");
@@ -71,5 +79,15 @@ mod tests {
             assert_eq!((second.len(), same), (2, local));
             bind_tcp(local, 1, &alone).expect_err("who does not say so does not share");
         }
+    }
+
+    /// A child process has a copy of each socket until it runs its program.
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn workers_listen_without_a_release_of_the_port() {
+        let first = bind_one(SocketAddr::from(([127, 0, 0, 1], 0)), false).expect("a loopback port");
+        let copy = first.try_clone().expect("a descriptor");
+        let _listeners = listen(first, 3).expect("the port is ours");
+        std::net::TcpStream::connect(copy.local_addr().expect("bound")).expect("they listen");
     }
 }
