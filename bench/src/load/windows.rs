@@ -102,8 +102,9 @@ impl<L: Link> Run<L> {
         }
         self.latency.clear();
         let meter = Meter::start(target.pid, self.echoed)?;
-        let end = meter.since() + duration;
-        while Instant::now() < end {
+        let (end, before) = (meter.since() + duration, self.echoed);
+        // A stall can be longer than a short measurement, which would then have no result.
+        while Instant::now() < end || self.echoed == before && Instant::now() < end + TIMEOUT {
             self.poll_once(&mut events, true)?;
         }
         meter.stop(self.echoed, &self.latency)

@@ -58,7 +58,7 @@ impl CommandLoad {
     /// Returns the latency of each command.
     fn send(&self, target: &Target, admin: &mut TcpStream, clients: &mut [TcpStream]) -> io::Result<Histogram<u64>> {
         let (mut latency, start) = (histogram(), Instant::now());
-        while start.elapsed() < self.duration {
+        while latency.is_empty() || start.elapsed() < self.duration {
             // A sleep would end too late, by a varying time.
             while start.elapsed().as_secs_f64() * self.rate < latency.len() as f64 {
                 std::hint::spin_loop();

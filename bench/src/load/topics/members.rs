@@ -159,7 +159,8 @@ impl Members {
         let (first, start) = (self.sent, Instant::now());
         self.exchange(|number| {
             let at_rate = |rate| start + Duration::from_secs_f64((number - first) as f64 / rate);
-            Some(rate.map_or_else(Instant::now, at_rate)).filter(|&planned| planned < start + duration)
+            Some(rate.map_or_else(Instant::now, at_rate))
+                .filter(|&planned| number == first || planned < start + duration)
         })?;
         meter.stop((self.sent - first) * MEMBERS_PER_TOPIC as u64, &self.latency)
     }
