@@ -4,7 +4,7 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::thread::yield_now;
+use std::thread::{sleep, yield_now};
 use std::time::{Duration, Instant};
 
 use wingbeat_bench::heap::{CountingAllocator, live_bytes, take_largest};
@@ -61,13 +61,12 @@ fn close(streams: Vec<TcpStream>, running: &Running) {
 
 /// The heap memory after it has stayed the same for some time.
 fn settled_heap_bytes() -> isize {
-    let (mut bytes, mut since) = (live_bytes(), Instant::now());
-    while since.elapsed() < Duration::from_millis(100) {
+    // This counts sleeps, not time: other threads can run in each, but not while the whole process is stopped.
+    let (mut bytes, mut sleeps) = (live_bytes(), 0);
+    while sleeps < 20 {
+        sleep(Duration::from_millis(5));
         let now = live_bytes();
-        if now != bytes {
-            (bytes, since) = (now, Instant::now());
-        }
-        yield_now();
+        (bytes, sleeps) = (now, if now == bytes { sleeps + 1 } else { 0 });
     }
     bytes
 }
