@@ -2,7 +2,8 @@
 //! without further input. A seed determines the client, the way, the messages and the link's choices; the timing of
 //! the threads still differs between runs.
 //!
-//! `NETWORK_SEED=n` runs only the schedule with this seed, 200 times.
+//! `NETWORK_SEED=n` runs only the schedule with this seed, 200 times. `NETWORK_SCHEDULES=n` runs the first `n`
+//! schedules instead of 2,000.
 
 mod clients;
 mod link;
@@ -102,11 +103,15 @@ impl Site {
     }
 }
 
+fn schedules() -> u64 {
+    std::env::var("NETWORK_SCHEDULES").map_or(SCHEDULES, |count| count.parse().expect("NETWORK_SCHEDULES is a number"))
+}
+
 #[tokio::test]
 async fn each_message_is_answered_however_the_network_cuts_it() {
     let seeds: Vec<u64> = match std::env::var("NETWORK_SEED") {
         Ok(seed) => vec![seed.parse().expect("NETWORK_SEED is a number"); 200],
-        Err(_) => (0..SCHEDULES).collect(),
+        Err(_) => (0..schedules()).collect(),
     };
     let (site, mut running) = (Arc::new(Site::new()), JoinSet::new());
     for seed in seeds {
