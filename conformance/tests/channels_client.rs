@@ -212,7 +212,7 @@ async fn block_websockets(server: SocketAddr) -> (SocketAddr, mpsc::UnboundedRec
 }
 
 #[tokio::test]
-async fn cl_j18_where_no_websocket_gets_through_long_poll_takes_over() {
+async fn cl_j18_where_no_websocket_gets_through_long_poll_takes_over_in_real_time() {
     let app = App::start();
     let (proxy, mut told) = block_websockets(app.address).await;
     let memory = FallbackMemory::default();
@@ -236,7 +236,7 @@ fn token_for(lifetime: Duration) -> String {
 }
 
 #[tokio::test]
-async fn a_socket_that_expires_is_renewed_without_a_reconnect() {
+async fn a_socket_that_expires_is_renewed_without_a_reconnect_in_real_time() {
     const LIFETIME: Duration = Duration::from_secs(3);
     let app = App::start();
     let mut clients = Vec::new();

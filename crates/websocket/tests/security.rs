@@ -209,18 +209,23 @@ const HEADERS: [&str; 8] = [
 /// ws split Sec-WebSocket-Protocol with a regular expression that took quadratic time for spaces (CVE-2021-32640): a
 /// header of 32 KiB took minutes. Here, a header that is 16 times as long takes about 16 times as long.
 #[test]
-fn ws_sec19_runs_of_spaces_are_read_in_linear_time() {
+fn ws_sec19_runs_of_spaces_are_read_in_linear_time_in_real_time() {
     let limits = HeadLimits::DEFAULT.with_max_bytes(1 << 20);
     for name in HEADERS {
         for shape in [["a", "b"], ["a,", ",b"], ["", ""], ["a;x", "=y"], ["\"", "\""]] {
             let judge = |spaces: usize| {
                 let value = [shape[0].as_bytes(), &b" ".repeat(spaces), shape[1].as_bytes()].concat();
                 let head = request_with(name, &value);
-                least_time(|| {
-                    let (request, _) = parse_head(&head, limits).expect("a head").expect("all of it");
-                    // Only the time matters, not the result.
-                    let _ = UpgradeRequest::parse(&request.into_parts().0);
-                })
+                // All runs read equally many spaces. A shorter run would be interrupted less often.
+                let times = (512 << 10) / spaces as u32;
+                let run = || {
+                    for _ in 0..times {
+                        let (request, _) = parse_head(&head, limits).expect("a head").expect("all of it");
+                        // Only the time matters, not the result.
+                        let _ = UpgradeRequest::parse(&request.into_parts().0);
+                    }
+                };
+                least_time(run) / times
             };
             let (short, long) = (judge(32 << 10), judge(512 << 10));
             // Quadratic time would give a factor of 256.
