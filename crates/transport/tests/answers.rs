@@ -9,7 +9,7 @@ use std::time::Duration;
 use wingbeat_transport::{Cause, Context, EncodedMessage, Message, MessageKind, SendError};
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{BINARY, FIN, PATIENCE, echo, masked, options, probe_server};
+use crate::support::{BINARY, Event, FIN, PATIENCE, echo, masked, options, probe_server};
 
 /// Payloads from 4096 bytes on are not copied (`LENT_FROM_BYTES` in `output/answers.rs`). The other sizes are those
 /// where the frame header grows, and some between.
@@ -169,8 +169,13 @@ fn assert_bounded<const IS_IN_PLACE: bool>() {
             }
             assert_eq!(send(), Err(SendError::Closed));
         });
+    let clock = server.pause_clock();
     let mut peer = server.open("/").rude();
     peer.write(&frames(&[payload(0, 16_384)]));
+    events.opened();
+    assert!(matches!(events.next(), Event::Binary(_)));
+    // The peer reads nothing, so the close timeout ends the connection.
+    clock.advance(2 * PATIENCE);
     let closed = events.until_closed();
     assert_eq!((closed.code, closed.cause), (CloseCode::TRY_AGAIN_LATER, Cause::SlowConsumer));
 }

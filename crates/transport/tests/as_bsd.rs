@@ -3,10 +3,11 @@
 
 use std::process::Command;
 
-/// Runs the tests of a module in a process of their own.
+/// Runs the tests of a module in a process of their own, except those that need a machine without load.
 fn repeat(module: &str) {
     let mut command = Command::new(std::env::current_exe().expect("this program"));
-    let output = command.arg(format!("{module}::")).env("TEST_WINGBEAT_AS_BSD", "1").output().expect("it starts");
+    command.arg(format!("{module}::")).args(["--skip", "_in_real_time"]);
+    let output = command.env("TEST_WINGBEAT_AS_BSD", "1").output().expect("it starts");
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && !report.contains("ok. 0 passed"), "{report}");
 }

@@ -298,8 +298,13 @@ fn several_workers_reach_each_other() {
     assert_eq!(workers.ids().map(WorkerId::index).collect::<Vec<_>>(), [0, 1, 2]);
     let mut peers = one_peer_each(&server, &opened, 3);
     for (_, handle) in &peers {
-        let id = handle.id();
-        workers.run(id.worker(), move |turn| turn.local::<RefCell<Vec<_>>>().borrow_mut().push(id)).expect("a worker");
+        let (id, (listed, is_listed)) = (handle.id(), channel());
+        let list = move |turn: &mut Turn| {
+            turn.local::<RefCell<Vec<_>>>().borrow_mut().push(id);
+            let _ = listed.send(());
+        };
+        workers.run(id.worker(), list).expect("a worker");
+        next(&is_listed);
     }
     for speaker in 0..3 {
         let from = peers[speaker].1.id().worker().index();

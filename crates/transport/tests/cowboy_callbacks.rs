@@ -322,6 +322,7 @@ fn ws_cb5_the_end_is_told_once_and_last() {
         ..Callbacks::default()
     };
     let (server, log) = log_server(options().with_close_timeout(Duration::from_secs(1)), acts);
+    server.pause_clock();
     let mut peer = server.open("/");
     peer.send_text("go");
     peer.expect_close(1000);

@@ -2,15 +2,14 @@
 //! `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_cb6_…`.
 
 use std::sync::mpsc::channel;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use wingbeat_transport::{Cause, Closed, Context, EncodedMessage, Handler, Message, Server, SocketOptions, Turn};
+use wingbeat_transport::{Cause, Closed, Context, EncodedMessage, Handler, Message, Server, SocketOptions};
 use wingbeat_websocket::deflate::DeflateConfig;
 use wingbeat_websocket::{CloseCode, Limits, Received};
 
 use crate::support::{
-    self, BINARY, Events, FIN, PATIENCE, TEXT, TestServer, config, in_turn, masked, options, probe, probe_server,
-    upgrade,
+    self, BINARY, FIN, PATIENCE, TEXT, TestServer, config, in_turn, masked, options, probe, probe_server, upgrade,
 };
 
 /// A frame as the server sends it, not masked.
@@ -84,42 +83,38 @@ fn ws_cb9_limits_and_idle_timeout_change_while_it_is_open() {
     peer.expect_close(1009);
     assert_eq!(events.until_closed().cause, Cause::TooBig);
     let mut peer = server.open("/");
-    let begun = Instant::now();
+    let clock = server.pause_clock();
     peer.send_text("quick");
+    let took = clock.advance_until_input(&peer);
     peer.expect_close(1001);
-    assert!(begun.elapsed() >= Duration::from_millis(160), "{:?}", begun.elapsed());
+    assert!(took >= Duration::from_millis(200), "{took:?}");
     assert_eq!(events.until_closed().cause, Cause::Idle);
-}
-
-/// Sends to a peer that never answers, every 10 ms until the connection ends.
-fn keep_sending(events: &Events) -> (Closed, usize) {
-    let handle = events.opened();
-    let mut sent = 0;
-    loop {
-        let _ = handle.send(EncodedMessage::text("are you there?"));
-        let _ = handle.ping(b"?");
-        sent += 1;
-        if let Some(support::Event::Closed(closed)) = events.within(Duration::from_millis(10)) {
-            return (closed, sent);
-        }
-        assert!(sent < 1000, "it is still open");
-    }
 }
 
 #[test]
 fn ws_cb13_what_we_send_is_no_sign_of_the_peer() {
-    let options = SocketOptions::default().with_idle_timeout(Some(Duration::from_millis(300)));
-    let (server, events) = probe_server(options, support::silent);
+    let (timeout, interval) = (Duration::from_millis(300), Duration::from_millis(10));
+    let (server, events) = probe_server(SocketOptions::default().with_idle_timeout(Some(timeout)), support::silent);
+    let clock = server.pause_clock();
     let mut peer = server.open("/").rude();
-    let reader = std::thread::spawn(move || {
-        // The peer reads everything, and answers nothing.
-        while !matches!(peer.recv(), Received::Close(_)) {}
-    });
-    let begun = Instant::now();
-    let (closed, sent) = keep_sending(&events);
-    assert_eq!(closed.cause, Cause::Idle);
-    assert!(begun.elapsed() >= Duration::from_millis(250) && sent > 5, "{:?}, {sent} sent", begun.elapsed());
-    reader.join().expect("no panic");
+    let handle = events.opened();
+    let mut sent = 0;
+    // The peer reads everything, and answers nothing.
+    loop {
+        handle.send(EncodedMessage::text("are you there?")).expect("a worker");
+        handle.ping(b"?").expect("a worker");
+        match peer.recv() {
+            Received::Close(_) => break,
+            Received::Text(_) => assert!(matches!(peer.recv(), Received::Ping(_))),
+            other => panic!("{other:?}"),
+        }
+        sent += 1;
+        assert!(sent < 1000, "it is still open");
+        clock.advance(interval);
+    }
+    assert!(sent * interval >= timeout, "{sent} sent");
+    drop(peer);
+    assert_eq!(events.closed().cause, Cause::Idle);
 }
 
 /// A handler that keeps some data from its request.
@@ -162,13 +157,10 @@ fn ws_cb19_how_much_is_read_at_once_is_an_option() {
         let (open, events) = probe(support::silent);
         let server = TestServer::start(Server::new(config).handler("/", options(), open));
         let (mut talker, mut other) = (server.open("/"), server.open("/"));
-        let (hold, held) = channel::<()>();
-        let workers = server.running().workers();
-        let worker = workers.ids().next().expect("one");
-        workers.run(worker, move |_: &mut Turn| held.recv().expect("it is told")).expect("a worker");
+        let held = support::hold(server.running().workers());
         talker.write(&masked(FIN | TEXT, b"more").repeat(6000));
         other.write(&masked(FIN | TEXT, b"me, too"));
-        hold.send(()).expect("the worker waits");
+        drop(held);
         events.opened();
         events.opened();
         let texts: Vec<_> = (0..6001).map(|_| events.text()).collect();

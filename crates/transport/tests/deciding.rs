@@ -5,7 +5,7 @@
 use std::pin::Pin;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -139,12 +139,13 @@ fn an_answer_later_may_refuse() {
 fn who_is_not_decided_about_in_time_gets_503() {
     let timeout = Duration::from_millis(200);
     let (server, requests) = undecided(config().with_handshake_timeout(timeout));
-    let begun = Instant::now();
+    let clock = server.pause_clock();
     let mut peer = server.connect();
     peer.write(upgrade("/", server.addr(), "").as_bytes());
     let (request, decide) = next(&requests);
+    let took = clock.advance_until_input(&peer);
     assert_eq!(peer.response().status, 503);
-    assert!(begun.elapsed() >= timeout && begun.elapsed() < PATIENCE / 2);
+    assert!(took >= timeout && took < PATIENCE / 2, "{took:?}");
     // The answer comes too late and has no effect.
     let (closed, closings) = channel();
     let _ = decide.send(accept(&request, Echo(closed)));

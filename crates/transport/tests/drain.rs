@@ -3,16 +3,21 @@
 //! finds the tests for `conformance/rows` by names such as `ws_c11_…`.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt;
 use wingbeat_transport::{
     Answer, Cause, Config, Drain, DrainRound, Drainer, Mount, Request, Running, Server, not_found,
 };
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{Events, PATIENCE, Peer, config, echo, options, probe, silent, upgrade, wait_for};
+use crate::support::clock::{Clock, PRECISION};
+use crate::support::{
+    Events, PATIENCE, Peer, begin, config, config_with_kept_port, echo, hold, options, probe, silent, upgrade, wait_for,
+};
 
 fn server(config: Config) -> (Running, SocketAddr, Events) {
     let (open, events) = probe(echo);
@@ -32,29 +37,25 @@ fn drain(mut running: Running, drain: Drain) -> std::thread::JoinHandle<Duration
 
 #[test]
 fn ws_c11_a_drain_closes_in_batches_with_its_code() {
-    let (running, addr, events) = server(config().with_threads(2));
-    let (closed, order) = channel();
-    let peers: Vec<_> = (0..12)
-        .map(|_| {
-            let mut peer = Peer::open(addr, "/");
-            let closed = closed.clone();
-            std::thread::spawn(move || {
-                let Received::Close(Some(frame)) = peer.recv() else { panic!("expected Close") };
-                assert_eq!((frame.code(), frame.reason()), (CloseCode::SERVICE_RESTART, "back soon"));
-                let _ = closed.send(Instant::now());
-                peer.expect_fin();
-            })
-        })
-        .collect();
+    let (config, _port) = config_with_kept_port();
+    let (mut running, addr, events) = server(config.with_threads(2));
+    let clock = Clock::pause(running.workers());
+    let peers: Vec<_> = (0..12).map(|_| Peer::open(addr, "/")).collect();
     (0..12).for_each(|_| drop(events.opened()));
     let plan = Drain::default().with_code(CloseCode::SERVICE_RESTART, "back soon");
     // Each of the two workers closes one connection at a time, and one worker has at least six.
-    let leaving = drain(running, plan.with_batches(2, Duration::from_millis(100)).with_within(PATIENCE));
-    let mut times: Vec<_> = (0..12).map(|_| order.recv_timeout(PATIENCE).expect("all are closed")).collect();
-    times.sort();
-    assert!(times[11] - times[0] >= Duration::from_millis(5 * 50), "{times:?}");
-    peers.into_iter().for_each(|peer| peer.join().expect("no panic"));
-    let took = leaving.join().expect("no panic");
+    let leaving = clock.begin(running.drain(plan.with_batches(2, Duration::from_millis(100)).with_within(PATIENCE)));
+    clock.advance_until("the first batch", || peers.iter().any(Peer::has_input));
+    let took = clock.advance_until("the last batch", || peers.iter().all(Peer::has_input));
+    // The test has seen the first batch up to 20 ms late.
+    assert!((5 * 50 - 20..12 * 150).contains(&took.as_millis()), "{took:?}");
+    for mut peer in peers {
+        let Received::Close(Some(frame)) = peer.recv() else { panic!("expected Close") };
+        assert_eq!((frame.code(), frame.reason()), (CloseCode::SERVICE_RESTART, "back soon"));
+        peer.expect_fin();
+    }
+    let mut leaving = pin!(leaving);
+    let took = clock.advance_until("the end", || leaving.as_mut().now_or_never().is_some());
     assert!(took < PATIENCE / 2, "it ends when the last is gone: {took:?}");
     for _ in 0..12 {
         assert_eq!(events.until_closed().cause, Cause::Shutdown);
@@ -64,18 +65,20 @@ fn ws_c11_a_drain_closes_in_batches_with_its_code() {
 
 #[test]
 fn a_drain_that_is_too_slow_hurries_at_half_of_its_time() {
-    let (running, addr, _events) = server(config());
-    let mut peers: Vec<_> = (0..5).map(|_| Peer::open(addr, "/")).collect();
+    let (mut running, addr, _events) = server(config());
+    let clock = Clock::pause(running.workers());
+    let peers: Vec<_> = (0..5).map(|_| Peer::open(addr, "/")).collect();
     let plan = Drain::default().with_batches(1, Duration::from_secs(3600)).with_within(Duration::from_secs(6));
-    let begun = Instant::now();
-    let leaving = drain(running, plan);
-    for peer in &mut peers {
+    let leaving = clock.begin(running.drain(plan));
+    clock.advance(Duration::from_secs(3) - PRECISION);
+    assert_eq!(peers.iter().filter(|peer| peer.has_input()).count(), 1, "only the first batch");
+    clock.advance(2 * PRECISION);
+    for mut peer in peers {
         peer.expect_close(1012);
         peer.expect_fin();
     }
-    assert!(begun.elapsed() >= Duration::from_secs(2));
-    drop(peers);
-    assert!(leaving.join().expect("no panic") < Duration::from_secs(6), "all have answered");
+    // All have answered, so no more time needs to pass.
+    wait_for(leaving);
 }
 
 /// Closes the connections one by one with its own code, and reports each batch.
@@ -144,10 +147,10 @@ fn a_drain_can_be_cut_short() {
         let patient = Drain::default().with_within(Duration::from_secs(3600));
         // The peer does not answer the Close, so the drain would take an hour.
         tokio::time::timeout(Duration::from_millis(200), running.drain(patient)).await.expect_err("it waits");
+        peer.expect_close(1012);
         running.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO).await;
     });
     assert!(begun.elapsed() < PATIENCE / 2);
-    peer.expect_close(1012);
     assert_eq!(events.closed().cause, Cause::Shutdown);
 }
 
@@ -164,8 +167,8 @@ impl Mount for Undecided {
 fn who_is_not_open_yet_gets_an_answer() {
     let (open, events) = probe(silent);
     let server = Server::new(config()).handler("/", options(), open).mount("/undecided", Undecided);
-    let running = server.start(not_found()).expect("a loopback port");
-    let addr = running.local_addr();
+    let mut running = server.start(not_found()).expect("a loopback port");
+    let (addr, clock) = (running.local_addr(), Clock::pause(running.workers()));
     let mut undecided = Peer::connect(addr);
     undecided.write(upgrade("/undecided", addr, "").as_bytes());
     let (mut half, mut mute) = (Peer::connect(addr), Peer::connect(addr));
@@ -175,30 +178,27 @@ fn who_is_not_open_yet_gets_an_answer() {
     // When this connection is open, the worker has read from the earlier ones.
     let mut last = Peer::open(addr, "/");
     events.opened();
-    let leaving = drain(running, Drain::default());
+    let leaving = clock.begin(running.drain(Drain::default()));
     assert_eq!(undecided.response().status, 503);
     last.expect_close(1012);
-    // The server had accepted the connection, so it still serves the request, and then closes it at once.
+    // The server had accepted the connection, so it still serves the request, and then closes it with the next batch.
     half.write(second.as_bytes());
     assert_eq!(half.response().status, 101);
+    clock.advance_until_input(&half);
     half.expect_close(1012);
     half.expect_fin();
+    assert!(clock.advance_until_input(&mute) < PATIENCE / 2, "nobody is waited for who says nothing");
     mute.expect_fin();
     drop((undecided, half, mute, last));
-    assert!(leaving.join().expect("no panic") < PATIENCE / 2, "nobody is waited for who says nothing");
+    wait_for(leaving);
 }
 
 #[test]
 fn who_waited_to_be_accepted_is_served_and_closed() {
-    let (block, blocked) = probe(|_, _| std::thread::sleep(Duration::from_millis(700)));
-    let (open, _events) = probe(silent);
-    let server = Server::new(config()).handler("/block", options(), block).handler("/", options(), open);
-    let running = server.start(not_found()).expect("a loopback port");
-    let addr = running.local_addr();
-    let mut blocker = Peer::open(addr, "/block");
-    blocker.send_text("now");
-    blocked.opened();
-    assert_eq!(blocked.text(), "now", "the worker is in the callback, and accepts nobody");
+    let (mut running, addr, _events) = server(config());
+    let mut early = Peer::open(addr, "/");
+    // The worker accepts nobody until it has the order to drain.
+    let held = hold(running.workers());
     let mut waiting: Vec<_> = (0..50)
         .map(|_| {
             let mut peer = Peer::connect(addr);
@@ -206,15 +206,16 @@ fn who_waited_to_be_accepted_is_served_and_closed() {
             peer
         })
         .collect();
-    let leaving = drain(running, Drain::default().with_batches(1000, Duration::from_millis(10)));
+    let leaving = begin(running.drain(Drain::default().with_batches(1000, Duration::from_millis(10))));
+    drop(held);
     for peer in &mut waiting {
         assert_eq!(peer.response().status, 101);
         peer.expect_close(1012);
         peer.expect_fin();
     }
-    blocker.expect_close(1012);
-    drop((blocker, waiting));
-    leaving.join().expect("no panic");
+    early.expect_close(1012);
+    drop((early, waiting));
+    wait_for(leaving);
 }
 
 #[test]

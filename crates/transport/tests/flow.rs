@@ -284,12 +284,15 @@ fn ws_l7_what_waits_unread_is_no_silence() {
         .handler("/pausing", options.clone(), move |_| Ok(Pausing(paused.clone())))
         .handler("/silent", options, silent);
     let server = TestServer::start(server);
+    let clock = server.pause_clock();
     let mut peer = server.open("/pausing");
     peer.send_text("pause");
     peer.send_text("unread");
     let handle = is_paused.recv_timeout(PATIENCE).expect("it pauses");
     // Wait until a later, silent connection is closed. Then at least the idle timeout has passed.
-    let _bystander = server.open("/silent");
+    let mut bystander = server.open("/silent");
+    clock.advance_until_input(&bystander);
+    bystander.expect_close(1001);
     assert_eq!(silent_events.until_closed().cause, Cause::Idle);
     handle.info(()).expect("a worker");
     assert_eq!(peer.recv_text(), "unread");

@@ -120,6 +120,7 @@ fn an_upgrade_on_a_kept_connection_comes_back_to_the_worker() {
     peer.expect_close(1008);
     peer.expect_fin();
     assert_eq!(events.closed().code, CloseCode::POLICY);
+    drop(peer);
     eventually("it is gone", || server.running().connections() == 0);
 }
 
@@ -167,13 +168,17 @@ impl Mount for Undecided {
 
 #[test]
 fn who_is_not_decided_about_in_time_gets_503_through_hyper_too() {
-    let (began, _begins) = std::sync::mpsc::channel();
+    let (began, begins) = std::sync::mpsc::channel();
     let server = Server::new(config().with_handshake_timeout(Duration::from_millis(200)));
     let server = server.mount("/later", Undecided(began.clone()));
     let server = TestServer::of(server.start(Mirror { began }).expect("a loopback port"));
+    let clock = server.pause_clock();
     let mut peer = server.connect();
     assert_eq!(peer.ask(&get("/page")).status, 200);
-    assert_eq!(peer.ask(&get("/later")).status, 503);
+    peer.write(get("/later").as_bytes());
+    begins.recv_timeout(PATIENCE).expect("the mount is asked");
+    assert!(clock.advance_until_input(&peer) < Duration::from_secs(1));
+    assert_eq!(peer.response().status, 503);
 }
 
 #[test]
@@ -192,11 +197,13 @@ fn ws_s15_http_connections_count_against_the_limit() {
 fn a_half_closed_connection_gets_an_answer_that_takes_time_if_the_config_says_so() {
     for half_close in [false, true] {
         let (server, _events, begins) = server(config().with_half_close(half_close));
+        let clock = server.pause_clock();
         let mut peer = server.connect();
         peer.write(get("/slow").as_bytes());
         begins.recv_timeout(PATIENCE).expect("it begins");
         peer.hang_up();
         if half_close {
+            clock.advance_until_input(&peer);
             assert_eq!(peer.response().body, "GET /slow ");
         }
         peer.expect_fin();

@@ -1,17 +1,25 @@
-//! The server's Pings, peers that do not answer, and messages that never end. These tests use real time: where a peer
-//! must stay connected, its timeout leaves room for a slow machine. `cargo xtask spec` finds the tests for
-//! `conformance/rows` by names such as `ws_p6_…`.
+//! The server's Pings, peers that do not answer, and messages that never end. The server's clock is paused.
+//! `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_p6_…`.
 
-use std::time::{Duration, Instant};
+use std::io::Read;
+use std::time::Duration;
 
-use wingbeat_transport::{Cause, Context, EncodedMessage, KeepAlive, Message, Server, SocketOptions};
+use wingbeat_transport::{Cause, Context, KeepAlive, Message, Server, SocketOptions};
 use wingbeat_websocket::{CloseCode, MessageKind, Received};
 
+use crate::support::clock::{Clock, PRECISION, block_for};
 use crate::support::{
-    self, BINARY, FIN, PATIENCE, Peer, TestServer, config, echo, masked, options, probe, probe_server, silent,
+    Act, BINARY, Events, FIN, PATIENCE, Peer, TestServer, config, echo, masked, options, probe, probe_server, silent,
 };
 
 const MS_100: Duration = Duration::from_millis(100);
+
+/// A server with a probe at `/`, and its paused clock.
+fn paused_server(options: SocketOptions, act: impl Act) -> (TestServer, Events, Clock) {
+    let (server, events) = probe_server(options, act);
+    let clock = server.pause_clock();
+    (server, events, clock)
+}
 
 /// Receives a Ping, and returns its payload.
 fn ping(peer: &mut Peer) -> Vec<u8> {
@@ -24,16 +32,19 @@ fn ping(peer: &mut Peer) -> Vec<u8> {
 #[test]
 fn ws_p6_a_silent_peer_that_answers_pings_stays() {
     let options = options().with_keep_alive(KeepAlive::new(MS_100, PATIENCE));
-    let (server, _events) = probe_server(options, |_, cx| {
+    let (server, _events, clock) = paused_server(options, |_, cx| {
         let rtt = format!("{:?}", cx.rtt().is_some_and(|rtt| rtt > Duration::ZERO && rtt < PATIENCE));
         cx.send(Message::Text(&rtt)).expect("open");
     });
     let mut peer = server.open("/");
     peer.send_text("before any answer");
     assert_eq!(peer.recv_text(), "false");
-    let begun = Instant::now();
-    let pings: Vec<_> = (0..4).map(|_| ping(&mut peer)).collect();
-    assert!(begun.elapsed() >= 3 * MS_100, "each after silence");
+    let answer = |_| {
+        assert!(clock.advance_until_input(&peer) >= MS_100, "each after silence");
+        clock.advance(MS_100 / 10);
+        ping(&mut peer)
+    };
+    let pings: Vec<_> = (0..4).map(answer).collect();
     assert!(pings.windows(2).all(|two| two[0] != two[1] && two[0].starts_with(b"ka")), "{pings:?}");
     peer.send_text("and now?");
     assert_eq!(peer.recv_text(), "true");
@@ -41,14 +52,14 @@ fn ws_p6_a_silent_peer_that_answers_pings_stays() {
 
 #[test]
 fn ws_p6_sec6_a_half_open_peer_is_found() {
-    let (server, events) = probe_server(options().with_keep_alive(KeepAlive::new(MS_100, 2 * MS_100)), silent);
+    let (server, events, clock) = paused_server(options().with_keep_alive(KeepAlive::new(MS_100, 2 * MS_100)), silent);
     let mut peer = server.open("/").rude();
     events.opened();
-    let begun = Instant::now();
+    clock.advance(3 * MS_100);
+    assert!(events.rest().is_empty(), "the timeout of the Ping is not over");
+    clock.advance(2 * PRECISION);
     let closed = events.closed();
-    let took = begun.elapsed();
     assert_eq!((closed.sent, closed.cause), (Some(CloseCode::GOING_AWAY), Cause::Idle));
-    assert!(took >= 2 * MS_100 && took < PATIENCE / 2, "{took:?}");
     // The server has sent one Ping, and then a Close, although the peer did not answer.
     ping(&mut peer);
     peer.expect_close(1001);
@@ -58,16 +69,16 @@ fn ws_p6_sec6_a_half_open_peer_is_found() {
 #[test]
 fn ws_p6_a_busy_peer_is_never_cut_although_it_answers_no_ping() {
     let keep_alive = KeepAlive::new(MS_100, 12 * MS_100).with_when_busy(true);
-    let (server, events) = probe_server(options().with_keep_alive(keep_alive), silent);
+    let (server, events, clock) = paused_server(options().with_keep_alive(keep_alive), silent);
     let mut peer = server.open("/").rude();
     events.opened();
-    let begun = Instant::now();
-    while begun.elapsed() < 30 * MS_100 {
+    for _ in 0..60 {
         peer.send_text("still here");
-        std::thread::sleep(MS_100 / 5);
+        events.text();
+        clock.advance(MS_100 / 2);
     }
     let events = events.rest();
-    assert!(events.iter().all(|event| matches!(event, support::Event::Text(_))), "{events:?}");
+    assert!(events.is_empty(), "{events:?}");
     // Although the peer was busy, the server has sent several Pings.
     assert_ne!(ping(&mut peer), ping(&mut peer));
 }
@@ -75,25 +86,19 @@ fn ws_p6_a_busy_peer_is_never_cut_although_it_answers_no_ping() {
 #[test]
 fn ws_p6_who_is_heard_is_not_asked() {
     let interval = 10 * MS_100;
-    let (server, _events) = probe_server(options().with_keep_alive(KeepAlive::new(interval, PATIENCE)), echo);
+    let (server, _events, clock) = paused_server(options().with_keep_alive(KeepAlive::new(interval, PATIENCE)), echo);
     let mut peer = server.open("/");
-    let (begun, mut last) = (Instant::now(), Instant::now());
-    while begun.elapsed() < 2 * interval {
+    for _ in 0..10 {
+        clock.advance(interval / 2);
         peer.send_text("hello");
-        match peer.recv() {
-            Received::Text(_) => {}
-            // Allowed if this thread was delayed for so long.
-            other => assert!(last.elapsed() > interval / 2, "{other:?}"),
-        }
-        last = Instant::now();
-        std::thread::sleep(interval / 50);
+        assert_eq!(peer.recv_text(), "hello");
     }
 }
 
 #[test]
 fn ws_p6_sec6_a_peer_that_takes_nothing_is_given_up_although_it_has_said_something() {
     let options = options().with_max_output(1 << 30, 1 << 20).with_keep_alive(KeepAlive::new(MS_100, 2 * MS_100));
-    let (server, events) = probe_server(options, |_, cx| {
+    let (server, events, clock) = paused_server(options, |_, cx| {
         cx.send(Message::Binary(&vec![7; 32 << 20])).expect("open");
     });
     let mut peer = server.open("/").rude();
@@ -102,36 +107,36 @@ fn ws_p6_sec6_a_peer_that_takes_nothing_is_given_up_although_it_has_said_somethi
     events.text();
     // The server does not read this message, because too much output is queued.
     peer.send_text("more");
+    clock.advance(PATIENCE / 2);
     let closed = events.until_closed();
     assert_eq!((closed.sent, closed.cause), (Some(CloseCode::GOING_AWAY), Cause::Idle));
 }
 
 #[test]
 fn ws_p6_a_peer_that_reads_slowly_is_not_given_up() {
-    let keep_alive = KeepAlive::new(2 * MS_100, 10 * MS_100);
+    // The system measures in real time since when a peer is silent, so the timeout is longer than any delay.
+    let keep_alive = KeepAlive::new(PATIENCE / 5, PATIENCE);
     let options = options().with_max_output(1 << 30, 1 << 20).with_keep_alive(keep_alive);
-    let (server, events) = probe_server(options, |_, cx| {
+    let (server, events, clock) = paused_server(options, |_, cx| {
         cx.send(Message::Binary(&vec![7; 32 << 20])).expect("open");
     });
     let mut peer = server.open("/").rude();
     peer.send_text("go");
     events.opened();
     events.text();
-    let begun = Instant::now();
     let mut piece = vec![0; 256 << 10];
     // The peer sends nothing in this time, and does not read all of the message.
     for _ in 0..90 {
-        std::io::Read::read(&mut peer.stream, &mut piece).expect("more of it");
-        std::thread::sleep(MS_100 / 3);
+        peer.stream.read_exact(&mut piece).expect("more of it");
+        clock.advance(PATIENCE / 30);
     }
-    assert!(begun.elapsed() > 25 * MS_100);
     assert!(events.rest().is_empty(), "it is still open");
 }
 
 #[test]
 fn ws_p6_a_worker_that_was_away_asks_before_it_gives_up() {
     let (block, _blocked) = probe(|message: Message<'_>, cx: &mut Context<'_>| {
-        std::thread::sleep(18 * MS_100);
+        block_for(18 * MS_100);
         let _ = cx.send(message);
     });
     let (open, events) = probe(echo);
@@ -141,61 +146,48 @@ fn ws_p6_a_worker_that_was_away_asks_before_it_gives_up() {
         open,
     );
     let server = TestServer::start(server);
+    let clock = server.pause_clock();
     let mut blocker = server.open("/block");
-    // Each peer answers Pings on its own thread.
-    let readers: Vec<_> = (0..3)
-        .map(|_| {
-            let mut peer = server.open("/");
-            std::thread::spawn(move || while matches!(peer.recv(), Received::Ping(_)) {})
-        })
-        .collect();
-    let handles: Vec<_> = (0..3).map(|_| events.opened()).collect();
+    let mut peers: Vec<_> = (0..3).map(|_| server.open("/")).collect();
+    (0..3).for_each(|_| drop(events.opened()));
     blocker.send_text("block");
     assert_eq!(blocker.recv_text(), "block");
-    std::thread::sleep(16 * MS_100);
+    for _ in 0..16 {
+        for peer in &mut peers {
+            clock.advance_until_input(peer);
+            ping(peer);
+        }
+    }
     let events = events.rest();
     assert!(events.is_empty(), "nobody is given up: {events:?}");
-    for handle in handles {
-        handle.send(EncodedMessage::text("bye")).expect("a worker");
-    }
-    for reader in readers {
-        reader.join().expect("no panic");
-    }
 }
 
 #[test]
 fn ws_sec6_a_message_that_drips_is_cut() {
-    let (server, events) = probe_server(options().with_message_timeout(Some(3 * MS_100)), silent);
+    let (server, events, clock) = paused_server(options().with_message_timeout(Some(3 * MS_100)), silent);
     let mut peer = server.open("/").rude();
     events.opened();
     let message = masked(FIN | BINARY, &[7; 60_000]);
-    let begun = Instant::now();
-    let mut bytes = message.chunks(1);
-    peer.write(bytes.by_ref().take(20).flatten().copied().collect::<Vec<_>>().as_slice());
-    for byte in bytes {
-        // The peer sends a byte every 10 ms, so it is never silent.
-        if peer.try_write(byte).is_err() || !events.rest().is_empty() {
-            break;
-        }
-        std::thread::sleep(MS_100 / 10);
-        if begun.elapsed() > 10 * MS_100 {
-            break;
-        }
-    }
+    peer.write(&message[..20]);
+    let mut bytes = message[20..].chunks(1);
+    // The peer sends a byte every 20 ms, so it is never silent.
+    let took = clock.advance_until("the Close", || {
+        peer.write(bytes.next().expect("more"));
+        peer.has_input()
+    });
     peer.expect_close(1008);
-    assert!(begun.elapsed() >= 2 * MS_100);
+    assert!((3 * MS_100..10 * MS_100).contains(&took), "{took:?}");
 }
 
 #[test]
 fn ws_sec6_a_fragmented_message_that_never_ends_is_cut() {
     for checks_text in [true, false] {
         let options = options().with_message_timeout(Some(3 * MS_100)).with_checked_text(checks_text);
-        let (server, _events) = probe_server(options, silent);
+        let (server, _events, clock) = paused_server(options, silent);
         let mut peer = server.open("/").rude();
-        let begun = Instant::now();
-        while begun.elapsed() < 8 * MS_100 {
+        for _ in 0..16 {
             peer.send_fragment(MessageKind::Binary, b"more", false);
-            std::thread::sleep(MS_100 / 2);
+            clock.advance(MS_100 / 2);
         }
         peer.expect_close(1008);
     }
@@ -204,15 +196,14 @@ fn ws_sec6_a_fragmented_message_that_never_ends_is_cut() {
 #[test]
 fn ws_sec6_a_message_taken_in_fragments_may_last() {
     let options = options().with_message_timeout(Some(2 * MS_100)).with_fragments(true);
-    let (server, events) = probe_server(options, silent);
+    let (server, events, clock) = paused_server(options, silent);
     let mut peer = server.open("/").rude();
     events.opened();
-    let begun = Instant::now();
-    while begun.elapsed() < 8 * MS_100 {
+    for _ in 0..16 {
         peer.send_fragment(MessageKind::Binary, b"more", false);
-        std::thread::sleep(MS_100 / 2);
+        clock.advance(MS_100 / 2);
     }
-    assert!(events.rest().is_empty(), "it is still open");
+    assert!(events.rest().is_empty() && !peer.has_input(), "it is still open");
 }
 
 #[test]
@@ -224,22 +215,16 @@ fn ws_sec6_many_messages_in_pieces_are_not_one_that_takes_long() {
 
 fn many_in_pieces(options: SocketOptions) {
     let timeout = 8 * MS_100;
-    let (server, _events) = probe_server(options.with_message_timeout(Some(timeout)), echo);
+    let (server, _events, clock) = paused_server(options.with_message_timeout(Some(timeout)), echo);
     let mut peer = server.open("/");
     let message = masked(FIN | BINARY, &[b'x'; 300]);
     let (first, second) = message.split_at(150);
     peer.write(first);
-    let (begun, mut last) = (Instant::now(), Instant::now());
-    while begun.elapsed() < 2 * timeout {
-        std::thread::sleep(MS_100 / 5);
+    for _ in 0..10 {
+        clock.advance(timeout / 2);
         // The end of one message comes together with the beginning of the next, so one is always unfinished.
         peer.write(&[second, first].concat());
-        match peer.recv() {
-            Received::Binary(bytes) => assert_eq!(bytes.len(), 300),
-            // Allowed if this thread was delayed for so long.
-            other => return assert!(last.elapsed() > timeout / 2, "{other:?}"),
-        }
-        last = Instant::now();
+        assert_eq!(peer.recv_binary().len(), 300);
     }
     peer.write(second);
     assert_eq!(peer.recv_binary().len(), 300);
@@ -247,7 +232,8 @@ fn many_in_pieces(options: SocketOptions) {
 
 #[test]
 fn ws_p6_what_waits_unread_by_our_own_choice_is_no_silence() {
-    let (server, events) = probe_server(options().with_keep_alive(KeepAlive::new(MS_100, MS_100)), |_, cx| cx.pause());
+    let (server, events, clock) =
+        paused_server(options().with_keep_alive(KeepAlive::new(MS_100, MS_100)), |_, cx| cx.pause());
     let mut peer = server.open("/").rude();
     events.opened();
     peer.send_text("pause");
@@ -256,6 +242,7 @@ fn ws_p6_what_waits_unread_by_our_own_choice_is_no_silence() {
     // Wait until a later, silent connection is closed. Then at least the Ping timeout has passed.
     let _bystander = server.open("/").rude();
     events.opened();
+    clock.advance(10 * MS_100);
     assert_eq!(events.closed().cause, Cause::Idle);
     assert!(events.rest().is_empty(), "only one is given up");
     peer.ping(b"it is still open");

@@ -67,7 +67,8 @@ impl Lanes {
 }
 
 fn pattern(length: usize) -> Vec<u8> {
-    (0..length).map(|at| (at * 7 % 251) as u8).collect()
+    let period: Vec<_> = (0..251).map(|at| (at * 7 % 251) as u8).collect();
+    period.repeat(length.div_ceil(251))[..length].to_vec()
 }
 
 #[test]
@@ -174,6 +175,7 @@ fn who_does_not_read_is_bounded_and_delays_nobody() {
     let closing = options().with_close_timeout(Duration::from_millis(200));
     let server = Server::new(lanes.config()).handler("/", closing, handler).handler("/echo", options(), other);
     let server = TestServer::start(server);
+    let clock = server.pause_clock();
     for lane in all_lanes() {
         let mut peer = lanes.open(&server, lane, "/").rude();
         events.opened();
@@ -181,6 +183,8 @@ fn who_does_not_read_is_bounded_and_delays_nobody() {
         let mut healthy = lanes.open(&server, lane, "/echo");
         healthy.send_text("still there?");
         assert_eq!(healthy.recv_text(), "still there?", "{lane}");
+        events.text();
+        clock.advance(PATIENCE / 4);
         let closed = events.until_closed();
         assert_eq!((closed.code, closed.cause), (CloseCode::TRY_AGAIN_LATER, Cause::SlowConsumer), "{lane}");
     }

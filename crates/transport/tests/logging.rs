@@ -71,15 +71,22 @@ static SERVER: LazyLock<TestServer> = LazyLock::new(|| {
     });
     let (open, events) = probe(support::echo);
     std::mem::forget(events);
-    TestServer::start(server.handler("/own", SocketOptions::default(), open))
+    start(server.handler("/own", SocketOptions::default(), open))
 });
+
+/// Starts a server whose clock is paused. Otherwise a delayed worker would log that a callback blocks it.
+fn start(server: Server) -> TestServer {
+    let server = TestServer::start(server);
+    server.pause_clock();
+    server
+}
 
 fn lines() -> Vec<(Level, String)> {
     LOG.lock().expect("no panic").clone()
 }
 
 fn count(words: &[&str]) -> usize {
-    lines().iter().filter(|(_, line)| words.iter().all(|word| line.contains(word))).count()
+    LOG.lock().expect("no panic").iter().filter(|(_, line)| words.iter().all(|word| line.contains(word))).count()
 }
 
 /// Warnings that other tests of this file cause.
@@ -156,7 +163,7 @@ fn a_handler_that_drops_messages_for_want_of_a_callback_is_named() {
         .handler("/parts/2", parts, |_| Ok(Whole::<2>))
         .handler("/unchecked/1", unchecked.clone(), |_| Ok(Whole::<1>))
         .handler("/unchecked/2", unchecked, |_| Ok(Whole::<2>));
-    let server = TestServer::start(server);
+    let server = start(server);
     for (path, handler, callback) in [
         ("/parts/1", "Whole<1>", "`handle_fragment`"),
         ("/parts/2", "Whole<2>", "`handle_fragment`"),

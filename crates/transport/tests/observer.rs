@@ -244,6 +244,7 @@ fn ws_cb43_frames_in_order_with_their_meaning() {
     peer.send_text("leave");
     peer.expect_close(1008);
     peer.expect_fin();
+    drop(peer);
     let target = "/?vsn=2.0.0&token=***".to_owned();
     let frame = |direction, opcode, payload: &[u8]| Seen::Frame(direction, opcode, payload.to_vec(), false);
     let (from, to) = (Direction::Received, Direction::Sent);
@@ -288,6 +289,7 @@ fn compressed_frames_are_seen_as_they_are() {
         peer.close(1000, "");
         peer.expect_close(1000);
         peer.expect_fin();
+        drop(peer);
         let seen = until_end(&moments);
         let Some(Seen::Open { extensions: Some(extensions), .. }) = seen.first() else { panic!("{seen:?}") };
         assert_eq!(*extensions, params.to_string());

@@ -31,7 +31,7 @@ fn numbered(index: u32, bytes: usize) -> EncodedMessage {
 #[track_caller]
 fn number(message: &[u8]) -> u32 {
     let index = u32::from_be_bytes(message[..4].try_into().expect("four bytes"));
-    assert!(message[4..].iter().all(|byte| *byte == index as u8), "message {index} is whole");
+    assert!(message[4..] == vec![index as u8; message.len() - 4], "message {index} is whole");
     index
 }
 

@@ -83,12 +83,12 @@ fn ws_l10_bytes_count_in_pieces_too() {
 fn ws_l10_who_keeps_to_it_is_not_disturbed() {
     let limit = RateLimit::default().with_messages(20, 20).with_bytes(2000, 2000);
     let (server, _events) = probe_server(options().with_rate_limit(limit), echo);
+    let clock = server.pause_clock();
     let mut peer = server.open("/");
-    let begun = Instant::now();
-    while begun.elapsed() < Duration::from_secs(2) {
+    for _ in 0..40 {
         peer.send_text("within");
         assert_eq!(peer.recv_text(), "within");
-        std::thread::sleep(Duration::from_millis(60));
+        clock.advance(Duration::from_millis(60));
     }
 }
 
@@ -102,17 +102,19 @@ fn ws_l10_paused_peers_lose_nothing_and_get_no_more_than_their_rate() {
         .handler("/free", options(), free);
     let server = TestServer::start(server);
     let (mut peer, mut bystander) = (server.open("/limited"), server.open("/free"));
-    let begun = Instant::now();
+    let (clock, mut passed) = (server.pause_clock(), Duration::ZERO);
     peer.write(&messages(150));
     bystander.send_text("unharmed");
     assert_eq!(bystander.recv_text(), "unharmed");
     for index in 0..150 {
+        passed += clock.advance_until_input(&peer);
         assert_eq!(peer.recv_text(), index.to_string(), "in order, none missing");
-        let allowed = 50.0 + 100.0 * (begun.elapsed().as_secs_f64() + 0.05);
-        assert!(f64::from(index) <= allowed, "{index} after {:?}", begun.elapsed());
+        let allowed = 50.0 + 100.0 * (passed.as_secs_f64() + 0.05);
+        assert!(f64::from(index) <= allowed, "{index} after {passed:?}");
     }
-    assert!(begun.elapsed() >= Duration::from_millis(900));
+    assert!(passed >= Duration::from_millis(900));
     peer.close(1000, "");
+    clock.advance_until_input(&peer);
     peer.expect_close(1000);
 }
 

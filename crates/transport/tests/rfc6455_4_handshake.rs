@@ -372,25 +372,18 @@ fn ws_s15_l6_sec5_cb24_a_slow_head_is_cut_at_the_deadline() {
     let timeout = Duration::from_millis(300);
     let server = Server::new(config().with_handshake_timeout(timeout)).handler("/", options(), |_| Ok(Silent));
     let server = TestServer::start(server);
-    let begun = Instant::now();
+    let clock = server.pause_clock();
     let mut peer = server.connect();
-    let mut dripping = peer.stream.try_clone().expect("a second handle");
-    let request = upgrade("/", server.addr(), "");
+    let request = upgrade("/", server.addr(), &format!("X-Long: {}\r\n", "a".repeat(15_000)));
+    let mut bytes = request.as_bytes().chunks(1);
     // Send byte by byte: the deadline is for the whole head, not for each read.
-    let dripper = std::thread::spawn(move || {
-        use std::io::Write;
-        for byte in request.as_bytes().chunks(1).cycle() {
-            if dripping.write_all(byte).is_err() {
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
+    let took = clock.advance_until("the answer", || {
+        peer.write(bytes.next().expect("more"));
+        peer.has_input()
     });
     let response = peer.response();
     assert_eq!(response.status, 408, "{response:?}");
-    assert!(begun.elapsed() >= timeout && begun.elapsed() < PATIENCE / 2, "{:?}", begun.elapsed());
-    drop(peer);
-    dripper.join().expect("no panic");
+    assert!(took >= timeout && took < PATIENCE / 2, "{took:?}");
 }
 
 #[test]

@@ -293,18 +293,18 @@ fn ws_l7_sec6_cb13_silence_beyond_the_idle_timeout_is_closed_with_its_code() {
         .with_idle_timeout(Some(timeout))
         .with_idle_close(CloseCode::new(4321).expect("may travel"));
     let (server, events) = probe_server(options, echo);
+    let clock = server.pause_clock();
     let mut peer = server.open("/");
     events.opened();
     // Any traffic keeps the connection open beyond the timeout, even Pings.
-    let begun = std::time::Instant::now();
-    while begun.elapsed() < 2 * timeout {
+    for _ in 0..6 {
+        clock.advance(timeout / 2);
         peer.ping(b"");
         assert!(matches!(peer.recv(), Received::Pong(_)));
-        std::thread::sleep(timeout / 10);
     }
-    let last = std::time::Instant::now();
+    let took = clock.advance_until_input(&peer);
     peer.expect_close(4321);
-    assert!(last.elapsed() >= timeout * 8 / 10 && last.elapsed() < PATIENCE / 2, "{:?}", last.elapsed());
+    assert!(took >= timeout && took < PATIENCE / 2, "{took:?}");
     peer.expect_fin();
     let closed = events.closed();
     assert_eq!((closed.code.value(), closed.cause), (4321, Cause::Idle));

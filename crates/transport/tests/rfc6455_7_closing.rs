@@ -110,13 +110,14 @@ fn ws_c3_l8_a_peer_that_never_answers_is_dropped_after_the_close_timeout() {
     let timeout = Duration::from_millis(200);
     let (server, events) = probe_server(options().with_close_timeout(timeout), close_when_told);
     let mut peer = server.open("/").rude();
-    let begun = Instant::now();
+    let clock = server.pause_clock();
     peer.send_text("close");
     peer.expect_close(4001);
+    let took = clock.advance_until_input(&peer);
     peer.expect_fin();
-    assert!(begun.elapsed() >= timeout && begun.elapsed() < PATIENCE / 2, "{:?}", begun.elapsed());
+    assert!(took >= timeout && took < PATIENCE / 2, "{took:?}");
     check_closed(&events, 1006, "", Cause::Local);
-    eventually("it is gone", || server.running().connections() == 0);
+    clock.advance_until("it is gone", || server.running().connections() == 0);
 }
 
 #[test]
@@ -241,6 +242,7 @@ fn a_half_closing_peer_gets_the_last_small_output_too() {
         let length = std::str::from_utf8(message.as_bytes()).expect("text").parse().expect("a number");
         cx.send(Message::Binary(&vec![7; length])).expect("room");
     });
+    server.pause_clock();
     let ask = |length: usize| {
         let mut peer = server.open("/");
         peer.send_text(&length.to_string());

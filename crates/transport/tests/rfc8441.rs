@@ -589,10 +589,11 @@ fn ws_x12_websockets_count_against_the_connections() {
 fn ws_x14_a_quiet_websocket_is_not_idle() {
     let idle = Duration::from_millis(50);
     let (server, _events) = server_with(http2(|http2| http2.with_idle_timeout(idle)));
+    let clock = server.pause_clock();
     let mut client = Raw::connect(server.addr());
     client.headers(1, &GOOD);
     client.until(HEADERS, 1);
-    std::thread::sleep(6 * idle);
+    clock.advance(6 * idle);
     client.send(PING, 0, 0, b"are you?");
     while client.next().is_none_or(|frame| (frame.kind, frame.flags) != (PING, ACK)) {}
     assert!(client.seen.iter().all(|frame| frame.kind != GOAWAY));
@@ -600,6 +601,7 @@ fn ws_x14_a_quiet_websocket_is_not_idle() {
     assert_eq!(client.until(DATA, 1).payload, [FIN | TEXT, 2, b'h', b'i']);
     // After the WebSocket has closed, the connection is idle.
     client.send(DATA, END_STREAM, 1, &masked(FIN | CLOSE, &[]));
+    clock.resume();
     client.until(GOAWAY, 0);
     while client.next().is_some() {}
 }
@@ -608,13 +610,15 @@ fn ws_x14_a_quiet_websocket_is_not_idle() {
 fn http2_keep_alive_finds_a_dead_peer() {
     let brief = Duration::from_millis(100);
     let (server, events) = server_with(http2(|http2| http2.with_keep_alive(brief, brief)));
+    let clock = server.pause_clock();
     let mut client = Raw::connect(server.addr());
     client.headers(1, &GOOD);
     client.until(HEADERS, 1);
     events.opened();
     // From here on, the client reads nothing, so it does not answer PINGs.
+    clock.advance(10 * brief);
     assert_eq!(events.until_closed().code.value(), 1006);
-    eventually("no seat is left", || server.running().connections() == 0);
+    clock.advance_until("no seat is left", || server.running().connections() == 0);
 }
 
 #[test]
@@ -622,7 +626,10 @@ fn http2_rapid_resets_end_the_connection() {
     let (server, _events) = server();
     let mut client = Raw::connect(server.addr());
     client.until(SETTINGS, 0);
+    // Only the resets count that arrive before the server has taken their request, so it must not keep up.
+    let mut held = Some(support::hold(server.running().workers()));
     let gone = (0..10_000).any(|count| {
+        held.take_if(|_| count == 100);
         let stream = 2 * count + 1;
         client.try_headers(stream, &GOOD).is_err()
             || client.try_send(RST_STREAM, 0, stream, &CANCEL.to_be_bytes()).is_err()

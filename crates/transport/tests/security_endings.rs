@@ -3,7 +3,7 @@
 
 use std::io::Write;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use wingbeat_transport::{
     Answer, Cause, Closed, ConnectionHandle, Context, EncodedMessage, Handler, Http2Config, Info, Listener, Message,
@@ -274,9 +274,11 @@ fn ws_sec6_cb5_cb34_cb35_c8_whenever_a_peer_leaves_it_is_told_once() {
     let config = config().with_handshake_timeout(Duration::from_millis(200));
     let server = Server::new(config).mount("/undecided", Undecided);
     let server = TestServer::start(server.handler("/", options, move |_| Ok(Subject(told.clone()))));
+    let clock = server.pause_clock();
     for Moment { name, reach, by_reset, by_fin, code } in MOMENTS {
         for (is_reset, expected) in [(true, by_reset), (false, by_fin)].into_iter().cycle().take(6) {
             let peer = reach(&server, &seen);
+            eventually("it is accepted", || expected.is_some() || server.running().connections() == 1);
             if is_reset {
                 peer.reset();
             } else {
@@ -293,8 +295,10 @@ fn ws_sec6_cb5_cb34_cb35_c8_whenever_a_peer_leaves_it_is_told_once() {
                 assert!(is_right(closed.cause), "{:?} {name}, reset: {is_reset}", closed.cause);
                 assert_eq!(closed.code.value(), *code, "{name}, reset: {is_reset}");
                 assert!(matches!(next(&seen), Seen::Dropped), "{name}");
+                eventually(name, || server.running().connections() == 0);
+            } else {
+                clock.advance_until(name, || server.running().connections() == 0);
             }
-            eventually(name, || server.running().connections() == 0);
             assert!(seen.try_recv().is_err(), "{name}: nothing is told after the end");
         }
     }
@@ -311,16 +315,18 @@ fn ws_sec6_a_half_closed_peer_that_never_reads_is_not_waited_for() {
         .with_close_timeout(Duration::from_millis(200));
     let server = Server::new(config()).handler("/", options, move |_| Ok(Subject(told.clone())));
     let server = TestServer::start(server);
+    let clock = server.pause_clock();
     let mut peers = Vec::new();
     for (order, code, cause) in [("flood", 1006, Cause::Idle), ("echo", 1006, Cause::Lost)] {
         let (peer, _) = opened_and_told(&server, &seen, order);
         peer.hang_up();
+        clock.advance(PATIENCE / 2);
         let Seen::Closed(closed) = next(&seen) else { panic!("it ends") };
         assert_eq!((closed.code.value(), closed.cause), (code, cause), "{order}");
         assert!(matches!(next(&seen), Seen::Dropped));
         peers.push(peer);
     }
-    eventually("they are given up", || server.running().connections() == 0);
+    clock.advance_until("they are given up", || server.running().connections() == 0);
 }
 
 /// Peers that neither read, nor send, nor close the connection. The idle timeout ends them, however much output is
@@ -334,10 +340,12 @@ fn ws_sec6_a_peer_that_neither_reads_nor_speaks_is_idle() {
         .with_close_timeout(Duration::from_millis(200));
     let server = Server::new(config()).handler("/", options, move |_| Ok(Subject(told.clone())));
     let server = TestServer::start(server);
+    let clock = server.pause_clock();
     let (_peer, _) = opened_and_told(&server, &seen, "flood");
+    clock.advance(PATIENCE / 2);
     let Seen::Closed(closed) = next(&seen) else { panic!("it ends") };
     assert_eq!((closed.sent, closed.cause), (Some(CloseCode::GOING_AWAY), Cause::Idle));
-    eventually("it is given up", || server.running().connections() == 0);
+    clock.advance_until("it is given up", || server.running().connections() == 0);
 }
 
 /// Many silent peers in different states do not delay other clients, and are dropped after their timeouts.
@@ -348,6 +356,7 @@ fn ws_sec6_half_open_peers_of_every_kind_hold_up_nobody() {
     let config = config().with_handshake_timeout(timeout);
     let options = options().with_idle_timeout(Some(timeout)).with_close_timeout(timeout);
     let server = TestServer::start(Server::new(config).handler("/", options, probe));
+    let clock = server.pause_clock();
     let mut peers = Vec::new();
     for index in 0..200 {
         let mut peer = match index % 4 {
@@ -363,17 +372,15 @@ fn ws_sec6_half_open_peers_of_every_kind_hold_up_nobody() {
         peers.push(peer);
     }
     let mut bystander = server.open("/");
-    let begun = Instant::now();
     let mut told = 0;
     let mut answers = 0;
-    while server.running().connections() > 1 {
-        assert!(begun.elapsed() < PATIENCE, "{} are still there", server.running().connections());
-        let asked = Instant::now();
+    clock.advance_until("the end of the others", || {
+        // No time passes during an echo, so it cannot wait for the timeout of another connection.
         bystander.send_text("still there?");
         assert_eq!(bystander.recv_text(), "still there?");
-        assert!(asked.elapsed() < timeout, "{:?} for an echo", asked.elapsed());
         answers += 1;
-    }
+        server.running().connections() == 1
+    });
     for event in events.rest() {
         told += usize::from(matches!(event, support::Event::Closed(Closed { cause: Cause::Idle, .. })));
     }
@@ -398,6 +405,7 @@ fn ws_sec6_half_open_peers_beneath_tls_and_http2_do_not_stay() {
         .with_listener(Listener::tcp(ANY_PORT).with_tls(identity.tls()));
     let (open, events) = probe(echo);
     let server = TestServer::start(Server::new(config).handler("/", options(), open));
+    let clock = server.pause_clock();
     let [plain, encrypted] = *server.running().local_addrs() else { panic!("two addresses") };
     let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     let begun = |addr, bytes: &[u8]| {
@@ -421,7 +429,7 @@ fn ws_sec6_half_open_peers_beneath_tls_and_http2_do_not_stay() {
         session.flush().expect("room");
         session
     });
-    eventually("they are gone", || server.running().connections() == 0);
+    clock.advance_until("they are gone", || server.running().connections() == 0);
     assert!(events.rest().is_empty(), "no handler was made");
     drop((raw, within));
 }
@@ -475,13 +483,16 @@ fn ws_sec16_a_connection_ends_with_the_right_to_it() {
         Ok(Session { user, count: count.clone(), expires_in })
     });
     let server = TestServer::start(server);
-    let begun = Instant::now();
+    let (clock, mut passed) = (server.pause_clock(), Duration::ZERO);
     let mut busy = server.open("/ann");
     let second = server.open("/ann");
     assert_eq!(server.connect().ask(&upgrade("/ann", server.addr(), "")).status, 429);
     let _another = server.open("/bob");
     // Messages do not extend the time.
     let code = loop {
+        assert!(passed < PATIENCE, "it is still open");
+        clock.advance(expires_in / 10);
+        passed += expires_in / 10;
         let _ = busy.try_write(&masked(FIN | TEXT, b"busy"));
         match busy.recv() {
             wingbeat_websocket::Received::Text(_) => {}
@@ -490,7 +501,7 @@ fn ws_sec16_a_connection_ends_with_the_right_to_it() {
         }
     };
     assert_eq!(code, 4401);
-    assert!(begun.elapsed() >= expires_in, "{:?}", begun.elapsed());
+    assert!(passed >= expires_in, "{passed:?}");
     drop((busy, second));
     eventually("there is room again", || server.connect().ask(&upgrade("/ann", server.addr(), "")).status == 101);
 }

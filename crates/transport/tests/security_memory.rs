@@ -89,7 +89,8 @@ fn ws_sec7_a_million_pings_and_nothing_grows() {
     let mut peer = server.open("/");
     let pings = masked(FIN | PING, b"ping").repeat(AT_ONCE);
     let mut reading = peer.stream.try_clone().expect("a second handle");
-    let mut buffer = vec![0; 64 << 10];
+    // A Pong is six bytes.
+    let mut buffer = vec![0; 6 * AT_ONCE];
     let flood = || {
         std::thread::scope(|scope| {
             scope.spawn(|| {
@@ -97,10 +98,8 @@ fn ws_sec7_a_million_pings_and_nothing_grows() {
                     peer.stream.write_all(&pings).expect("taken");
                 }
             });
-            // A Pong is six bytes.
-            let mut left = 6_000_000_usize;
-            while left > 0 {
-                left -= reading.read(&mut buffer).expect("Pongs");
+            for _ in 0..1_000_000 / AT_ONCE {
+                reading.read_exact(&mut buffer).expect("Pongs");
             }
         });
     };
@@ -169,9 +168,17 @@ fn ws_sec10_sec33_peers_that_ask_and_never_read_cost_a_bounded_sum() {
     let asking = masked(FIN | TEXT, &[b'?'; 1000]).repeat(100);
     let mut peers: Vec<_> = (0..PEERS).map(|_| server.open("/").rude()).collect();
     let ((), most) = most_held(|| {
-        for peer in &mut peers {
-            peer.stream.set_write_timeout(Some(Duration::from_millis(100))).expect("a timeout");
-            while peer.try_write(&asking).is_ok() {}
+        peers.iter().for_each(|peer| peer.stream.set_nonblocking(true).expect("an option"));
+        let (mut written, mut before) = ([0; PEERS], None);
+        // Until the server has taken nothing from any peer for a while.
+        while before.replace(written) != Some(written) {
+            for (peer, written) in peers.iter_mut().zip(&mut written) {
+                while let Ok(count) = peer.stream.write(&asking[*written % asking.len()..]) {
+                    *written += count;
+                }
+            }
+            support::in_turn(&server, |_| ());
+            std::thread::sleep(Duration::from_millis(100));
         }
     });
     assert!(most < PEERS * bound + (1 << 20), "{most} bytes at most, {} each", most / PEERS);
@@ -223,7 +230,7 @@ fn connect_from(address: Ipv4Addr, to: SocketAddr) -> Option<TcpStream> {
 /// Connects from eight addresses as fast as possible, and keeps many more connections open than each address may have.
 /// No address gets more than its limit, other clients are still served, and the memory stays small.
 ///
-/// This takes one second, or `WINGBEAT_FLOOD_SECONDS`.
+/// This takes one second, or `WINGBEAT_FLOOD_SECONDS`, and longer if the machine is too slow for a flood in this time.
 #[test]
 #[cfg_attr(target_os = "macos", ignore = "macOS has only one loopback address")]
 fn ws_sec33_l11_l12_a_flood_of_connections_takes_no_more_than_its_share() {
@@ -262,13 +269,19 @@ fn ws_sec33_l11_l12_a_flood_of_connections_takes_no_more_than_its_share() {
             }
         }
     };
+    let has_flooded = || {
+        let full = by_address.lock().expect("no panic").values().filter(|(_, most)| *most >= SHARE).count();
+        full == usize::from(ADDRESSES) && connects.load(Relaxed) > 20 * SHARE
+    };
     let run = || {
         std::thread::scope(|scope| {
             scope.spawn(|| flood([2, 3, 4, 5]));
             scope.spawn(|| flood([6, 7, 8, 9]));
             let begun = Instant::now();
             let (mut answers, mut slowest) = (0, Duration::ZERO);
-            while begun.elapsed().as_secs_f64() < seconds {
+            while begun.elapsed().as_secs_f64() < seconds
+                || (answers <= 20 || !has_flooded()) && begun.elapsed() < PATIENCE
+            {
                 let asked = Instant::now();
                 bystander.send_text("still there?");
                 assert_eq!(bystander.recv_text(), "still there?");

@@ -8,13 +8,15 @@ use wingbeat_transport::{Cause, Error, Server, not_found};
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::support::{
-    self, Events, PATIENCE, TestServer, config, echo, echo_server, masked, options, probe, silent, upgrade,
+    self, Events, PATIENCE, TestServer, config, config_with_kept_port, echo, echo_server, masked, options, probe,
+    silent, upgrade,
 };
 
 #[test]
 fn c11_shutdown_closes_everyone_with_its_code_and_reason() {
     let (open, events) = probe(echo);
-    let server = TestServer::start(Server::new(config().with_threads(2)).handler("/", options(), open));
+    let (config, _port) = config_with_kept_port();
+    let server = TestServer::start(Server::new(config.with_threads(2)).handler("/", options(), open));
     let mut peers: Vec<_> = (0..20).map(|_| server.open("/")).collect();
     let addr = server.addr();
     let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
@@ -35,7 +37,8 @@ fn c11_shutdown_closes_everyone_with_its_code_and_reason() {
 
 #[test]
 fn shutdown_ends_within_its_deadline_although_a_peer_is_silent() {
-    let (server, events) = echo_server();
+    let ((open, events), (config, _port)) = (probe(echo), config_with_kept_port());
+    let server = TestServer::start(Server::new(config).handler("/", options(), open));
     let addr = server.addr();
     let mut peer = server.open("/").rude();
     events.opened();

@@ -1,12 +1,10 @@
 //! Peers that read slowly get everything that was sent before the end, and do not count as silent meanwhile. This needs
-//! more data than the system buffers, and timeouts much shorter than the reading takes. `cargo xtask spec` finds the
-//! tests for `conformance/rows` by names such as `ws_c4_…`.
+//! more data than the system buffers, and timeouts much shorter than the reading takes. The server's clock is paused,
+//! and advances as the peer reads. `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_c4_…`.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use wingbeat_transport::{
     Cause, Config, Context, Drain, KeepAlive, Listener, Message, Server, SocketOptions, WebSocket, not_found,
@@ -14,26 +12,32 @@ use wingbeat_transport::{
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::frames::{DATA, END_STREAM, HEADERS, Raw, WINDOW_UPDATE};
+use crate::support::clock::Clock;
 use crate::support::wire::{self, AnyPeer, Identity};
 use crate::support::{
-    BINARY, CLOSE, Events, FIN, PATIENCE, PING, TEXT, TestServer, close_payload, echo, eventually, masked, options,
-    probe, wait_for,
+    BINARY, CLOSE, Event, Events, FIN, PATIENCE, PING, TEXT, TestServer, close_payload, echo, masked, options, probe,
+    wait_for,
 };
 
-/// Much shorter than the time that the peer needs to read everything.
-const TIMEOUT: Duration = Duration::from_millis(600);
+/// Much shorter than the time that the peer needs to read everything. It is also longer than any delay of a thread,
+/// because the system measures in real time since when a peer is silent.
+const TIMEOUT: Duration = PATIENCE;
+/// How much a peer reads in that time.
+const BYTES_PER_TIMEOUT: u32 = 2_000_000;
 const MESSAGE_BYTES: usize = 60_000;
 /// More than the system buffers.
 const MESSAGES: usize = 90;
 
-/// A stream that reads a few MB per second.
-struct Slowly<S>(S);
+fn time_to_read(bytes: usize) -> Duration {
+    TIMEOUT * bytes as u32 / BYTES_PER_TIMEOUT
+}
+
+/// A stream whose reads take time on the server's clock.
+struct Slowly<S>(S, Clock);
 
 impl<S: Read> Read for Slowly<S> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        std::thread::sleep(Duration::from_millis(5));
-        let most = buffer.len().min(16 << 10);
-        self.0.read(&mut buffer[..most])
+        self.0.read(buffer).inspect(|count| self.1.advance(time_to_read(*count)))
     }
 }
 
@@ -61,7 +65,7 @@ fn narrow(addr: SocketAddr) -> TcpStream {
 fn open(server: &TestServer) -> (AnyPeer, TcpStream) {
     let stream = narrow(server.addr());
     let speaker = stream.try_clone().expect("a descriptor");
-    (wire::open(Slowly(stream), "/", "").rude(), speaker)
+    (wire::open(Slowly(stream, server.pause_clock()), "/", "").rude(), speaker)
 }
 
 /// Windows does not tell what waits in a send buffer, so the buffer must be small. Under wine it would grow to megabytes.
@@ -129,19 +133,10 @@ fn ws_c4_what_a_handler_said_before_it_closed_reaches_a_slow_reader_that_goes_on
     let (server, events) = probe_server(patient(), flood);
     let (mut peer, mut speaker) = open(&server);
     peer.send_text("and close");
-    let is_over = Arc::new(AtomicBool::new(false));
-    let ends = is_over.clone();
-    let talk = std::thread::spawn(move || {
-        while !ends.load(Ordering::Relaxed) {
-            speaker.write_all(&masked(FIN | PING, b"still here")).expect("the server listens");
-            std::thread::sleep(TIMEOUT / 5);
-        }
-    });
     for _ in 0..MESSAGES {
+        speaker.write_all(&masked(FIN | PING, b"still here")).expect("the server listens");
         assert!(matches!(peer.recv(), Received::Binary(bytes) if bytes.len() == MESSAGE_BYTES));
     }
-    is_over.store(true, Ordering::Relaxed);
-    talk.join().expect("the server listened until the end");
     peer.expect_close(1000);
     peer.write(&masked(FIN | CLOSE, &close_payload(1000, "")));
     peer.expect_fin();
@@ -185,14 +180,16 @@ fn ws_sec10_a_loop_may_send_large_messages_to_a_slow_reader() {
 fn a_server_that_drains_waits_for_slow_readers() {
     let (open_probe, events) = probe(flood);
     let mut running = Server::new(config()).handler("/", patient(), open_probe).start(not_found()).expect("a port");
+    let clock = Clock::pause(running.workers());
     let stream = narrow(running.local_addr());
-    let mut peer = wire::open(Slowly(stream), "/", "").rude();
+    let mut peer = wire::open(Slowly(stream, clock.clone()), "/", "").rude();
     peer.send_text("go");
     events.opened();
     events.text();
-    let reader = std::thread::spawn(move || expect_all(&mut peer, 1012));
-    wait_for(running.drain(Drain::default()));
-    reader.join().expect("it got all");
+    let leaving = clock.begin(running.drain(Drain::default().with_within(10 * TIMEOUT)));
+    expect_all(&mut peer, 1012);
+    drop(peer);
+    wait_for(leaving);
     expect_closed(&events, 1012, Cause::Shutdown);
 }
 
@@ -202,7 +199,7 @@ fn ws_c4_a_slow_reader_gets_all_over_tls_too() {
     let (open, events) = probe(flood);
     let config = config().with_listener(Listener::tcp(([127, 0, 0, 1], 0).into()).with_tls(identity.tls()));
     let server = TestServer::start(Server::new(config).handler("/", patient(), open));
-    let mut peer = wire::open(identity.encrypt(Slowly(narrow(server.addr()))), "/", "").rude();
+    let mut peer = wire::open(identity.encrypt(Slowly(narrow(server.addr()), server.pause_clock())), "/", "").rude();
     peer.send_text("and close");
     expect_all(&mut peer, 1000);
     expect_closed(&events, 1000, Cause::Local);
@@ -213,6 +210,7 @@ fn ws_c4_a_slow_reader_gets_all_over_tls_too() {
 fn ws_x10_a_slow_reader_gets_all_over_http_2_too() {
     let (open, events) = probe(flood);
     let server = TestServer::start(Server::new(config()).handler("/", patient(), open));
+    let clock = server.pause_clock();
     let mut client = Raw::connect(server.addr());
     let fields = [
         (":method", "CONNECT"),
@@ -234,7 +232,7 @@ fn ws_x10_a_slow_reader_gets_all_over_http_2_too() {
         came += data.payload.len();
         taken += data.payload.len() as u32;
         if taken >= 32 << 10 {
-            std::thread::sleep(Duration::from_millis(10));
+            clock.advance(time_to_read(taken as usize));
             client.send(WINDOW_UPDATE, 0, 0, &taken.to_be_bytes());
             client.send(WINDOW_UPDATE, 0, 1, &taken.to_be_bytes());
             taken = 0;
@@ -254,12 +252,21 @@ fn a_slow_reader_is_not_waited_for_beyond_the_delivery_timeout() {
     let (server, events) = probe_server(patient().with_delivery_timeout(Some(TIMEOUT / 2)), flood);
     let (mut peer, _) = open(&server);
     peer.send_text("and close");
-    let begun = Instant::now();
-    let closed = events.until_closed();
+    events.opened();
+    events.text();
+    let mut read_bytes = 0;
+    let closed = loop {
+        read_bytes += peer.recv_binary().len();
+        if let Some(Event::Closed(closed)) = events.within(Duration::ZERO) {
+            break closed;
+        }
+    };
     // The peer has not read the Close, so it has not answered it.
     assert_eq!((closed.code.value(), closed.sent, closed.cause), (1006, Some(CloseCode::NORMAL), Cause::Local));
-    assert!(begun.elapsed() >= TIMEOUT / 2, "{:?}", begun.elapsed());
-    eventually("it is gone", || server.running().connections() == 0);
+    assert!(time_to_read(read_bytes) >= TIMEOUT / 2, "{read_bytes} bytes");
+    let clock = server.pause_clock();
+    clock.advance(TIMEOUT);
+    clock.advance_until("it is gone", || server.running().connections() == 0);
 }
 
 /// The peer can send its Pong only after it has read everything before the Ping.
@@ -281,6 +288,8 @@ fn ws_sec6_who_takes_what_it_is_sent_is_alive() {
             }
         }
         // From here on, the peer is really silent.
+        // Its system may still acknowledge the Ping or the Close, which counts as reading.
+        server.pause_clock().advance(10 * TIMEOUT);
         expect_closed(&events, 1006, Cause::Idle);
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use wingbeat_transport::{Context, Handler, Info, Message, Request, Server, Stats};
 
+use crate::support::clock::block_for;
 use crate::support::{
     self, CLOSE, CONTINUATION, FIN, PATIENCE, PING, TEXT, TestServer, close_payload, config, echo, eventually, in_turn,
     masked, options, probe, upgrade,
@@ -34,11 +35,14 @@ fn play(server: &TestServer, bytes: &[u8]) -> u64 {
 
 #[track_caller]
 fn expect_stats(server: &TestServer, expected: &Stats) {
-    let begun = std::time::Instant::now();
+    let (begun, clock) = (std::time::Instant::now(), server.pause_clock());
     while server.running().stats() != *expected {
         assert!(begun.elapsed() < PATIENCE / 4, "{:#?} is not {expected:#?}", server.running().stats());
+        clock.advance(Duration::from_millis(20));
         std::thread::sleep(Duration::from_millis(5));
     }
+    // The next connections need the permits.
+    eventually("it is gone", || server.running().connections() == 0);
 }
 
 #[test]
@@ -46,6 +50,8 @@ fn ws_cb43_figures_equal_what_happened() {
     let (open, _events) = probe(echo);
     let server = Server::new(config().with_max_connections(2)).handler("/", options(), open);
     let server = TestServer::start(server.handler("/refused", options(), refuse));
+    // Otherwise a delayed worker would count a slow turn.
+    let clock = server.pause_clock();
     let mut expected = Stats::default();
     // Send everything at once, so that the server handles it in one turn.
     let session = [
@@ -87,9 +93,9 @@ fn ws_cb43_figures_equal_what_happened() {
     let peers = [server.open("/"), server.open("/")];
     assert_eq!(server.connect().response().status, 503);
     let stats = || server.running().stats();
-    eventually("they are counted", || stats().connections == 2 && stats().turned_away == 1);
+    clock.advance_until("they are counted", || stats().connections == 2 && stats().turned_away == 1);
     drop(peers);
-    eventually("they are gone", || stats().connections == 0);
+    clock.advance_until("they are gone", || stats().connections == 0);
     assert_eq!(stats().closes[&("lost", 1006)], 2);
 }
 
@@ -114,19 +120,24 @@ fn what_waits_for_peers_that_do_not_read_is_counted() {
 /// A handler that sleeps in its callbacks.
 struct Sleeper;
 
-const LONG: Duration = Duration::from_millis(250);
+/// Blocks a worker for 250 ms: on its paused clock, and in real time for the thread that watches it. That thread gets a
+/// chance to run with each of the short sleeps, even if the process is stopped during one.
+fn block() {
+    block_for(Duration::from_millis(250));
+    (0..25).for_each(|_| std::thread::sleep(Duration::from_millis(10)));
+}
 
 impl Handler for Sleeper {
     fn handle_message(&mut self, message: Message<'_>, cx: &mut Context<'_>) {
         if message == Message::Text("message") {
-            std::thread::sleep(LONG);
+            block();
         } else {
             cx.handle().info(()).expect("a worker");
         }
     }
 
     fn handle_info(&mut self, _: Info, _: &mut Context<'_>) {
-        std::thread::sleep(LONG);
+        block();
     }
 
     fn name(&self) -> &'static str {
@@ -135,14 +146,16 @@ impl Handler for Sleeper {
 }
 
 #[test]
-fn who_blocks_a_worker_is_named() {
+fn who_blocks_a_worker_is_named_in_real_time() {
     let (open, _events) = probe(echo);
     let server = Server::new(config()).handler("/", options(), open);
     let server = server.handler("/sleeper", options(), |_| Ok(Sleeper)).handler("/slow", options(), |_: &Request| {
-        std::thread::sleep(LONG);
+        block();
         Ok(Never)
     });
     let server = TestServer::start(server);
+    // Only the callbacks that block take time, so no other turn is slow.
+    let clock = server.pause_clock();
     let mut bystander = server.open("/");
     let mut sleeper = server.open("/sleeper");
     let mut expected = Vec::new();
@@ -150,7 +163,7 @@ fn who_blocks_a_worker_is_named() {
         expected.push((callback.to_owned(), 1));
         expected.sort();
         let counted = || server.running().stats().slow_turns.into_iter().collect::<Vec<_>>();
-        eventually(callback, || counted() == expected);
+        clock.advance_until(callback, || counted() == expected);
     };
     for (text, callback) in [("message", "handle_message of the sleeper"), ("info", "handle_info of the sleeper")] {
         sleeper.send_text(text);
@@ -161,7 +174,7 @@ fn who_blocks_a_worker_is_named() {
     }
     let slow = server.open("/slow");
     expect("handle_request");
-    in_turn(&server, |_| std::thread::sleep(LONG));
+    in_turn(&server, |_| block());
     expect("a job");
     drop(slow);
 }

@@ -15,7 +15,9 @@ use wingbeat_transport::{
 use wingbeat_websocket::Received;
 
 use crate::support::log::{Callbacks, log_server};
-use crate::support::{BINARY, CONTINUATION, FIN, PATIENCE, PING, Peer, TEXT, TestServer, config, options, wait_for};
+use crate::support::{
+    BINARY, CONTINUATION, FIN, PATIENCE, PING, Peer, TEXT, TestServer, config, in_turn, options, wait_for,
+};
 
 /// A server that passes each `WebSocket` to the test.
 fn sockets(options: SocketOptions) -> (TestServer, Receiver<WebSocket>) {
@@ -190,7 +192,7 @@ fn a_message_of_any_size_needs_no_more_room_than_a_fragment() {
     let mut fragments = 0;
     loop {
         let (first, payload) = peer.frame();
-        assert!(payload.iter().all(|byte| *byte == 7));
+        assert!(payload == vec![7; payload.len()]);
         if first & FIN != 0 {
             assert_eq!(payload.len(), 0);
             break;
@@ -244,6 +246,8 @@ fn a_handler_streams_from_its_callbacks() {
         });
         let server = TestServer::start(server);
         let mut peer = server.open("/");
+        // A reader that is faster than the server would never let it stop. After this job, `handle_open` has returned.
+        in_turn(&server, |_| ());
         assert_eq!(peer.recv_binary().len(), 1000 * PIECE.len());
         assert!(drained.load(Ordering::Relaxed) > 0, "it had to wait");
     }
@@ -293,10 +297,10 @@ fn what_is_held_back_has_limits() {
         for _ in 0..25 {
             socket.handle().send(EncodedMessage::text("held")).expect("a worker");
         }
+        assert_eq!(peer.frame(), (TEXT, b"half".to_vec()));
+        peer.expect_close(1013);
         assert_eq!(socket.closed().await.cause, wingbeat_transport::Cause::SlowConsumer);
     });
-    assert_eq!(peer.frame(), (TEXT, b"half".to_vec()));
-    peer.expect_close(1013);
 }
 
 #[test]

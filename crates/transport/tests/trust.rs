@@ -12,6 +12,7 @@ use wingbeat_transport::{
 };
 use wingbeat_websocket::CloseCode;
 
+use crate::support::clock::PRECISION;
 use crate::support::wire::{Folder, Identity, open, tcp, unix};
 use crate::support::{self, PATIENCE, Peer, TestServer, config, options, upgrade};
 
@@ -288,6 +289,7 @@ fn ws_sec5_a_slow_handshake_of_tls_is_cut_at_the_deadline() {
     let identity = Identity::new();
     let config = config().with_handshake_timeout(Duration::from_millis(300));
     let (server, seen) = server(config.with_listener(Listener::tcp(ANY_PORT).with_tls(identity.tls())));
+    let clock = server.pause_clock();
     // Clients that send nothing, an incomplete TLS record, a TLS handshake without a request, and half a request head.
     let silent = tcp(server.addr());
     let mut half = tcp(server.addr());
@@ -296,6 +298,7 @@ fn ws_sec5_a_slow_handshake_of_tls_is_cut_at_the_deadline() {
     idle.conn.complete_io(&mut idle.sock).expect("a handshake");
     let mut slow = identity.encrypt(tcp(server.addr()));
     slow.write_all(b"GET / HTTP/1.1\r\nHost: ").and_then(|()| slow.flush()).expect("room");
+    clock.advance(Duration::from_millis(300) + PRECISION);
     let is_over = |mut stream: std::net::TcpStream| matches!(stream.read(&mut [0; 9]), Ok(0) | Err(_));
     assert!(is_over(silent) && is_over(half));
     assert!(matches!(idle.read(&mut [0; 9]), Ok(0) | Err(_)));

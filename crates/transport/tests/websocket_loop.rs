@@ -135,6 +135,7 @@ fn dropping_the_socket_closes_with_1000() {
     peer.write(&masked(FIN | TEXT, b"x").repeat(100));
     peer.expect_close(1000);
     peer.expect_fin();
+    drop(peer);
     eventually("it is gone", || server.running().connections() == 0);
 }
 
@@ -184,7 +185,8 @@ fn ws_sec10_send_waits_while_the_peer_does_not_read() {
     let message = vec![7; 50_000];
     // `send` succeeds until the kernel's buffer is full, and then waits. The output queue never gets full.
     let sent = support::wait_for(async {
-        let mut sent = 0;
+        socket.send(Message::Binary(&message)).await.expect("there is room for the first");
+        let mut sent = 1;
         let send = async {
             loop {
                 socket.send(Message::Binary(&message)).await.expect("it waits, it does not fail");
@@ -198,7 +200,6 @@ fn ws_sec10_send_waits_while_the_peer_does_not_read() {
         }
         sent
     });
-    assert!(sent > 0);
     let reader = std::thread::spawn(move || {
         let mut received = 0;
         while let Received::Binary(bytes) = peer.recv() {
@@ -383,6 +384,7 @@ fn at_shutdown_a_loop_puts_things_in_order_until_the_deadline() {
                 let _ = done.send(());
             }
         });
+        let clock = server.pause_clock();
         let mut peer = server.open("/");
         let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, within));
         peer.expect_close(1012);
@@ -391,11 +393,13 @@ fn at_shutdown_a_loop_puts_things_in_order_until_the_deadline() {
         next(&ends);
         if is_in_time {
             // The connection has ended, but the worker has not.
-            assert!(is_done.recv_timeout(Duration::from_millis(100)).is_err());
+            clock.advance(Duration::from_millis(100));
+            assert!(is_done.try_recv().is_err());
             assert!(!stopping.is_finished(), "it waits for the loop");
             go_on.notify_one();
             next(&is_done);
         }
+        clock.advance_until("the end", || stopping.is_finished());
         stopping.join().expect("no panic");
         assert!(is_done.try_recv().is_err());
     }

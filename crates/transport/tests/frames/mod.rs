@@ -103,6 +103,7 @@ impl Raw {
             match self.stream.read(&mut piece) {
                 Ok(0) => return None,
                 Ok(count) => self.input.extend_from_slice(&piece[..count]),
+                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => return None,
                 Err(error) => panic!("nothing came: {error}; before: {:?}", self.seen),
             }

@@ -4,23 +4,28 @@
 
 #![allow(dead_code, reason = "each file of tests uses a part of it")]
 
+pub(crate) mod clock;
 pub(crate) mod log;
 pub(crate) mod wire;
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::sync::OnceLock;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use wingbeat_transport::{
     CheckOrigin, Closed, Config, ConnectionHandle, Context, Handler, Info, Message, Request, Running, Server,
-    SocketOptions, Turn, not_found,
+    SocketOptions, Turn, Workers, not_found,
 };
 use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflateParams, DeflatePool};
 use wingbeat_websocket::handshake::{Answer, ClientHandshake, ClientOptions, WebSocketUri};
 use wingbeat_websocket::{CloseCode, CloseFrame, Connection, Limits, MessageKind, Received, Role};
+
+use self::clock::Clock;
 
 /// The timeout for everything that must happen. Only a hang takes so long.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
@@ -40,6 +45,19 @@ pub(crate) fn config() -> Config {
     Config::default().with_listen(SocketAddr::from(([127, 0, 0, 1], 0))).with_threads(1)
 }
 
+/// Like [`config`], for a test that uses the port after the server has ended. On Linux, the returned socket keeps the
+/// system from giving the port to anybody else. It does not listen, so it refuses connections and lets listeners bind.
+pub(crate) fn config_with_kept_port() -> (Config, Option<socket2::Socket>) {
+    if !cfg!(target_os = "linux") {
+        return (config(), None);
+    }
+    let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).expect("a socket");
+    socket.set_reuse_address(true).expect("an option");
+    socket.bind(&config().listen.into()).expect("a loopback port");
+    let addr = socket.local_addr().expect("bound").as_socket().expect("an IP address");
+    (config().with_listen(addr), Some(socket))
+}
+
 /// Options without an idle timeout, for any origin.
 pub(crate) fn options() -> SocketOptions {
     SocketOptions::default().with_idle_timeout(None).with_check_origin(CheckOrigin::Any)
@@ -49,6 +67,7 @@ pub(crate) fn options() -> SocketOptions {
 pub(crate) struct TestServer {
     running: Option<Running>,
     addr: SocketAddr,
+    clock: OnceLock<Clock>,
 }
 
 impl TestServer {
@@ -58,7 +77,12 @@ impl TestServer {
 
     pub(crate) fn of(running: Running) -> Self {
         let addr = running.local_addr();
-        Self { running: Some(running), addr }
+        Self { running: Some(running), addr, clock: OnceLock::new() }
+    }
+
+    /// From now on, time passes for the server only when the test advances the returned clock.
+    pub(crate) fn pause_clock(&self) -> Clock {
+        self.clock.get_or_init(|| Clock::pause(self.running().workers())).clone()
     }
 
     pub(crate) fn addr(&self) -> SocketAddr {
@@ -81,24 +105,38 @@ impl TestServer {
     /// Shuts down the server, and returns how long that took.
     pub(crate) fn shutdown(mut self, code: CloseCode, within: Duration) -> Duration {
         let begun = Instant::now();
-        stop(self.running.take().expect("not stopped yet"), code, within);
+        self.stop(code, within);
         begun.elapsed()
+    }
+
+    fn stop(&mut self, code: CloseCode, within: Duration) {
+        let shutdown = self.running.take().expect("not stopped yet").shutdown(code, "bye", within);
+        match self.clock.get() {
+            Some(clock) => wait_for(clock.begin(shutdown)),
+            None => wait_for(shutdown),
+        }
     }
 }
 
 impl Drop for TestServer {
     fn drop(&mut self) {
         // After a failed assertion, do not wait for a worker that hangs: its timeout would hide the failure.
-        if let Some(running) = self.running.take()
-            && !std::thread::panicking()
-        {
-            stop(running, CloseCode::GOING_AWAY, Duration::ZERO);
+        if self.running.is_some() && !std::thread::panicking() {
+            self.stop(CloseCode::GOING_AWAY, Duration::ZERO);
         }
     }
 }
 
-fn stop(running: Running, code: CloseCode, within: Duration) {
-    wait_for(running.shutdown(code, "bye", within));
+/// Polls a future once, and returns the rest of it. A shutdown or a drain has then given its order to the workers.
+pub(crate) fn begin<F: Future>(future: F) -> impl Future<Output = F::Output> {
+    let mut future = Box::pin(future);
+    let output = future.as_mut().now_or_never();
+    async move {
+        match output {
+            Some(output) => output,
+            None => future.await,
+        }
+    }
 }
 
 /// Runs a future to its end on this thread.
@@ -114,6 +152,18 @@ pub(crate) fn in_turn<T: Send + 'static>(server: &TestServer, job: impl FnOnce(&
     let worker = workers.ids().next().expect("one");
     workers.run(worker, move |turn| drop(sender.send(job(turn)))).expect("a worker");
     receiver.recv_timeout(PATIENCE).expect("it runs")
+}
+
+/// Blocks the first worker until the result is dropped.
+pub(crate) fn hold(workers: &Workers) -> Sender<()> {
+    let ((blocks, is_blocked), (release, released)) = (channel(), channel());
+    let job = move |_: &mut Turn| {
+        blocks.send(()).expect("the test waits");
+        let _ = released.recv();
+    };
+    workers.run(workers.ids().next().expect("one"), job).expect("a worker");
+    is_blocked.recv_timeout(PATIENCE).expect("the job runs");
+    release
 }
 
 /// What a [`Probe`] has seen.
@@ -310,6 +360,14 @@ impl Peer {
         }
     }
 
+    /// Whether something has arrived that the test has not received yet. A FIN counts.
+    pub(crate) fn has_input(&self) -> bool {
+        self.stream.set_nonblocking(true).expect("an option");
+        let is_empty = self.stream.peek(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
+        self.stream.set_nonblocking(false).expect("an option");
+        !is_empty || !self.input.is_empty()
+    }
+
     /// Sends a FIN, after which the peer sends nothing more.
     pub(crate) fn hang_up(&self) {
         self.stream.shutdown(Shutdown::Write).expect("connected");
@@ -361,8 +419,9 @@ impl<S: Read + Write> Peer<S> {
         while self.input.len() < header_bytes + length {
             assert!(self.read(), "FIN inside a frame");
         }
-        let frame: Vec<u8> = self.input.drain(..header_bytes + length).collect();
-        (first, frame[header_bytes..].to_vec())
+        let payload = self.input[header_bytes..header_bytes + length].to_vec();
+        self.input.drain(..header_bytes + length);
+        (first, payload)
     }
 
     /// How many compressed messages were received so far.
@@ -430,6 +489,8 @@ impl<S: Read + Write> Peer<S> {
                 self.input.extend_from_slice(&piece[..count]);
                 true
             }
+            // A read with a timeout ends like this if the process was stopped.
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => self.read(),
             Err(error) if error.kind() == io::ErrorKind::ConnectionReset => panic!("the server reset the connection"),
             Err(error) => panic!("nothing came: {error}"),
         }
@@ -555,7 +616,17 @@ pub(crate) fn masked(first: u8, payload: &[u8]) -> Vec<u8> {
         }
     }
     frame.extend(KEY);
-    frame.extend(payload.iter().enumerate().map(|(index, byte)| byte ^ KEY[index % 4]));
+    let start = frame.len();
+    frame.extend_from_slice(payload);
+    // Byte by byte, a megabyte takes too long without optimisation.
+    let (words, rest) = frame[start..].as_chunks_mut();
+    let key = u128::from_ne_bytes(std::array::from_fn(|index| KEY[index % 4]));
+    for word in words {
+        *word = (u128::from_ne_bytes(*word) ^ key).to_ne_bytes();
+    }
+    for (index, byte) in rest.iter_mut().enumerate() {
+        *byte ^= KEY[index % 4];
+    }
     frame
 }
 
