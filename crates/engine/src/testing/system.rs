@@ -1,4 +1,5 @@
-//! Holds a local port for a test, so that no other test and no outgoing connection gets it.
+//! Holds a local port for a test, so that no other test and no outgoing connection gets it. Whether that is possible
+//! depends on the operating system.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
