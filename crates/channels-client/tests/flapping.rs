@@ -2,18 +2,17 @@
 //! without a join. It takes seconds, because the clock is paused. A failure prints its seed; set `WINGBEAT_SEED` to
 //! repeat it.
 
-mod support;
-
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use serde_json::json;
-use support::{Client, Server, connect};
 use tokio::io::DuplexStream;
 use tokio::time::{Instant, sleep, timeout_at};
 use wingbeat_channels_client::{Channel, ChannelState, Delays, PushError};
 use wingbeat_websocket::Received;
+
+use crate::support::{self, Client, Server, connect};
 
 const DAY: Duration = Duration::from_secs(86_400);
 // The client's defaults: `ClientSocketOptions::timeout` and `max_buffered_pushes`.

@@ -1,12 +1,11 @@
 //! Tests what an application receives of a topic's history, and in which order: the result of the join, the state of
 //! the history, then the missed messages.
 
-mod support;
-
 use serde_json::json;
-use support::{Client, Server};
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{EventError, Events, HistoryOptions, RawEvent};
+
+use crate::support::{Client, Server};
 
 impl Client {
     /// Accepts the next join, and sends the reply, the history message and the missed messages together.

@@ -1,19 +1,18 @@
 //! When the client stops waiting, and when it comes back: pauses of the process, slow links, attempts that hang, and
 //! `Retry-After`.
 
-mod support;
-
 use std::future::pending;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use support::{Server, connect, read_request};
 use tokio::io::{AsyncWriteExt as _, DuplexStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, advance, sleep, timeout};
 use wingbeat_channels_client::{SocketState, Transport};
+
+use crate::support::{Server, connect, read_request};
 
 const SECOND: Duration = Duration::from_secs(1);
 

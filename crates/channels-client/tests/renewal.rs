@@ -1,15 +1,14 @@
 //! Tests that the client renews a socket when the server asks, with a paused clock.
 
-mod support;
-
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use serde_json::json;
-use support::{Client, Server, connect};
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::sleep;
 use wingbeat_channels_client::SocketError;
+
+use crate::support::{Client, Server, connect};
 
 async fn ask(client: &mut Client, topic: &str) {
     client.send(json!([null, null, topic, "phx_expiring", { "expires_in_ms": 1000 }])).await;

@@ -1,15 +1,12 @@
 //! Tests the client through its public API, against a server that the test plays. Each row of
 //! `conformance/rows/clients.tsv` needs a test with its id in the name, such as `cl_j9`; some are next to the session.
 
-mod support;
-
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use support::{Server, connect};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use wingbeat_channels_client::{
@@ -17,6 +14,8 @@ use wingbeat_channels_client::{
 };
 use wingbeat_phoenix::{Name, Outgoing, Serializer as _};
 use wingbeat_websocket::Received;
+
+use crate::support::{self, Server, connect};
 
 const SECOND: Duration = Duration::from_secs(1);
 

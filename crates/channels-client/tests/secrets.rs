@@ -1,13 +1,12 @@
 //! No error, log line or `Debug` output shows a secret. Each place that can hold one gets the same marker.
 
-mod support;
-
 use serde_json::json;
-use support::{Log, Server, read_request};
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::mpsc;
 use tracing::Level;
 use wingbeat_channels_client::{ConnectOptions, Socket, Transport};
+
+use crate::support::{Log, Server, read_request};
 
 const URL: &str = "ws://ann:hunter2@test/socket?apikey=hunter2";
 

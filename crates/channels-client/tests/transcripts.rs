@@ -2,8 +2,6 @@
 //! recorded client did, and gets what the real server sent. The messages of our client must be the same as in the
 //! recording, except for the refs, which a client chooses itself.
 
-mod support;
-
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs;
 use std::path::Path;
@@ -12,7 +10,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::Value;
-use support::{Client, Server, connect};
 use tokio::time::timeout;
 use wingbeat_channels_client::{
     Channel, ChannelState, ClientSerializer, Events, Payload, Presence, Push, PushError, RawEvent, Socket, V1Json,
@@ -20,6 +17,8 @@ use wingbeat_channels_client::{
 };
 use wingbeat_phoenix::{Message, PayloadRef, Serializer};
 use wingbeat_websocket::Received;
+
+use crate::support::{Client, Server, connect};
 
 #[derive(Deserialize)]
 struct Transcript {

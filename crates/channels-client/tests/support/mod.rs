@@ -1,8 +1,6 @@
 //! A Phoenix server that a test controls. Clients connect to it through streams in memory, because tokio's paused clock
 //! does not wait for data in network sockets.
 
-#![allow(dead_code, reason = "each test uses a part of it")]
-
 #[path = "../../../client/tests/support/mod.rs"]
 mod peer;
 
@@ -11,7 +9,6 @@ use tokio::io::{DuplexStream, duplex};
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{ClientSocketOptions, Delays, Socket};
 
-#[allow(unused_imports, reason = "each test uses a part of it")]
 pub(crate) use peer::{Log, Peer, read_request};
 
 /// Accepts the connections of a client.
