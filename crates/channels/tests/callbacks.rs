@@ -4,6 +4,7 @@
 
 use wingbeat_channels::MountOptions;
 
+use crate::support::clock::{Clock, ROUNDING};
 use crate::support::stay::serve_stays;
 use crate::support::{self, serve, serve_with};
 
@@ -210,10 +211,12 @@ fn ch_r7_r8_slow_joins_may_be_refused_and_crash() {
 
 #[test]
 fn a_join_that_takes_too_long_is_refused() {
-    let options = MountOptions::default().with_join_timeout(std::time::Duration::from_millis(50));
-    let server = serve_with(1, options);
+    let timeout = std::time::Duration::from_millis(50);
+    let server = serve_with(1, MountOptions::default().with_join_timeout(timeout));
+    let clock = Clock::stop(&server.running);
     let mut client = server.connect();
-    client.send(r#"["1","1","room:slow","phx_join",{}]"#);
+    client.check(r#"["1","1","room:slow","phx_join",{}]"#, &[]);
+    clock.advance(timeout + ROUNDING);
     client.expect(&[r#"["1","1","room:slow","phx_reply",{"response":{"reason":"join timeout"},"status":"error"}]"#]);
     client.send(r#"["2","2","room:slow","phx_join",{"fast":1}]"#);
     client.expect(&[&format!(r#"["2","2","room:slow","phx_reply",{OK}]"#)]);
@@ -293,7 +296,12 @@ fn ch_a25_callbacks_that_outlast_their_grace_are_dropped() {
 
 #[test]
 fn ch_a20_terminate_gets_the_reason_draining() {
-    let server = serve();
+    // This socket keeps the port from other tests after the shutdown. Only Linux lets a server listen beside it.
+    let (any, reserved) = (([127, 0, 0, 1], 0).into(), tokio::net::TcpSocket::new_v4().unwrap());
+    reserved.set_reuseaddr(true).unwrap();
+    reserved.bind(any).unwrap();
+    let listen = if cfg!(target_os = "linux") { reserved.local_addr().unwrap() } else { any };
+    let server = support::serve_at(listen, 2, MountOptions::default());
     let mut client = server.connect();
     client.join("1", "room:a");
     let support::TestServer { running, .. } = &server;

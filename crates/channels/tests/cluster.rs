@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use serde_json::json;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, Envelope, Hub, HubNode, Inbound, InboundError};
-use wingbeat_channels::testing::adapter_suite;
+use wingbeat_channels::testing::{TestEndpoint, adapter_suite};
 use wingbeat_channels::{BroadcastError, Config, Endpoint, EndpointHandle, Error, Payload, Running, not_found};
 
 use crate::support::room::RoomSocket;
@@ -78,13 +78,16 @@ struct Node {
     handle: EndpointHandle,
 }
 
-fn try_start(threads: usize, adapter: impl Adapter) -> Result<Node, Error> {
-    let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(threads);
+fn endpoint(config: Config, adapter: impl Adapter) -> Endpoint<App> {
     let (log, _) = std::sync::mpsc::channel();
-    let endpoint = Endpoint::new(config)
+    Endpoint::new(config)
         .with_state(App { gate: Arc::new(tokio::sync::Semaphore::new(0)), log })
         .socket::<RoomSocket>("/socket")
-        .with_adapter(adapter);
+        .with_adapter(adapter)
+}
+
+fn try_start(threads: usize, adapter: impl Adapter) -> Result<Node, Error> {
+    let endpoint = endpoint(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(threads), adapter);
     let handle = endpoint.handle();
     Ok(Node { running: endpoint.start(not_found())?, handle })
 }
@@ -211,14 +214,19 @@ fn malformed_envelopes_are_refused() {
     client.expect(&[r#"[null,null,"room:a","news",{"n":2}]"#]);
 }
 
-#[tokio::test]
+/// The clock is paused, because a node waits only 300 ms for the answers of others.
+#[tokio::test(start_paused = true)]
 async fn one_node_counts_the_members_of_all() {
     let hub = Hub::new();
-    let (one, other) = (start(1, hub.node("one")), start(2, hub.node("other")));
-    let _members = [one.join("room:a"), other.join("room:a"), other.join("room:a"), other.join("room:b")];
-    let _heard = other.handle.subscribe("room:b");
-    let counts = one.handle.list_all_nodes().await;
+    let [one, other] = ["one", "other"].map(|name| TestEndpoint::start(endpoint(Config::new(), hub.node(name))));
+    let mut members = Vec::new();
+    for (node, topic) in [(&one, "room:a"), (&other, "room:a"), (&other, "room:a"), (&other, "room:b")] {
+        let socket = node.connect::<RoomSocket>(json!({})).await.expect("let in");
+        members.push(socket.join(topic, json!({})).await.expect("admitted"));
+    }
+    let _heard = other.handle().subscribe("room:b");
+    let counts = one.run(other.run(one.handle().list_all_nodes())).await;
     let counts: Vec<_> = counts.iter().map(|count| (&*count.topic, count.members, count.subscriptions)).collect();
     assert_eq!(counts, [("room:a", 3, 0), ("room:b", 1, 1)]);
-    assert_eq!(one.handle.list().await.len(), 1, "alone it knows its own");
+    assert_eq!(one.run(one.handle().list()).await.len(), 1, "alone it knows its own");
 }

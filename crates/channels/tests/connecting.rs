@@ -8,6 +8,7 @@ use wingbeat_channels::token::Tokens;
 use wingbeat_channels::{CheckOrigin, DeflateConfig, MountOptions};
 
 use crate::support::client::{http, upgrade};
+use crate::support::clock::Clock;
 use crate::support::{Client, SECRET, TestServer, serve, serve_with};
 
 /// Sends a request, and returns the status and body of the response.
@@ -155,8 +156,11 @@ fn ch_c33_frames_over_the_limit() {
 #[test]
 fn ch_c34_idle_clients_are_closed() {
     let server = serve_with(1, MountOptions::default().with_timeout(Some(Duration::from_secs(1))));
+    let clock = Clock::stop(&server.running);
     let mut client = server.connect();
     client.join("1", "room:a");
+    // The timeout starts again while the kernel, which has a clock of its own, still acknowledges the reply.
+    clock.advance(Duration::from_secs(5));
     assert_eq!(client.recv(), "close 1002");
     assert_eq!(server.logged(), "room:a closed");
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use wingbeat_channels::MountOptions;
 
+use crate::support::clock::{Clock, ROUNDING};
 use crate::support::stay::serve_stays;
 
 const OK: &str = r#"{"response":{},"status":"ok"}"#;
@@ -65,6 +66,7 @@ fn an_expired_channel_ends_with_an_error() {
 #[test]
 fn reauth_changes_the_expiry() {
     let server = serve_stays(MountOptions::default());
+    let clock = Clock::stop(&server.running);
     let mut client = server.connect();
     client.send_all(&[
         r#"["1","1","stay:a","phx_join",{"expires":50}]"#,
@@ -79,9 +81,10 @@ fn reauth_changes_the_expiry() {
         &format!(r#"["3","3","stay:b","phx_reply",{OK}]"#),
         &format!(r#"["3","4","stay:b","phx_reply",{OK}]"#),
         r#"["3","5","stay:b","phx_reply",{"response":{"reason":"no credentials"},"status":"error"}]"#,
-        // The first expiry was replaced, otherwise it would come earlier.
-        r#"["3","3","stay:b","phx_error",{"reason":"token_expired"}]"#,
     ]);
+    clock.advance(Duration::from_millis(200) + ROUNDING);
+    // The first expiry was replaced, otherwise it would come earlier.
+    client.expect(&[r#"["3","3","stay:b","phx_error",{"reason":"token_expired"}]"#]);
     client
         .check(r#"["1","6","stay:a","count",{}]"#, &[r#"["1","6","stay:a","phx_reply",{"response":1,"status":"ok"}]"#]);
 }
@@ -110,6 +113,7 @@ fn without_an_expiry_reauth_is_a_normal_event() {
 fn an_expiry_does_not_wait_for_a_callback() {
     let options = MountOptions::default().with_shutdown_grace(Duration::from_millis(20));
     let server = serve_stays(options);
+    let clock = Clock::stop(&server.running);
     let mut client = server.connect();
     // The callback waits forever, so it is dropped after its grace period.
     client.send_all(&[
@@ -117,18 +121,20 @@ fn an_expiry_does_not_wait_for_a_callback() {
         r#"["1","2","stay:a","slow",{}]"#,
         r#"["1","3","stay:a","count",{}]"#,
     ]);
+    client.expect(&[&format!(r#"["1","1","stay:a","phx_reply",{OK}]"#)]);
+    client.expect_silence();
+    clock.advance(Duration::from_millis(1 + 20) + ROUNDING);
     client.expect(&[
-        &format!(r#"["1","1","stay:a","phx_reply",{OK}]"#),
         r#"["1","1","stay:a","phx_error",{"reason":"token_expired"}]"#,
         r#"[null,"3","stay:a","phx_reply",{"response":{"reason":"unmatched topic"},"status":"error"}]"#,
     ]);
     // A callback that ends within its grace period is followed by `terminate`.
     let server = serve_stays(MountOptions::default());
+    let clock = Clock::stop(&server.running);
     let mut client = server.connect();
-    client.send(r#"["1","1","stay:a","phx_join",{"expires":1,"panic":"wait"}]"#);
-    client.join("2", "stay:b");
-    client.send(r#"["2","3","stay:b","timeout",50]"#);
-    client.expect(&[r#"["2",null,"stay:b","timeout",{}]"#]);
+    client.check(r#"["1","1","stay:a","phx_join",{"expires":1,"panic":"wait"}]"#, &[]);
+    clock.advance(ROUNDING);
+    client.expect_silence();
     // The channel expired while it was joining.
     server.open_gate(1);
     client.expect(&[

@@ -325,6 +325,8 @@ fn ch_a12_intercepted_broadcasts_keep_their_order() {
     user.expect_silence();
     server.handle.broadcast("view:a", "icpt", json!({ "m": 1 })).unwrap();
     server.handle.broadcast("view:a", "other", json!({})).unwrap();
+    // The worker answers this after the broadcasts. It could read its socket before them.
+    server.counts();
     user.check(r#"["1","4","view:a","sandwich",{"m":2}]"#, &[]);
     server.app.gate.0.add_permits(1);
     user.expect(&[

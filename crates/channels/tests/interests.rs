@@ -204,8 +204,12 @@ fn a_member_gets_each_broadcast_after_the_state_that_its_join_has_loaded() {
         scope.spawn(|| {
             let mut random = random(9);
             while !is_over.load(Ordering::Relaxed) {
-                server.counts.broadcast(random.next_u32() as usize % TOPICS.len(), &server.handle);
-                thread::yield_now();
+                for _ in 0..100 {
+                    server.counts.broadcast(random.next_u32() as usize % TOPICS.len(), &server.handle);
+                    thread::yield_now();
+                }
+                // Wait for the workers, whose inboxes have a limit.
+                block_on(server.handle.list_sockets());
             }
         });
         let ends = [1, 2, 3, 4].map(|seed| scope.spawn(move || take_part(seed))).map(thread::ScopedJoinHandle::join);

@@ -163,13 +163,15 @@ async fn ch_x1_without_a_paused_clock() {
     let socket = client().await;
     let room = room(&socket, "room:1").await;
     let ping = room.push("ping", json!({}));
-    assert_reply!(room, ping, "ok");
+    // On a real clock, the time only ends a test that hangs.
+    let patience = Duration::from_secs(20);
+    assert_reply!(room, ping, "ok", within = patience);
     let begun = Instant::now();
     refute_push!(room, "whispered", within = Duration::from_millis(20));
     assert!(begun.elapsed() >= Duration::from_millis(20));
     room.push("shout", json!({ "text": "hi" }));
-    assert_push!(room, "shout", { "text": "hi" });
-    assert_broadcast!(room, "shout");
+    assert_push!(room, "shout", { "text": "hi" }, within = patience);
+    assert_broadcast!(room, "shout", within = patience);
     socket.close().await;
 }
 

@@ -14,6 +14,7 @@ use wingbeat_channels::{
 use wingbeat_transport::{CloseCode, Drain};
 
 use crate::support::Client;
+use crate::support::clock::Clock;
 
 /// Each write takes time.
 #[derive(Clone, Default)]
@@ -198,10 +199,12 @@ fn terminate_has_time_even_if_the_client_never_answers_the_close() {
     let endpoint = endpoint(&database);
     let (handle, of_task) = (endpoint.handle(), database.clone());
     let running = endpoint.start(not_found()).expect("a loopback port");
+    let clock = Clock::stop(&running);
     let mut client = Client::connect(running.local_addr(), "/socket/websocket?vsn=2.0.0");
     client.join("1", "room");
     handle.spawn(async move { of_task.write("task", 100).await });
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
-    runtime.block_on(running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::from_secs(4)));
+    let shutdown = running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::from_secs(4));
+    runtime.block_on(async { tokio::join!(biased; shutdown, async { clock.advance(Duration::from_secs(60)) }) });
     assert_eq!(database.rows(), ["task", "draining"]);
 }

@@ -16,8 +16,10 @@ use wingbeat_channels::{CheckOrigin, Config, Endpoint, History, LongPollOptions,
 use wingbeat_transport::{Context, Drain, Handler, Message, SocketOptions};
 
 use crate::support::client::http;
+use crate::support::clock::{Clock, ROUNDING};
 use crate::support::poller::{Answer, Poller, get, ok};
 use crate::support::room::RoomSocket;
+use crate::support::waiting::{block_on, until};
 use crate::support::{self, App, Client, TestServer, serve_with};
 
 /// Longer than any test, so no poll ends because of the window.
@@ -25,6 +27,30 @@ const LONG: Duration = Duration::from_secs(60);
 
 fn serve(window: Duration) -> TestServer {
     serve_with(2, MountOptions::default().with_longpoll(LongPollOptions::new().with_window(window)))
+}
+
+/// A server whose clock is stopped. It has one worker, so no request is handled in the middle of a session's turn.
+fn serve_stopped(window: Duration) -> (TestServer, Clock) {
+    let server = serve_with(1, MountOptions::default().with_longpoll(LongPollOptions::new().with_window(window)));
+    let clock = Clock::stop(&server.running);
+    (server, clock)
+}
+
+/// Checks that a request is held for `time`, and waits until its response begins.
+#[track_caller]
+fn expect_held(time: Duration, clock: &Clock, held: &TcpStream) {
+    clock.advance(time - Duration::from_millis(1));
+    held.set_nonblocking(true).expect("a socket");
+    assert!(held.peek(&mut [0]).is_err(), "it is answered before {time:?}");
+    held.set_nonblocking(false).expect("a socket");
+    clock.advance(ROUNDING);
+    held.peek(&mut [0]).expect("an answer in time");
+}
+
+#[track_caller]
+fn finish_after(time: Duration, clock: &Clock, held: TcpStream) -> Answer {
+    expect_held(time, clock, &held);
+    finish(held)
 }
 
 /// Waits until the server has this number of connections, including sessions.
@@ -131,14 +157,12 @@ fn ch_r33_long_poll_clients_are_listed() {
 #[test]
 fn ch_l3_a_poll_is_held_for_the_window() {
     let window = Duration::from_millis(250);
-    let server = serve(window);
+    let (server, clock) = serve_stopped(window);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     for _ in 0..4 {
-        let begun = Instant::now();
-        let answer = poller.poll();
+        let answer = finish_after(window, &clock, poller.hold());
         assert_eq!((answer.status(), answer.token()), (204, poller.token.clone()));
         assert_eq!(answer.messages(), [""; 0]);
-        assert!(begun.elapsed() >= window, "{:?}", begun.elapsed());
     }
 }
 
@@ -222,25 +246,16 @@ fn ch_l8_a_batch_has_at_most_100_lines() {
 /// The server does not read the body of a request before it sends `100 Continue`.
 #[test]
 fn one_body_of_a_session_is_read_at_a_time() {
-    let server = serve(Duration::from_millis(500));
+    let window = Duration::from_millis(500);
+    let (server, clock) = serve_stopped(window);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
-    let begin = || {
-        let mut stream = TcpStream::connect(poller.address).expect("the server accepts");
-        stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a timeout");
-        let length = HEARTBEAT.len();
-        let head = format!(
-            "POST {} HTTP/1.1\r\nhost: h\r\nexpect: 100-continue\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n",
-            poller.target()
-        );
-        stream.write_all(head.as_bytes()).expect("the server reads");
-        stream
-    };
+    let begin = || poller.hold_post(&format!("expect: 100-continue\r\ncontent-length: {}", HEARTBEAT.len()), "");
     let go_on = "HTTP/1.1 100 Continue\r\n\r\n";
     let mut first = begin();
     let mut told = vec![0; go_on.len()];
     first.read_exact(&mut told).expect("an answer in time");
     assert_eq!(told, go_on.as_bytes());
-    let second = finish(begin());
+    let second = finish_after(window, &clock, begin());
     assert!(second.head.starts_with("http/1.1 200 "), "not asked to go on: {}", second.head);
     assert_eq!(second.status(), 408);
     first.write_all(HEARTBEAT.as_bytes()).expect("the server reads");
@@ -268,7 +283,7 @@ fn ch_l10_l17_a_session_that_was_disconnected_is_gone() {
 
 #[test]
 fn messages_from_before_a_disconnect_are_still_delivered() {
-    let server = serve(LONG);
+    let (server, _clock) = serve_stopped(LONG);
     let poller = Poller::open(server.running.local_addr(), "/socket/longpoll?vsn=2.0.0&uid=7");
     poller.join("room:a");
     server.handle.broadcast("room:a", "news", json!({})).expect("JSON");
@@ -299,16 +314,17 @@ fn ch_l17_a_drain_ends_sessions() {
 #[test]
 fn ch_l11_messages_that_are_not_accepted_in_time_are_answered_with_408() {
     let window = Duration::from_secs(3);
-    let server = serve(window);
+    let (server, clock) = serve_stopped(window);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     poller.join("room:a");
     // The client does not poll for the replies, so the connection stops reading, long before it would be closed.
     let payload = "x".repeat(10_000);
     let echo = |n| format!(r#"["1","{n}","room:a","echo",{{"x":"{payload}"}}]"#);
-    let lines: Vec<_> = (2..42).map(echo).collect();
-    let begun = Instant::now();
-    assert_eq!(poller.post(&lines.join("\n")), 408);
-    assert!(begun.elapsed() >= window);
+    let body = (2..42).map(echo).collect::<Vec<_>>().join("\n");
+    let held =
+        poller.hold_post(&format!("content-type: application/x-ndjson\r\ncontent-length: {}", body.len()), &body);
+    until("the server has read the body", || server.handle.stats().handled > 0);
+    assert_eq!(finish_after(window, &clock, held).status(), 408);
     let handled = server.handle.stats().handled;
     assert!((1..40).contains(&handled), "{handled}");
     // When the client polls again, it gets the replies to these. The rest of the body is never handled.
@@ -332,6 +348,8 @@ fn a_post_that_waits_is_refused_when_its_session_is_disconnected() {
         server.handle.broadcast("room:a", "news", json!({ "x": "x".repeat(10_000) })).expect("JSON");
         other.recv();
     }
+    // The session may be on the other worker, which answers this after the broadcasts.
+    block_on(server.handle.list_sockets());
     std::thread::scope(|scope| {
         let post = scope.spawn(|| poller.post(r#"["1","2","room:a","shout",{}]"#));
         // The session, the WebSocket and the POST.
@@ -390,7 +408,7 @@ fn a_full_server_tells_a_client_that_is_still_sending() {
 
 #[test]
 fn a_client_that_polls_slowly_can_still_send() {
-    let server = serve(Duration::from_secs(3));
+    let server = serve(LONG);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     poller.join("room:a");
     // So many bytes that no reply reaches the session's buffer, but not so many that the connection stops reading.
@@ -407,7 +425,7 @@ fn a_client_that_polls_slowly_can_still_send() {
 
 #[test]
 fn bad_messages_end_the_session_at_once() {
-    let server = serve(LONG);
+    let (server, _clock) = serve_stopped(LONG);
     let address = server.running.local_addr();
     let poller = Poller::open(address, SOCKET);
     assert_eq!(poller.post("[not json"), 408, "it will never be accepted");
@@ -486,15 +504,16 @@ fn ch_l13_preflight_requests_are_answered() {
 #[test]
 fn ch_l15_a_session_that_nobody_polls_ends() {
     let window = Duration::from_millis(400);
-    let server = serve(window);
+    let (server, clock) = serve_stopped(window);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     poller.join("room:a");
     for _ in 0..3 {
-        assert_eq!(poller.poll().status(), 204, "who polls stays");
+        assert_eq!(finish_after(window, &clock, poller.hold()).status(), 204, "who polls stays");
     }
-    let begun = Instant::now();
+    clock.advance(window);
+    assert_eq!(server.handle.stats().disconnects, 0, "it has ended within a window after the last poll");
+    clock.advance(window);
     assert_eq!(server.logged(), "room:a inactive");
-    assert!(begun.elapsed() >= window, "{:?} after the last poll", begun.elapsed());
     assert_eq!(poller.post(HEARTBEAT), 410);
     assert_eq!(poller.poll().status(), 410);
 }
@@ -589,13 +608,15 @@ fn a_client_that_hangs_up_while_it_waits_loses_nothing() {
 
 #[test]
 fn messages_that_nobody_polls_for_are_limited() {
-    let server = serve(LONG);
+    let (server, clock) = serve_stopped(LONG);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     poller.join("room:a");
     let payload = "x".repeat(60_000);
     for _ in 0..50 {
         server.handle.broadcast("room:a", "news", json!({ "x": payload })).expect("JSON");
     }
+    // The close timeout.
+    clock.advance(Duration::from_secs(5) + ROUNDING);
     assert_eq!(server.logged(), "room:a closed", "a slow consumer");
     assert_eq!(poller.post(HEARTBEAT), 410);
 }
@@ -620,7 +641,8 @@ fn session_tokens_are_valid_for_one_mount_and_a_limited_time() {
 /// Such a client sends no heartbeats, whose replies would have its position.
 #[test]
 fn a_client_that_polls_on_has_no_gap_in_a_quiet_topic() {
-    let polled = LongPollOptions::new().with_window(Duration::from_millis(400));
+    let window = Duration::from_millis(400);
+    let polled = LongPollOptions::new().with_window(window);
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
     let endpoint = Endpoint::new(config)
         .with_state(App { gate: Arc::new(Semaphore::new(0)), log: channel().0 })
@@ -629,9 +651,12 @@ fn a_client_that_polls_on_has_no_gap_in_a_quiet_topic() {
         .with_history("room:*", History::new().with_max_bytes(1));
     let handle = endpoint.handle();
     let running = endpoint.start(not_found()).expect("a loopback port");
+    let clock = Clock::stop(&running);
     let poller = Poller::open(running.local_addr(), SOCKET);
     let position = || {
-        let answer = poller.poll();
+        let held = poller.hold();
+        clock.advance(window + ROUNDING);
+        let answer = finish(held);
         let told: Value = serde_json::from_str(answer.messages().last()?).expect("JSON");
         assert_eq!(told[3], "phx_history", "{told}");
         Some(told[4]["at"].clone())
@@ -691,15 +716,20 @@ fn ch_l9_r31_binary_messages_are_base64_for_raw_handlers_too() {
 fn bodies_and_sessions_have_limits() {
     let mut config = Config::new();
     config.transport = config.transport.with_max_connections(3);
-    let running =
-        raw(config, LongPollOptions::new().with_body_limits(10, Duration::from_millis(100)).with_max_lines(2));
+    let body_timeout = Duration::from_millis(100);
+    let running = raw(config, LongPollOptions::new().with_body_limits(10, body_timeout).with_max_lines(2));
+    let clock = Clock::stop(&running);
     let address = running.local_addr();
     let poller = Poller::open(address, "/raw/longpoll?a=1");
     assert_eq!(poller.post("[1]\n[2]\n[3"), 408, "ten bytes, of which two lines count");
     assert_eq!(poller.poll().messages(), ["[1]", "[2]"]);
     assert!(poller.post_as("application/x-ndjson", "[1]\n[2]\n[3]").starts_with("HTTP/1.1 400 "));
-    let slow = format!("POST {} HTTP/1.1\r\nhost: h\r\ncontent-length: 9\r\n\r\n[", poller.target());
-    assert!(http(address, &slow).starts_with("HTTP/1.1 400 "));
+    let slow = poller.hold_post("content-length: 9", "[");
+    expect_held(body_timeout, &clock, &slow);
+    // After its response, the server waits for the rest of the body.
+    slow.shutdown(Shutdown::Write).expect("a socket");
+    let slow = finish(slow);
+    assert!(slow.head.starts_with("http/1.1 400 "), "{}", slow.head);
     let begun = Instant::now();
     while running.connections() > 1 {
         assert!(begun.elapsed() < Duration::from_secs(10), "the server never notices that the requests have ended");

@@ -11,12 +11,15 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, ConnectionId, Context, Delivery, Endpoint, EndpointHandle, Intercepted, Joined,
-    Observer, Outcome, Params, Payload, RawEvent, Refusal, Routes, Running, Socket, Topic, WhenSlow, not_found,
+    MountOptions, Observer, Outcome, Params, Payload, RawEvent, Refusal, Routes, Running, Socket, Topic, WhenSlow,
+    not_found,
 };
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_transport::{Cause, Closed};
 
 use crate::support::Client;
+use crate::support::clock::Clock;
+use crate::support::waiting::block_on;
 
 /// How many broadcasts of a topic may wait for one client. This is below the limit at which the server stops reading
 /// from the client, so that the client still gets replies.
@@ -143,7 +146,9 @@ fn serve() -> Server {
     config.transport.send_buffer_bytes = Some(32 << 10);
     let (sender, closed) = channel();
     let notes = Arc::new(Notes { closed: Mutex::new(Some(sender)), ..Notes::default() });
-    let endpoint = Endpoint::new(config).socket::<User>("/socket").with_observer(notes.clone());
+    // The clients that read send nothing during a flood, however long it takes.
+    let options = MountOptions::new().with_timeout(None);
+    let endpoint = Endpoint::new(config).socket_with::<User>("/socket", options).with_observer(notes.clone());
     let handle = endpoint.handle();
     Server { running: endpoint.start(not_found()).expect("a loopback port"), handle, notes, closed }
 }
@@ -291,7 +296,7 @@ fn eventually<T>(mut look: impl FnMut() -> Option<T>) -> T {
             return found;
         }
         assert!(Instant::now() < by, "it does not come to pass");
-        std::thread::yield_now();
+        std::thread::sleep(Duration::from_millis(5));
     }
 }
 
@@ -328,9 +333,11 @@ fn latest_by_key_delivers_the_newest_of_each_key() {
 #[test]
 fn slow_clients_are_disconnected_by_default() {
     let server = serve();
+    let clock = Clock::stop(&server.running);
     let stuck = ["plain:1", "strict:1"].map(|topic| flood(&server, topic));
     // A client that reads nothing has twice the close timeout, which is 10 s.
-    let next = |_: &Client| server.closed.recv_timeout(Duration::from_secs(30)).unwrap();
+    clock.advance(Duration::from_secs(30));
+    let next = |_: &Client| server.closed.try_recv().unwrap();
     assert_eq!(stuck.iter().flatten().map(next).collect::<Vec<_>>(), [1013; 20]);
     assert!(server.closed.try_recv().is_err(), "nobody else");
     assert_eq!(server.handle.stats().dropped, 0);
@@ -339,10 +346,14 @@ fn slow_clients_are_disconnected_by_default() {
 /// Sends ticks to `topic`, whose only client does not read, until `enough` were dropped. Returns how many were sent.
 fn flood_one(server: &Server, topic: &str, enough: u64) -> u64 {
     let before = server.handle.stats().dropped;
-    let mut sent = 0;
+    let mut sent = 0_u64;
     while server.handle.stats().dropped < before + enough {
         server.tick(topic, sent);
         sent += 1;
+        if sent.is_multiple_of(100) {
+            // Wait for the workers, whose inboxes have a limit.
+            block_on(server.handle.list_sockets());
+        }
         assert!(sent < 100_000, "nothing is dropped");
     }
     sent

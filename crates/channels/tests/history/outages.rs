@@ -4,6 +4,7 @@ use wingbeat_websocket::CloseCode;
 
 use super::*;
 use crate::support::broker::Broker;
+use crate::support::clock::Clock;
 use crate::support::waiting::{block_on, until};
 
 pub(super) fn ready_node(broker: &Broker) -> TestServer {
@@ -111,9 +112,15 @@ fn a_node_is_ready_once_it_has_the_presences_of_the_others() {
     let old = node(hub.node("old"));
     block_on(old.handle.ready());
     let _tracked = old.handle.track("plain:1", "ann", json!({})).expect("room");
+    // A new node waits a short time for answers. That time passes only while the others run, too.
+    let mut clocks = vec![Clock::stop(&old.running)];
     for name in ["new", "newer", "newest"] {
         let new = node(hub.node(name));
-        until("the node is ready", || new.handle.is_ready());
+        clocks.push(Clock::stop(&new.running));
+        until("the node is ready", || {
+            clocks.iter().for_each(|clock| clock.advance(Duration::from_millis(10)));
+            new.handle.is_ready()
+        });
         assert!(block_on(new.handle.presence("plain:1", "ann")).is_some());
     }
 }

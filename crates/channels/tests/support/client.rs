@@ -27,6 +27,16 @@ fn dial(address: SocketAddr) -> TcpStream {
     stream
 }
 
+/// A read with a timeout is interrupted if the process is stopped and continued, for example by a debugger.
+fn read(stream: &mut TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
+    loop {
+        match stream.read(buffer) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            result => return result,
+        }
+    }
+}
+
 /// Sends a request unchanged, and returns the complete response.
 pub fn http(address: SocketAddr, request: &str) -> String {
     let mut stream = dial(address);
@@ -34,7 +44,7 @@ pub fn http(address: SocketAddr, request: &str) -> String {
     let mut answer = Vec::new();
     let mut buffer = [0; 4096];
     loop {
-        match stream.read(&mut buffer) {
+        match read(&mut stream, &mut buffer) {
             Ok(0) => break,
             Ok(count) => answer.extend_from_slice(&buffer[..count]),
             Err(error) => panic!("{error}, got {:?}", String::from_utf8_lossy(&answer)),
@@ -89,7 +99,7 @@ impl Client {
         let mut input = Vec::new();
         let mut buffer = [0; 4096];
         let end = loop {
-            let count = stream.read(&mut buffer).expect("an answer in time");
+            let count = read(&mut stream, &mut buffer).expect("an answer in time");
             assert!(count > 0, "closed: {:?}", String::from_utf8_lossy(&input));
             input.extend_from_slice(&buffer[..count]);
             if let Some(end) = input.windows(4).position(|four| four == b"\r\n\r\n") {
@@ -158,7 +168,7 @@ impl Client {
                 return pong;
             }
             let mut buffer = [0; 1024];
-            let count = self.stream.read(&mut buffer).expect("something comes in time");
+            let count = read(&mut self.stream, &mut buffer).expect("something comes in time");
             assert!(count > 0, "closed");
             self.input.extend_from_slice(&buffer[..count]);
         }
@@ -208,7 +218,7 @@ impl Client {
                 None => {}
             }
             let mut buffer = [0; 16 << 10];
-            let count = self.stream.read(&mut buffer).expect("something comes in time");
+            let count = read(&mut self.stream, &mut buffer).expect("something comes in time");
             if count == 0 {
                 return "end".into();
             }
@@ -229,7 +239,7 @@ impl Client {
             }
             self.input.drain(..used);
             let mut buffer = [0; 4096];
-            let count = self.stream.read(&mut buffer).expect("something comes in time");
+            let count = read(&mut self.stream, &mut buffer).expect("something comes in time");
             assert_ne!(count, 0, "the connection ended without a Close");
             self.input.extend_from_slice(&buffer[..count]);
         }

@@ -5,11 +5,13 @@
 
 pub mod broker;
 pub mod client;
+pub mod clock;
 pub mod poller;
 pub mod room;
 pub mod stay;
 pub mod waiting;
 
+use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
@@ -39,10 +41,13 @@ pub fn serve() -> TestServer {
 
 /// A server with the room socket at `/socket` and at `/ws/:uid`.
 pub fn serve_with(threads: usize, options: MountOptions) -> TestServer {
+    serve_at(([127, 0, 0, 1], 0).into(), threads, options)
+}
+
+pub fn serve_at(address: SocketAddr, threads: usize, options: MountOptions) -> TestServer {
     let (log, logged) = channel();
     let gate = std::sync::Arc::new(Semaphore::new(0));
-    let config =
-        Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(threads).with_secret_key_base(SECRET);
+    let config = Config::new().with_listen(address).with_threads(threads).with_secret_key_base(SECRET);
     let endpoint = Endpoint::new(config)
         .with_state(App { gate: gate.clone(), log })
         .socket_with::<RoomSocket>("/socket", options.clone())

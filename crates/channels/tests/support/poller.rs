@@ -82,13 +82,24 @@ impl Poller {
 
     /// Sends a poll without waiting for the response.
     pub fn hold(&self) -> TcpStream {
+        self.hold_request(&get(&self.target(), "connection: close\r\n"))
+    }
+
+    /// Sends a POST with these header fields and `body`, which may be incomplete, without waiting for the response.
+    pub fn hold_post(&self, fields: &str, body: &str) -> TcpStream {
+        self.hold_request(&format!(
+            "POST {} HTTP/1.1\r\nhost: h\r\nconnection: close\r\n{fields}\r\n\r\n{body}",
+            self.target()
+        ))
+    }
+
+    fn hold_request(&self, request: &str) -> TcpStream {
         let mut stream = TcpStream::connect(self.address).expect("the server accepts");
         stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a timeout");
         // Send it together with another request. The response to that one shows that the server has read both. A server
         // that has not begun to answer a poll may close the connection.
         let question = "HEAD / HTTP/1.1\r\nhost: h\r\n\r\n";
-        let poll = get(&self.target(), "connection: close\r\n");
-        stream.write_all(format!("{question}{poll}").as_bytes()).expect("the server reads");
+        stream.write_all(format!("{question}{request}").as_bytes()).expect("the server reads");
         let mut answer = Vec::new();
         while !answer.ends_with(b"\r\n\r\n") {
             let mut byte = [0];
