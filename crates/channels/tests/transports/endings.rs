@@ -8,6 +8,7 @@ use wingbeat_transport::Drain;
 use crate::Case;
 use crate::peer::{Peer, Transport};
 use crate::site::{Setup, Site, eventually};
+use crate::support::clock::{Clock, ROUNDING};
 
 fn end_channel(transport: Transport, event: &str) -> String {
     let site = Site::start(|_| {});
@@ -20,13 +21,17 @@ fn end_channel(transport: Transport, event: &str) -> String {
 }
 
 /// Returns the reason that `terminate` gets, and how the statistics count the connection.
-fn end_connection(transport: Transport, change: fn(&mut Setup), act: fn(&mut Site, &mut Peer)) -> String {
+fn end_connection(transport: Transport, change: fn(&mut Setup), act: fn(&mut Site, &mut Peer, &Clock)) -> String {
     let mut site = Site::start(change);
+    let clock = Clock::stop(&site.running);
     let mut ada = site.enter(transport, "ada");
-    act(&mut site, &mut ada);
+    act(&mut site, &mut ada, &clock);
     // Only long poll has a reason of its own for silence.
     let reason = site.noted().replace("inactive", "closed");
-    let (cause, _) = eventually(|| site.running.stats().closes.into_keys().next());
+    let (cause, _) = eventually(|| {
+        clock.advance(ROUNDING);
+        site.running.stats().closes.into_keys().next()
+    });
     assert_eq!(site.handle.stats().disconnects, 1);
     if let Peer::LongPoll(poller, _) = &ada
         && cause != "shutdown"
@@ -58,16 +63,16 @@ pub(crate) fn cases() -> Vec<Case> {
         channel("phx_leave", "left; phx_close"),
         channel("stop", "normal; phx_close"),
         channel("crash", "crashed; phx_error"),
-        connection("a malformed message", "closed; local", |_| {}, |_, ada| break_rule(ada, "[not json")),
+        connection("a malformed message", "closed; local", |_| {}, |_, ada, _| break_rule(ada, "[not json")),
         connection(
             "a long message",
             "closed; too_big",
             |setup| setup.options.max_frame_size = 100,
-            |_, ada| {
+            |_, ada, _| {
                 break_rule(ada, &format!("[{}]", " ".repeat(100)));
             },
         ),
-        connection("too many refusals", "closed; local", few_refusals, |_, ada| {
+        connection("too many refusals", "closed; local", few_refusals, |_, ada, _| {
             assert_eq!(ada.ask("room:1", "ping"), "rate_limited");
             break_rule(ada, r#"["1","1","room:1","ping",{}]"#);
         }),
@@ -77,9 +82,15 @@ pub(crate) fn cases() -> Vec<Case> {
             |setup| {
                 setup.config.transport.send_buffer_bytes = Some(4096);
             },
-            |site, _| site.flood(300),
+            |site, _, clock| {
+                site.flood(300);
+                // The close timeout of 5 s starts again whenever the kernel, on its own clock, has taken more.
+                clock.advance(Duration::from_secs(30));
+            },
         ),
-        connection("silence", "closed; idle", impatient, |_, ada| {
+        connection("silence", "closed; idle", impatient, |_, ada, clock| {
+            // The timeout starts again while the kernel still acknowledges the last reply.
+            clock.advance(Duration::from_secs(5));
             // A WebSocket ends at once if its client answers the Close.
             if let Peer::WebSocket(_) = ada {
                 ada.recv();
@@ -89,9 +100,11 @@ pub(crate) fn cases() -> Vec<Case> {
             "a drain",
             "draining; shutdown",
             |_| {},
-            |site, _| {
+            |site, _, clock| {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-                runtime.block_on(site.running.drain(Drain::default().with_within(Duration::from_secs(1))));
+                let drain = site.running.drain(Drain::default().with_within(Duration::from_secs(1)));
+                runtime
+                    .block_on(async { tokio::join!(biased; drain, async { clock.advance(Duration::from_secs(60)) }) });
             },
         ),
     ]

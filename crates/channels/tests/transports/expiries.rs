@@ -1,12 +1,27 @@
-//! A whole socket expires, unless it is renewed. Ada connects for an hour, and shortens that with a renewal when she is
-//! ready, so that a slow machine changes nothing.
+//! A whole socket expires, unless it is renewed. The worker's clock is stopped, so that a slow machine changes nothing.
+
+use std::time::Duration;
 
 use serde_json::json;
 
 use crate::Case;
 use crate::logouts::see_ada_leave;
 use crate::peer::{Peer, Transport};
-use crate::site::Site;
+use crate::site::{BLOCK, Site};
+use crate::support::clock::{Clock, ROUNDING};
+
+const LIFETIME: Duration = BLOCK.saturating_sub(Duration::from_secs(1));
+
+fn start() -> (Site, Clock) {
+    let site = Site::start(|_| {});
+    let clock = Clock::stop(&site.running);
+    (site, clock)
+}
+
+/// Credentials that expire after [`LIFETIME`].
+fn short_lived() -> String {
+    format!("name=ada&lifetime_ms={}", LIFETIME.as_millis())
+}
 
 fn enter(site: &Site, transport: Transport) -> Peer {
     site.enter(transport, "ada&lifetime_ms=3600000")
@@ -18,11 +33,13 @@ fn reauth(query: &str) -> String {
 
 /// Ada expires after `event`, and goes on. Returns the reason that `terminate` gets, and what she still receives.
 fn expire(transport: Transport, event: &str) -> String {
-    let site = Site::start(|_| {});
+    let (site, clock) = start();
     let (mut bob, mut ada) = (site.enter(Transport::WebSocket, "bob"), enter(&site, transport));
     ada.push("room:1", event);
     assert_eq!(if event == "wait" { site.noted() } else { ada.recv() }, if event == "wait" { "waits" } else { "ok" });
-    ada.send(&reauth("name=ada&lifetime_ms=400"));
+    ada.send(&reauth(&format!("{}&note=renews", short_lived())));
+    assert_eq!(site.noted(), "renews");
+    clock.advance(LIFETIME + ROUNDING);
     see_ada_leave(&mut bob);
     site.handle.broadcast("room:1", "secret", json!({})).expect("the worker takes it");
     assert_eq!(bob.recv(), "secret");
@@ -36,9 +53,9 @@ fn expire(transport: Transport, event: &str) -> String {
 
 /// A callback blocks the worker until after the expiry, so the next push is there before the timer.
 fn push_behind_expiry(transport: Transport) -> String {
-    let site = Site::start(|_| {});
+    let (site, _clock) = start();
     let (mut bob, mut ada) = (site.enter(Transport::WebSocket, "bob"), enter(&site, transport));
-    ada.send(&reauth("name=ada&lifetime_ms=500"));
+    ada.send(&reauth(&short_lived()));
     assert_eq!(ada.recv(), "ok");
     let pushes = [r#"["1","2","room:1","block",{}]"#, r#"["1","3","room:1","shout",{}]"#];
     match &mut ada {
@@ -49,12 +66,15 @@ fn push_behind_expiry(transport: Transport) -> String {
 }
 
 fn renew_when_asked(transport: Transport) -> String {
-    let site = Site::start(|_| {});
-    let mut ada = transport.connect(site.address(), "name=ada&lifetime_ms=2000");
-    let asked = ada.recv();
+    let (site, clock) = start();
+    let mut ada = transport.connect(site.address(), &short_lived());
+    clock.advance(LIFETIME / 2 + ROUNDING);
+    let notice = ada.recv_json().expect("a notice");
+    let asked = notice[3].as_str().expect("an event");
     ada.send(&reauth("name=ada&lifetime_ms=3600000"));
     let reply = std::iter::from_fn(|| ada.recv_json()).find(|message| message[1] == "9").expect("a reply");
     let minutes = reply[4]["response"]["expires_in_ms"].as_u64().map(|ms| ms.div_ceil(60_000));
+    clock.advance(LIFETIME);
     format!("{asked}; {minutes:?} min; {}", ada.ask("room:1", "phx_join"))
 }
 

@@ -25,7 +25,7 @@ fn exceed(transport: Transport, change: fn(&mut Setup), first: &[Push], refused:
         }
     }
     let mut answers = Vec::new();
-    let limit = log::limit_during(|| {
+    let limit = log::limit_during(site.worker(), || {
         for _ in 0..ATTEMPTS {
             let status = ada.push(refused.0, refused.1);
             assert!(status.is_none_or(|status| status == 200), "the reply has the refusal, not the POST");

@@ -1,15 +1,17 @@
-//! Collects what all threads log at the level `info` and above.
+//! Collects what is logged at the level `info` and above. A row reads only the lines of its own worker: the servers of
+//! earlier rows still run, and the watchdog reports any worker that the machine has kept waiting.
 
 use std::fmt::Debug;
 use std::sync::Mutex;
+use std::thread::{self, ThreadId};
 use std::time::Instant;
 
 use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
-/// Each line's level, and the limit that it names.
-static LINES: Mutex<Vec<(Level, String)>> = Mutex::new(Vec::new());
+/// Each line's thread and level, and the limit that it names.
+static LINES: Mutex<Vec<(ThreadId, Level, String)>> = Mutex::new(Vec::new());
 
 struct Log;
 
@@ -25,7 +27,7 @@ impl Subscriber for Log {
                 limit = format!("{value:?}").replace('"', "");
             }
         });
-        LINES.lock().expect("no panic").push((*event.metadata().level(), limit));
+        LINES.lock().expect("no panic").push((thread::current().id(), *event.metadata().level(), limit));
     }
 
     fn new_span(&self, _: &Attributes<'_>) -> Id {
@@ -45,19 +47,19 @@ pub(crate) fn install() {
     tracing::subscriber::set_global_default(Log).expect("the first subscriber");
 }
 
-/// Runs `act`, and returns the limit that the log has named meanwhile, or `-`. It may do so once a second.
+/// Runs `act`, and returns the limit that `worker` has logged meanwhile, or `-`. It may do so once a second.
 #[track_caller]
-pub(crate) fn limit_during(act: impl FnOnce()) -> String {
+pub(crate) fn limit_during(worker: ThreadId, act: impl FnOnce()) -> String {
     LINES.lock().expect("no panic").clear();
     let begun = Instant::now();
     act();
     let mut lines = LINES.lock().expect("no panic").clone();
-    lines.retain(|(level, limit)| *level == Level::WARN && !limit.is_empty());
+    lines.retain(|(thread, level, limit)| *thread == worker && *level == Level::WARN && !limit.is_empty());
     assert!(lines.len() as u64 <= begun.elapsed().as_secs() + 1, "{} lines in {:?}", lines.len(), begun.elapsed());
-    lines.pop().map_or("-".into(), |(_, limit)| limit)
+    lines.pop().map_or("-".into(), |(.., limit)| limit)
 }
 
-/// The number of log lines that have named no limit since [`limit_during`] began.
-pub(crate) fn other_lines() -> usize {
-    LINES.lock().expect("no panic").iter().filter(|(_, limit)| limit.is_empty()).count()
+/// The number of lines of `worker` that have named no limit since [`limit_during`] began.
+pub(crate) fn other_lines(worker: ThreadId) -> usize {
+    LINES.lock().expect("no panic").iter().filter(|(thread, _, limit)| *thread == worker && limit.is_empty()).count()
 }

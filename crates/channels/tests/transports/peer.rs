@@ -70,7 +70,8 @@ impl Peer {
         }
     }
 
-    /// The next message in short: the reason of an error reply, `ok`, or the event. Skips presence events.
+    /// The next message in short: the reason of an error reply, `ok`, or the event. Skips presence events, and
+    /// notices that the socket will expire.
     #[track_caller]
     pub(crate) fn recv(&mut self) -> String {
         loop {
@@ -78,7 +79,7 @@ impl Peer {
             let (event, payload) = (message[3].as_str().expect("an event"), &message[4]);
             match event {
                 "phx_reply" => return payload["response"]["reason"].as_str().unwrap_or("ok").into(),
-                "presence_diff" => {}
+                "presence_diff" | "phx_expiring" => {}
                 event => return event.into(),
             }
         }

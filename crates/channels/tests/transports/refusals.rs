@@ -7,9 +7,13 @@ use wingbeat_channels::{LongPollOptions, Rate, RateLimits};
 use crate::peer::Transport;
 use crate::site::{Setup, Site, eventually};
 use crate::support::Client;
+use crate::support::clock::{Clock, ROUNDING};
 use crate::{Case, log};
 
 const ATTEMPTS: u64 = 10;
+
+/// How long `connect` may take in the row in which it never ends.
+const TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The address of all clients, as a trusted proxy names it.
 const FORWARDED: &str = "x-forwarded-for: 192.0.2.7\r\n";
@@ -17,22 +21,34 @@ const FORWARDED: &str = "x-forwarded-for: 192.0.2.7\r\n";
 /// While `ada` has one WebSocket, a client tries to connect again and again.
 fn attempt(transport: Transport, change: fn(&mut Setup), query: &str, fields: &str) -> String {
     let site = Site::start(change);
-    let (mut ada, _) = Client::connect_with(site.address(), "/socket/websocket?vsn=2.0.0&name=ada", FORWARDED);
+    // With a running clock, the worker also logs a line whenever the machine has made one of its batches slow.
+    let (clock, worker, address) = (Clock::stop(&site.running), site.worker(), site.address());
+    let (mut ada, _) = Client::connect_with(address, "/socket/websocket?vsn=2.0.0&name=ada", FORWARDED);
     ada.expect_silence();
-    let mut answers = Vec::new();
-    let limit = log::limit_during(|| {
-        answers
-            .extend((0..ATTEMPTS).map(|_| transport.refusal(site.address(), query, &format!("{FORWARDED}{fields}"))));
-    });
+    let (mut answers, fields) = (Vec::new(), format!("{FORWARDED}{fields}"));
+    let ask = |_| {
+        std::thread::scope(|scope| {
+            let asking = scope.spawn(|| transport.refusal(address, query, &fields));
+            if query == "name=undecided" {
+                assert_eq!(site.noted(), "waits");
+                clock.advance(TIMEOUT + ROUNDING);
+            }
+            asking.join().expect("an answer")
+        })
+    };
+    let limit = log::limit_during(worker, || answers.extend((0..ATTEMPTS).map(ask)));
     answers.dedup();
     let [(status, has_retry_after)] = answers[..] else { return format!("{answers:?}") };
     let count =
         || Some(site.running.stats()).map(|stats| stats.turned_away + stats.handshakes.get(&status).unwrap_or(&0));
-    eventually(|| count().filter(|count| *count == ATTEMPTS));
+    eventually(|| {
+        clock.advance(ROUNDING);
+        count().filter(|count| *count == ATTEMPTS)
+    });
     let stats = site.handle.stats();
     let connects = stats.connects - 1 + stats.connects_refused + stats.connects_crashed;
     let retry_after = if has_retry_after { " with Retry-After" } else { "" };
-    format!("{status}{retry_after}; limit {limit}; {connects} connects; {} other lines", log::other_lines())
+    format!("{status}{retry_after}; limit {limit}; {connects} connects; {} other lines", log::other_lines(worker))
 }
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -41,7 +57,7 @@ pub(crate) fn cases() -> Vec<Case> {
         Case::new(format!("{query} {fields:?}"), expected, move |over| attempt(over, |_| {}, query, fields))
     };
     let undecided = |setup: &mut Setup| {
-        setup.config.transport.handshake_timeout = Duration::from_millis(300);
+        setup.config.transport.handshake_timeout = TIMEOUT;
         setup.options.longpoll = Some(LongPollOptions::new().with_window(Duration::from_millis(10)));
     };
     vec![

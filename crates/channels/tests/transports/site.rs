@@ -1,8 +1,11 @@
 //! A server with rooms that have presence, and the means to make their callbacks wait.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
+use std::task::{self, Waker};
+use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::json;
@@ -18,6 +21,9 @@ use crate::peer::{Peer, Transport};
 
 /// Longer than any test.
 pub(crate) const LONG: Duration = Duration::from_secs(3600);
+
+/// How long the event `block` keeps the worker, whose clock must be stopped.
+pub(crate) const BLOCK: Duration = Duration::from_secs(6);
 
 pub(crate) struct Site {
     pub(crate) running: Running,
@@ -52,6 +58,13 @@ impl Site {
 
     pub(crate) fn address(&self) -> SocketAddr {
         self.running.local_addr()
+    }
+
+    pub(crate) fn worker(&self) -> ThreadId {
+        let (workers, (tell, told)) = (self.running.workers(), channel());
+        let job = move |_: &mut _| tell.send(thread::current().id()).expect("the test waits");
+        workers.run(workers.ids().next().expect("one worker"), job).expect("the worker takes it");
+        told.recv().expect("the job runs")
     }
 
     /// A client whose socket has the id `name`, and who is in `room:1`.
@@ -91,7 +104,7 @@ pub(crate) fn eventually<T>(find: impl Fn() -> Option<T>) -> T {
             return found;
         }
         assert!(begun.elapsed() < Duration::from_secs(20), "it does not happen");
-        std::thread::sleep(Duration::from_millis(2));
+        thread::sleep(Duration::from_millis(2));
     }
 }
 
@@ -132,12 +145,18 @@ impl Socket for User {
             "hasty" => Err(Refusal::rate_limited(LONG)),
             "unlucky" => Err(Refusal::internal("no database")),
             "fatal" => panic!("asked for"),
-            "undecided" => std::future::pending().await,
+            "undecided" => {
+                cx.state().note("waits");
+                std::future::pending().await
+            }
             "slow" => {
                 cx.state().wait().await;
                 Ok(Self("slow".into(), None))
             }
             name => {
+                if let Some(note) = params.get("note") {
+                    cx.state().note(note);
+                }
                 let lifetime = params.get("lifetime_ms").map(|ms| Duration::from_millis(ms.parse().expect("a number")));
                 Ok(Self(name.into(), lifetime.map(|lifetime| SystemTime::now() + lifetime)))
             }
@@ -202,7 +221,8 @@ impl Channel for Room {
                 cx.broadcast("secret", json!({}));
             }
             "expire" => {}
-            "block" => std::thread::sleep(Duration::from_millis(600)),
+            // The first poll moves the clock, and no timer runs before this callback returns.
+            "block" => _ = pin!(tokio::time::advance(BLOCK)).poll(&mut task::Context::from_waker(Waker::noop())),
             "stop" => return Outcome::stop(Reason::Normal),
             _ => return Outcome::stop(Reason::Crashed),
         }
