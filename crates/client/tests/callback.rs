@@ -4,7 +4,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use crate::support::{Log, Peer, listen, read_request};
+use crate::support::{Log, Peer, hold_clock, listen, read_request, refuse};
 use futures_util::FutureExt as _;
 use http::header::{AUTHORIZATION, HOST};
 use http::{HeaderValue, Response};
@@ -100,11 +100,7 @@ fn at_once() -> Options {
     Options::default().with_backoff(Backoff::new(Duration::ZERO, Duration::ZERO))
 }
 
-/// A URL whose port is closed.
-async fn unused_url() -> String {
-    listen().await.1
-}
-
+/// Keep the listener: a client that reconnects must not reach another test that has got its port.
 async fn connected(
     act: Act,
     decide: Decide,
@@ -119,11 +115,13 @@ async fn connected(
 #[tokio::test]
 async fn cl_wx1_wx2_start_waits_for_the_connection_or_returns_the_error() {
     let (client, mut callbacks) = quiet();
-    let end = start(client, unused_url().await, at_once()).await.unwrap_err();
+    let (_socket, url) = refuse();
+    let end = start(client, url, at_once()).await.unwrap_err();
     assert!(matches!(end.connect_error(), Some(ConnectError::Io { .. })), "{end:?}");
     assert!(matches!(callbacks.recv().await, Some(Callback::Terminate(_))), "nobody was asked about coming back");
 
-    let (handle, mut peer, mut callbacks, _) = connected(|_, _| {}, |disconnected, _| disconnected.advice()).await;
+    let (handle, mut peer, mut callbacks, _listener) =
+        connected(|_, _| {}, |disconnected, _| disconnected.advice()).await;
     // The client keeps running without a handle, and stops when the `Linked` is dropped.
     let linked = handle.linked();
     drop(handle);
@@ -139,7 +137,7 @@ async fn cl_wx1_wx2_start_waits_for_the_connection_or_returns_the_error() {
 #[test]
 fn a_client_is_stopped_from_a_thread_without_a_runtime() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let (handle, mut peer, _callbacks, _) =
+    let (handle, mut peer, _callbacks, _listener) =
         runtime.block_on(connected(|_, _| {}, |disconnected, _| disconnected.retry()));
     for _ in 0..1000 {
         assert_eq!(handle.ping(b"").now_or_never(), None);
@@ -185,7 +183,7 @@ async fn cl_wx3_send_returns_when_the_message_is_written_or_why_it_is_not() {
 
 #[tokio::test]
 async fn cl_wx3_a_message_is_lost_if_the_connection_ends_while_it_is_written() {
-    let (handle, peer, _callbacks, _) = connected(|_, _| {}, |_, _| Next::Stop).await;
+    let (handle, peer, _callbacks, _listener) = connected(|_, _| {}, |_, _| Next::Stop).await;
     let large = "x".repeat(15 << 20);
     let sending = tokio::spawn({
         let handle = handle.clone();
@@ -209,7 +207,7 @@ async fn cl_wx3_a_callback_cannot_wait_for_its_own_client() {
             assert_eq!(sent, Some(Err(ClientSendError::CallingSelf)));
         }
     };
-    let (handle, _peer, mut callbacks, _) = connected(act, |disconnected, _| disconnected.advice()).await;
+    let (handle, _peer, mut callbacks, _listener) = connected(act, |disconnected, _| disconnected.advice()).await;
     *OWN.lock().unwrap() = Some(handle.clone());
     handle.info(1).unwrap();
     assert_eq!(callbacks.recv().await, Some(Callback::Info(1)));
@@ -243,7 +241,8 @@ async fn cl_wx4_wx20_infos_wait_for_a_connection_within_their_limit_and_keep_the
 #[tokio::test]
 async fn cl_wx8_spawn_does_not_wait_and_reports_the_first_failure() {
     let (client, mut callbacks) = reporter(|_, _| {}, |_, _| Next::Stop);
-    let handle = spawn(client, unused_url().await, at_once());
+    let (_socket, url) = refuse();
+    let handle = spawn(client, url, at_once());
     assert!(!handle.has_ended());
     assert!(matches!(callbacks.recv().await, Some(Callback::Disconnect(1, _))));
     assert!(matches!(handle.ended().await, End::Stopped(Reason::Failed(_))));
@@ -270,7 +269,8 @@ async fn cl_wx9_the_first_attempts_may_be_retried_too() {
 async fn cl_wx11_a_connection_can_be_followed_in_the_log() {
     let log = Log::default();
     let _guard = log.listen(tracing::Level::TRACE);
-    let (handle, mut peer, mut callbacks, _) = connected(|_, _| {}, |disconnected, _| disconnected.advice()).await;
+    let (handle, mut peer, mut callbacks, _listener) =
+        connected(|_, _| {}, |disconnected, _| disconnected.advice()).await;
     handle.send(Message::Text("a secret")).await.unwrap();
     peer.recv_text().await;
     peer.send_text("another").await;
@@ -311,7 +311,7 @@ async fn cl_wx18_wx19_every_callback_may_answer_or_close() {
         Callback::Pong(_) => cx.close(CloseCode::new(4001).unwrap(), "a pong"),
         _ => {}
     };
-    let (handle, mut peer, _callbacks, _) = connected(act, |disconnected, _| disconnected.advice()).await;
+    let (handle, mut peer, _callbacks, _listener) = connected(act, |disconnected, _| disconnected.advice()).await;
     assert_eq!(peer.recv_text().await, "first");
     // Three fragments that split a character, with a Ping between them.
     let frames = [&b"\x01\x02a\xC3"[..], b"\x89\x01!", b"\x00\x01\xA9", b"\x80\x01b"].concat();
@@ -333,7 +333,7 @@ async fn cl_wx21_wx22_pongs_are_sent_whatever_the_application_does_with_pings() 
             cx.send(Message::Text("was that a ping?")).unwrap();
         }
     };
-    let (_handle, mut peer, mut callbacks, _) = connected(act, |disconnected, _| disconnected.advice()).await;
+    let (_handle, mut peer, mut callbacks, _listener) = connected(act, |disconnected, _| disconnected.advice()).await;
     peer.say(|connection, output| connection.send_ping(b"x", output).unwrap()).await;
     assert_eq!(peer.recv().await, Some(Received::Pong(b"x"[..].into())), "the Pong comes first");
     assert_eq!(peer.recv_text().await, "was that a ping?");
@@ -354,7 +354,7 @@ async fn cl_wx23_wx24_a_client_can_reconnect_to_another_url() {
     };
     let (other, url) = listen().await;
     *ELSEWHERE.lock().unwrap() = url;
-    let (handle, mut peer, mut callbacks, _) = connected(|_, _| {}, decide).await;
+    let (handle, mut peer, mut callbacks, _listener) = connected(|_, _| {}, decide).await;
     peer.stream.write_all(b"\x01\x04half").await.unwrap();
     drop(peer);
     // The first attempt to reconnect fails.
@@ -375,7 +375,7 @@ async fn cl_wx23_wx24_a_client_can_reconnect_to_another_url() {
         });
         if heard.iter().filter(|callback| *callback == "connect").count() == 2 && !handle.has_ended() {
             handle.stop();
-            while peer.recv().await.is_some() {}
+            assert!(matches!(peer.recv().await, Some(Received::Close(_))));
             peer.stream.shutdown().await.unwrap();
             handle.ended().await;
         }
@@ -388,8 +388,10 @@ async fn cl_wx23_wx24_a_client_can_reconnect_to_another_url() {
 #[tokio::test(start_paused = true)]
 async fn cl_wx16_wx26_calls_do_not_wait_for_the_delay_before_a_reconnect() {
     let (client, mut callbacks) = reporter(|_, _| {}, |_, _| Next::Reconnect(Duration::from_secs(3600)));
-    let handle = spawn(client, "ws://127.0.0.1:1", Options::default());
+    let ((_socket, url), hold) = (refuse(), hold_clock());
+    let handle = spawn(client, url, Options::default());
     assert!(matches!(callbacks.recv().await, Some(Callback::Disconnect(1, _))));
+    drop(hold);
     let begin = tokio::time::Instant::now();
     assert_eq!(handle.send(Message::Text("x")).await, Err(ClientSendError::Opening));
     handle.close(CloseCode::NORMAL, "no more");
@@ -405,7 +407,7 @@ async fn cl_wx27_wx28_a_server_that_breaks_the_protocol_gets_a_close_code() {
         (b"\x01\x01\xC3\x80\x01a", 1007),
         (b"\x82\x7F\x00\x00\x00\xFF\x00\x00\x00\x00", 1009),
     ] {
-        let (handle, mut peer, _callbacks, _) = connected(|_, _| {}, |_, _| Next::Stop).await;
+        let (handle, mut peer, _callbacks, _listener) = connected(|_, _| {}, |_, _| Next::Stop).await;
         peer.stream.write_all(frames).await.unwrap();
         let Some(Received::Close(Some(frame))) = peer.recv().await else { panic!("{frames:x?}") };
         assert_eq!(frame.code().value(), expected, "{frames:x?}");
@@ -437,7 +439,7 @@ async fn cl_wx34_messages_and_response_heads_have_limits() {
 
 #[tokio::test]
 async fn cl_wx32_messages_are_received_after_our_close() {
-    let (handle, mut peer, mut callbacks, _) = connected(|_, _| {}, |_, _| Next::Stop).await;
+    let (handle, mut peer, mut callbacks, _listener) = connected(|_, _| {}, |_, _| Next::Stop).await;
     handle.close(CloseCode::NORMAL, "");
     // The server sends this before it reads the client's Close frame.
     peer.send_text("one more thing").await;
@@ -450,15 +452,17 @@ async fn cl_wx33_a_server_that_does_not_answer_pings_is_disconnected() {
     let keep_alive = PingOptions::new(Duration::from_secs(10), Duration::from_secs(5));
     let target = Target::new(url, ConnectOptions::default().with_keep_alive(Some(keep_alive)));
     let (client, mut callbacks) = reporter(|_, _| {}, |_, _| Next::Stop);
+    let hold = hold_clock();
     let (_peer, _handle) = tokio::join!(Peer::accept_on(&listener), start(client, target, at_once()));
     assert_eq!(callbacks.recv().await, Some(Callback::Connect(101)));
+    drop(hold);
     assert_eq!(callbacks.recv().await, Some(Callback::Disconnect(1, "the server did not answer a Ping".to_owned())));
 }
 
 #[tokio::test]
 async fn a_panic_closes_with_1011_and_ends_the_client() {
     let act: Act = |callback, _| assert!(!matches!(callback, Callback::Message(_)), "no messages, please");
-    let (handle, mut peer, mut callbacks, _) = connected(act, |_, _| panic!("not asked")).await;
+    let (handle, mut peer, mut callbacks, _listener) = connected(act, |_, _| panic!("not asked")).await;
     peer.send_text("a message").await;
     assert!(
         matches!(peer.recv().await, Some(Received::Close(Some(frame))) if frame.code() == CloseCode::INTERNAL_ERROR)

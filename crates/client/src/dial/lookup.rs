@@ -63,6 +63,7 @@ mod tests {
         let found = lookup("::1", 9).await.unwrap();
         assert_eq!(found, ["[::1]:9".parse().unwrap()]);
         assert!(lookup("localhost", 9).await.unwrap().iter().all(|address| address.ip().is_loopback()));
-        assert!(lookup("no-such-host.invalid", 9).await.is_err());
+        // The resolver refuses an empty label without asking a name server.
+        assert!(lookup("no-such-host..invalid", 9).await.is_err());
     }
 }

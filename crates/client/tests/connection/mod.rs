@@ -3,7 +3,7 @@
 
 #[cfg(feature = "cookies")]
 mod cookies;
-mod dials;
+pub(crate) mod dials;
 mod life;
 mod patience;
 mod proxies;

@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use tokio::io::{AsyncWriteExt as _, duplex};
-use tokio::net::TcpListener;
 use wingbeat_client::{ConnectError, ConnectOptions, DeflateConfig, EndCause, ResponseError, Step};
 
 use super::script::{ACCEPTED_HEAD, Kind, Outcome, answer, listen_on};
+use crate::connection::dials::{Dials, dials};
 use crate::support::{listen, read_request};
 
 /// The rest of a response after [`ACCEPTED_HEAD`], or a whole response if it starts with `HTTP`, and the expected
@@ -100,8 +100,8 @@ async fn cl_wx17_answers_may_come_byte_by_byte() {
 }
 
 /// Sends `head`, then one byte per second without end.
-async fn drip(listener: &TcpListener, head: &[u8]) {
-    let mut stream = listener.accept().await.unwrap().0;
+async fn drip(dials: &mut Dials, head: &[u8]) {
+    let mut stream = dials.accept().await;
     read_request(&mut stream).await;
     stream.write_all(head).await.unwrap();
     while stream.write_all(b"x").await.is_ok() {
@@ -111,7 +111,8 @@ async fn drip(listener: &TcpListener, head: &[u8]) {
 
 #[tokio::test(start_paused = true)]
 async fn cl_wx17_slow_bytes_do_not_extend_the_deadline() {
-    let (listener, url) = listen().await;
+    let (dial, mut dials) = dials();
+    let options = ConnectOptions::default().with_dial(dial);
     for kind in Kind::BOTH {
         for (head, is_refusal) in [
             (&b"HTTP/1.1 101 x\r\nX: "[..], false),
@@ -119,8 +120,7 @@ async fn cl_wx17_slow_bytes_do_not_extend_the_deadline() {
             (b"HTTP/1.1 503 x\r\nTransfer-Encoding: chunked\r\n\r\nffff\r\n", true),
         ] {
             let begin = tokio::time::Instant::now();
-            let options = ConnectOptions::default();
-            let ((), outcome) = tokio::join!(drip(&listener, head), kind.listen(&url, &options));
+            let ((), outcome) = tokio::join!(drip(&mut dials, head), kind.listen("ws://test", &options));
             let Err(error) = outcome.end else { panic!("{:?}", outcome.end) };
             match &*error {
                 ConnectError::Refused(response) if is_refusal => {

@@ -7,14 +7,14 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use wingbeat_client::callback::{Client, ClientContext, Options, Target, spawn};
 use wingbeat_client::{
     ConnectError, ConnectOptions, DialOptions, EndCause, Message, PingOptions, Proxy, ProxyRefusal, Step, WebSocket,
 };
 
 use super::script::{ACCEPTED_HEAD, Kind, answer, reply};
-use crate::support::{listen, read_request};
+use crate::support::{hold_clock, listen, read_request};
 
 /// An address that does not answer, because its listener's accept queue is full.
 struct UnresponsiveAddress {
@@ -38,9 +38,10 @@ impl UnresponsiveAddress {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn cl_wx8_wx16_an_address_that_does_not_answer_causes_little_delay() {
     let unresponsive = UnresponsiveAddress::open().await;
+    tokio::time::pause();
     let (listener, _) = listen().await;
     let good = listener.local_addr().unwrap();
     for kind in Kind::BOTH {
@@ -50,13 +51,16 @@ async fn cl_wx8_wx16_an_address_that_does_not_answer_causes_little_delay() {
             let options = ConnectOptions::default().with_dial(dial);
             let begin = Instant::now();
             let server = async {
-                if is_good {
-                    answer(&mut listener.accept().await.unwrap().0, &format!("{ACCEPTED_HEAD}\r\n"), &[])
-                        .await
-                        .unwrap();
+                if !is_good {
+                    return None;
                 }
+                // The client tries the second address at this time.
+                sleep(Duration::from_millis(250)).await;
+                let hold = hold_clock();
+                answer(&mut listener.accept().await.unwrap().0, &format!("{ACCEPTED_HEAD}\r\n"), &[]).await.unwrap();
+                Some(hold)
             };
-            let ((), outcome) = tokio::join!(server, kind.listen("ws://server.test/", &options));
+            let (_hold, outcome) = tokio::join!(server, kind.listen("ws://server.test/", &options));
             match &outcome.end {
                 Ok(closed) => assert!(is_good && closed.cause == EndCause::Lost, "{outcome:?}"),
                 Err(error) => {
@@ -73,7 +77,7 @@ async fn cl_wx8_wx16_an_address_that_does_not_answer_causes_little_delay() {
 /// The expected result of a CONNECT request.
 type Expected = Result<(), fn(&ProxyRefusal) -> bool>;
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn ws_u6_the_handshake_follows_a_connect_request_to_the_proxy() {
     const PLAIN: &str = "CONNECT server.test:80 HTTP/1.1\r\nHost: server.test:80\r\n\r\n";
     const NAMED: &str =
@@ -138,11 +142,14 @@ impl Client for Eager {
 async fn ws_u8_nothing_is_sent_before_the_response_is_checked() {
     let (listener, url) = listen().await;
     let server = || async {
+        let hold = hold_clock();
         let mut stream = listener.accept().await.unwrap().0;
         let (request, rest) = read_request(&mut stream).await;
         assert!(rest.is_empty());
+        drop(hold);
         // Longer than the keep-alive timeout that applies after the handshake.
         assert!(timeout(Duration::from_secs(9), stream.read(&mut [0])).await.is_err(), "it could not wait");
+        let _hold = hold_clock();
         reply(&mut stream, request, &format!("{ACCEPTED_HEAD}\r\n"), &[]).await.unwrap();
         let mut frame = [0; 13];
         stream.read_exact(&mut frame).await.unwrap();

@@ -15,7 +15,7 @@ use wingbeat_client::{ConnectError, ConnectOptions, EndCause, OwnedMessage, Prox
 
 use super::script::{ACCEPTED_HEAD, Kind, Outcome, answer};
 use super::tls::Authority;
-use crate::support::read_request;
+use crate::support::{hold_clock, read_request};
 
 /// A text message, a fragmented one with a Ping between its fragments, and a Close frame with code 4000.
 const FRAMES: &[u8] = b"\x81\x03one\x01\x02tw\x89\x01!\x80\x01o\x88\x02\x0F\xA0";
@@ -159,9 +159,16 @@ async fn cut(route: &Route, stride: usize) {
     for end in [End::Fin, End::Reset, End::Silence] {
         for kind in Kind::BOTH {
             for after in (0..).step_by(stride) {
-                let begin = Instant::now();
+                let (begin, mut hold) = (Instant::now(), Some(hold_clock()));
                 let server = async {
                     let (is_whole, mut stream) = route.serve(after, end).await;
+                    // Only silence needs time to pass. The client's answer shows that it has got all frames.
+                    if end == End::Silence {
+                        if is_whole {
+                            stream.peek(&mut [0]).await.unwrap();
+                        }
+                        drop(hold.take());
+                    }
                     if end != End::Reset {
                         let _ = stream.read_to_end(&mut Vec::new()).await;
                     }

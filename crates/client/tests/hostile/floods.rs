@@ -11,26 +11,26 @@ use tokio::time::Instant;
 use wingbeat_client::{CloseCode, ConnectOptions, EndCause, Message, ProtocolError, WebSocket, WebSocketOptions};
 
 use super::script::{ACCEPTED_HEAD, Kind, answer};
-use crate::support::listen;
+use crate::connection::dials::dials;
 
-/// The limit for the kernel's buffers in both directions and the client's own memory together.
+/// The limit for the stream's buffers in both directions and the client's own memory together.
 const MAX_FLOOD_BYTES: usize = 32 << 20;
 
 #[tokio::test(start_paused = true)]
 async fn cl_gn17_wx34_a_client_stops_reading_pings_if_its_pongs_are_not_read() {
-    let (listener, url) = listen().await;
+    let (dial, mut dials) = dials();
+    let options = ConnectOptions::default().with_dial(dial);
     for kind in Kind::BOTH {
         let server = async {
-            let mut stream = listener.accept().await.unwrap().0;
+            let mut stream = dials.accept().await;
             answer(&mut stream, &format!("{ACCEPTED_HEAD}\r\n"), &[]).await.unwrap();
             let (pings, mut count) = ([&b"\x89\x7D"[..], &[0; 125]].concat().repeat(100), 0);
-            while let Ok(written) = stream.write(&pings).await {
-                count += written;
+            while stream.write_all(&pings).await.is_ok() {
+                count += pings.len();
                 assert!(count < MAX_FLOOD_BYTES, "{kind:?} reads on and on");
             }
         };
-        let options = ConnectOptions::default();
-        let ((), outcome) = tokio::join!(server, kind.listen(&url, &options));
+        let ((), outcome) = tokio::join!(server, kind.listen("ws://test", &options));
         assert!(matches!(&outcome.end, Ok(closed) if closed.cause == EndCause::Stalled), "{outcome:?}");
     }
 }

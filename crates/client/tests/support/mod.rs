@@ -2,10 +2,11 @@
 
 #![allow(dead_code, reason = "each test uses a part of it")]
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tracing::Level;
 use tracing::subscriber::DefaultGuard;
 use wingbeat_websocket::handshake::{HeadLimits, UpgradeRequest, parse_head, write_response_head};
@@ -103,6 +104,23 @@ pub(crate) async fn listen() -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("ws://{}/socket", listener.local_addr().unwrap());
     (listener, url)
+}
+
+/// Returns a URL that refuses connections. The socket does not listen, and keeps its port from other tests.
+pub(crate) fn refuse() -> (TcpSocket, String) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let url = format!("ws://{}/socket", socket.local_addr().unwrap());
+    (socket, url)
+}
+
+/// Keeps a paused clock still until the result is dropped. Otherwise it jumps to the next timer whenever the runtime is
+/// idle, even if the kernel is about to deliver something to a TCP socket.
+pub(crate) fn hold_clock() -> mpsc::Sender<()> {
+    let (hold, held) = mpsc::channel();
+    // tokio does not advance the clock while a blocking task runs. The timeout ends a test that hangs.
+    tokio::task::spawn_blocking(move || held.recv_timeout(Duration::from_secs(60)));
+    hold
 }
 
 /// The log output of a test's thread.
