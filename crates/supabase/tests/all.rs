@@ -2,6 +2,9 @@
 //! here does not run.
 
 mod channel;
+#[allow(dead_code, reason = "these tests only stop the clock")]
+#[path = "../../channels/tests/support/clock.rs"]
+mod clock;
 mod keys;
 mod replay;
 mod wire;

@@ -250,8 +250,9 @@ async fn a_policy_decides_who_sends_and_who_receives() {
 async fn a_new_token_counts_from_then_on() {
     let endpoint = serve(supabase().with_policy(SlowPolicy));
     let socket = connect(&endpoint, "sb_publishable_1").await;
-    let (_, channel) = socket.join("realtime:a", private(&token("7", 20))).await.expect("admitted");
-    for ignored in [json!("sb_publishable_1"), json!(null), json!(token("7", 20)), json!(7)] {
+    let first = token("7", 20);
+    let (_, channel) = socket.join("realtime:a", private(&first)).await.expect("admitted");
+    for ignored in [json!("sb_publishable_1"), json!(null), json!(first), json!(7)] {
         let renewed = channel.push("access_token", json!({ "access_token": ignored }));
         refute_reply!(channel, renewed, "ok");
     }
