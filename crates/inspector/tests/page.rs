@@ -185,6 +185,8 @@ async fn cl_in14_a_page_speaks_to_clients_and_ends_them() {
     let url = format!("ws://{}/socket/websocket?name=ada", running.local_addr());
     let mut ada = WebSocket::connect(&url, &ConnectOptions::default()).await.unwrap();
     let page = Page::open(&running).await;
+    // The client may have its response before the handshake is recorded.
+    page.rows("", |_| true).await;
     // The server accepts `send` only after `connections`.
     page.ask("connections", json!({})).await;
     page.ask("send", json!({ "connection": 1, "from": "server", "kind": "text", "text": "psst" })).await;

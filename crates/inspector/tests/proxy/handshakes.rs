@@ -4,7 +4,7 @@
 
 use http::{HeaderName, HeaderValue};
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use wingbeat_client::{ConnectError, ConnectOptions, ResponseError, WebSocket};
 
 use super::support::{RunningProxy, listen, read_head};
@@ -68,8 +68,10 @@ async fn cl_in4_what_is_wrong_with_an_answer_is_named() {
 
 #[tokio::test]
 async fn cl_in4_a_target_that_is_not_there_is_a_bad_gateway() {
-    let (listener, url) = listen().await;
-    drop(listener);
+    // The socket does not listen, and keeps its port from other tests.
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let url = format!("ws://{}", socket.local_addr().unwrap());
     let proxy = RunningProxy::to(&url).await;
     let outcome = WebSocket::connect(&proxy.url("/"), &ConnectOptions::default()).await;
     let Err(ConnectError::Refused(response)) = outcome else { panic!("{outcome:?}") };
