@@ -1,6 +1,6 @@
 //! A minimal HTTP and WebSocket client over a blocking socket.
 
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
@@ -10,6 +10,16 @@ pub(crate) struct Client {
     stream: TcpStream,
     protocol: Connection,
     input: Vec<u8>,
+}
+
+/// A read with a timeout is interrupted if the process is stopped and continued, for example by a debugger.
+fn read(stream: &mut TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
+    loop {
+        match stream.read(buffer) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            result => return result,
+        }
+    }
 }
 
 /// Sends a request, and returns the head of the response.
@@ -67,7 +77,7 @@ impl Client {
                 return received;
             }
             let mut piece = [0; 4096];
-            let count = self.stream.read(&mut piece).expect("something comes");
+            let count = read(&mut self.stream, &mut piece).expect("something comes");
             assert!(count > 0, "the end came first");
             self.input.extend_from_slice(&piece[..count]);
         }

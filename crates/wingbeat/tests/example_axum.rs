@@ -32,6 +32,7 @@ async fn channels_and_a_raw_handler_beside_pages() {
     });
     let mut room = talked.await.expect("no panic");
     let told = tokio::task::spawn_blocking(move || room.recv());
-    running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::from_millis(200)).await;
+    // The client hangs up when it has the Close, and this ends the shutdown.
+    running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::from_secs(20)).await;
     assert_eq!(told.await.expect("no panic"), Err(CloseCode::SERVICE_RESTART));
 }
