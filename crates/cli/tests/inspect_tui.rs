@@ -18,9 +18,6 @@ fn cl_in2_tui_a_recording_is_read_through() {
     screen.press("/event:phx_join");
     screen.see("event:phx_join");
     screen.press(ENTER);
-    // The next key opens a row, so the list must have one.
-    let is_join = |line: &str| line.contains("↑ text") && line.contains("phx_join");
-    screen.watch("the filtered list", |shown| shown.contains("c connections") && shown.lines().any(is_join));
     screen.press(ENTER);
     screen.see("0 1 2 3 4 5 6 7 8 9");
     screen.see("Masking-key");

@@ -166,11 +166,15 @@ impl Session {
             self.connections_at =
                 Some(self.last_connections.map_or(began, |last| began.max(last + CONNECTIONS_INTERVAL)));
         }
-        while has_more && began.elapsed() < MAX_READ_TIME {
+        while has_more {
             let rows = self.watcher.take(ENTRIES_AT_ONCE);
             is_new |= !rows.is_empty();
             self.app.rows.extend(rows);
             has_more = self.watcher.ready().now_or_never().is_some();
+            // The check comes last, so that a thread that was delayed still reads the first entries.
+            if began.elapsed() >= MAX_READ_TIME {
+                break;
+            }
         }
         self.is_behind &= has_more;
         let missed = self.watcher.missed().saturating_sub(self.cleared);
