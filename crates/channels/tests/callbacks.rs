@@ -4,7 +4,7 @@
 
 use wingbeat_channels::MountOptions;
 
-use crate::support::clock::{Clock, ROUNDING};
+use crate::support::clock::{Clock, PRECISION};
 use crate::support::stay::serve_stays;
 use crate::support::{self, serve, serve_with};
 
@@ -213,10 +213,10 @@ fn ch_r7_r8_slow_joins_may_be_refused_and_crash() {
 fn a_join_that_takes_too_long_is_refused() {
     let timeout = std::time::Duration::from_millis(50);
     let server = serve_with(1, MountOptions::default().with_join_timeout(timeout));
-    let clock = Clock::stop(&server.running);
+    let clock = Clock::pause(server.running.workers());
     let mut client = server.connect();
     client.check(r#"["1","1","room:slow","phx_join",{}]"#, &[]);
-    clock.advance(timeout + ROUNDING);
+    clock.advance(timeout + PRECISION);
     client.expect(&[r#"["1","1","room:slow","phx_reply",{"response":{"reason":"join timeout"},"status":"error"}]"#]);
     client.send(r#"["2","2","room:slow","phx_join",{"fast":1}]"#);
     client.expect(&[&format!(r#"["2","2","room:slow","phx_reply",{OK}]"#)]);

@@ -156,7 +156,7 @@ fn ch_c33_frames_over_the_limit() {
 #[test]
 fn ch_c34_idle_clients_are_closed() {
     let server = serve_with(1, MountOptions::default().with_timeout(Some(Duration::from_secs(1))));
-    let clock = Clock::stop(&server.running);
+    let clock = Clock::pause(server.running.workers());
     let mut client = server.connect();
     client.join("1", "room:a");
     // The timeout starts again while the kernel, which has a clock of its own, still acknowledges the reply.

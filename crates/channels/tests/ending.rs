@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use wingbeat_channels::MountOptions;
 
-use crate::support::clock::{Clock, ROUNDING};
+use crate::support::clock::{Clock, PRECISION};
 use crate::support::stay::serve_stays;
 
 const OK: &str = r#"{"response":{},"status":"ok"}"#;
@@ -66,7 +66,7 @@ fn an_expired_channel_ends_with_an_error() {
 #[test]
 fn reauth_changes_the_expiry() {
     let server = serve_stays(MountOptions::default());
-    let clock = Clock::stop(&server.running);
+    let clock = Clock::pause(server.running.workers());
     let mut client = server.connect();
     client.send_all(&[
         r#"["1","1","stay:a","phx_join",{"expires":50}]"#,
@@ -82,7 +82,7 @@ fn reauth_changes_the_expiry() {
         &format!(r#"["3","4","stay:b","phx_reply",{OK}]"#),
         r#"["3","5","stay:b","phx_reply",{"response":{"reason":"no credentials"},"status":"error"}]"#,
     ]);
-    clock.advance(Duration::from_millis(200) + ROUNDING);
+    clock.advance(Duration::from_millis(200) + PRECISION);
     // The first expiry was replaced, otherwise it would come earlier.
     client.expect(&[r#"["3","3","stay:b","phx_error",{"reason":"token_expired"}]"#]);
     client
@@ -113,7 +113,7 @@ fn without_an_expiry_reauth_is_a_normal_event() {
 fn an_expiry_does_not_wait_for_a_callback() {
     let options = MountOptions::default().with_shutdown_grace(Duration::from_millis(20));
     let server = serve_stays(options);
-    let clock = Clock::stop(&server.running);
+    let clock = Clock::pause(server.running.workers());
     let mut client = server.connect();
     // The callback waits forever, so it is dropped after its grace period.
     client.send_all(&[
@@ -123,17 +123,17 @@ fn an_expiry_does_not_wait_for_a_callback() {
     ]);
     client.expect(&[&format!(r#"["1","1","stay:a","phx_reply",{OK}]"#)]);
     client.expect_silence();
-    clock.advance(Duration::from_millis(1 + 20) + ROUNDING);
+    clock.advance(Duration::from_millis(1 + 20) + PRECISION);
     client.expect(&[
         r#"["1","1","stay:a","phx_error",{"reason":"token_expired"}]"#,
         r#"[null,"3","stay:a","phx_reply",{"response":{"reason":"unmatched topic"},"status":"error"}]"#,
     ]);
     // A callback that ends within its grace period is followed by `terminate`.
     let server = serve_stays(MountOptions::default());
-    let clock = Clock::stop(&server.running);
+    let clock = Clock::pause(server.running.workers());
     let mut client = server.connect();
     client.check(r#"["1","1","stay:a","phx_join",{"expires":1,"panic":"wait"}]"#, &[]);
-    clock.advance(ROUNDING);
+    clock.advance(PRECISION);
     client.expect_silence();
     // The channel expired while it was joining.
     server.open_gate(1);

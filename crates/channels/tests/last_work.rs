@@ -199,7 +199,7 @@ fn terminate_has_time_even_if_the_client_never_answers_the_close() {
     let endpoint = endpoint(&database);
     let (handle, of_task) = (endpoint.handle(), database.clone());
     let running = endpoint.start(not_found()).expect("a loopback port");
-    let clock = Clock::stop(&running);
+    let clock = Clock::pause(running.workers());
     let mut client = Client::connect(running.local_addr(), "/socket/websocket?vsn=2.0.0");
     client.join("1", "room");
     handle.spawn(async move { of_task.write("task", 100).await });

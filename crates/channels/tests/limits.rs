@@ -330,7 +330,7 @@ fn the_defaults_allow_what_applications_need() {
 fn the_default_limit_of_joins_stops_a_flood() {
     let server = serve(RateLimits::default().with_refusals(Rate::per_minute(100)));
     // Time would refill the bucket.
-    let _clock = Clock::stop(&server.running);
+    Clock::pause(server.running.workers());
     let mut client = server.connect();
     let joins: Vec<String> = (0..3000).map(|n| format!(r#"["{n}","{n}","nowhere:{n}","phx_join",{{}}]"#)).collect();
     client.send_all(&joins.iter().map(String::as_str).collect::<Vec<_>>());

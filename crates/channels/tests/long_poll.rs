@@ -16,7 +16,7 @@ use wingbeat_channels::{CheckOrigin, Config, Endpoint, History, LongPollOptions,
 use wingbeat_transport::{Context, Drain, Handler, Message, SocketOptions};
 
 use crate::support::client::http;
-use crate::support::clock::{Clock, ROUNDING};
+use crate::support::clock::{Clock, PRECISION};
 use crate::support::poller::{Answer, Poller, get, ok};
 use crate::support::room::RoomSocket;
 use crate::support::waiting::{block_on, until};
@@ -29,10 +29,10 @@ fn serve(window: Duration) -> TestServer {
     serve_with(2, MountOptions::default().with_longpoll(LongPollOptions::new().with_window(window)))
 }
 
-/// A server whose clock is stopped. It has one worker, so no request is handled in the middle of a session's turn.
-fn serve_stopped(window: Duration) -> (TestServer, Clock) {
+/// A server whose clock is paused. It has one worker, so no request is handled in the middle of a session's turn.
+fn serve_paused(window: Duration) -> (TestServer, Clock) {
     let server = serve_with(1, MountOptions::default().with_longpoll(LongPollOptions::new().with_window(window)));
-    let clock = Clock::stop(&server.running);
+    let clock = Clock::pause(server.running.workers());
     (server, clock)
 }
 
@@ -43,7 +43,7 @@ fn expect_held(time: Duration, clock: &Clock, held: &TcpStream) {
     held.set_nonblocking(true).expect("a socket");
     assert!(held.peek(&mut [0]).is_err(), "it is answered before {time:?}");
     held.set_nonblocking(false).expect("a socket");
-    clock.advance(ROUNDING);
+    clock.advance(PRECISION);
     held.peek(&mut [0]).expect("an answer in time");
 }
 
@@ -157,7 +157,7 @@ fn ch_r33_long_poll_clients_are_listed() {
 #[test]
 fn ch_l3_a_poll_is_held_for_the_window() {
     let window = Duration::from_millis(250);
-    let (server, clock) = serve_stopped(window);
+    let (server, clock) = serve_paused(window);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     for _ in 0..4 {
         let answer = finish_after(window, &clock, poller.hold());
@@ -247,7 +247,7 @@ fn ch_l8_a_batch_has_at_most_100_lines() {
 #[test]
 fn one_body_of_a_session_is_read_at_a_time() {
     let window = Duration::from_millis(500);
-    let (server, clock) = serve_stopped(window);
+    let (server, clock) = serve_paused(window);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     let begin = || poller.hold_post(&format!("expect: 100-continue\r\ncontent-length: {}", HEARTBEAT.len()), "");
     let go_on = "HTTP/1.1 100 Continue\r\n\r\n";
@@ -283,7 +283,7 @@ fn ch_l10_l17_a_session_that_was_disconnected_is_gone() {
 
 #[test]
 fn messages_from_before_a_disconnect_are_still_delivered() {
-    let (server, _clock) = serve_stopped(LONG);
+    let (server, _clock) = serve_paused(LONG);
     let poller = Poller::open(server.running.local_addr(), "/socket/longpoll?vsn=2.0.0&uid=7");
     poller.join("room:a");
     server.handle.broadcast("room:a", "news", json!({})).expect("JSON");
@@ -314,7 +314,7 @@ fn ch_l17_a_drain_ends_sessions() {
 #[test]
 fn ch_l11_messages_that_are_not_accepted_in_time_are_answered_with_408() {
     let window = Duration::from_secs(3);
-    let (server, clock) = serve_stopped(window);
+    let (server, clock) = serve_paused(window);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     poller.join("room:a");
     // The client does not poll for the replies, so the connection stops reading, long before it would be closed.
@@ -425,7 +425,7 @@ fn a_client_that_polls_slowly_can_still_send() {
 
 #[test]
 fn bad_messages_end_the_session_at_once() {
-    let (server, _clock) = serve_stopped(LONG);
+    let (server, _clock) = serve_paused(LONG);
     let address = server.running.local_addr();
     let poller = Poller::open(address, SOCKET);
     assert_eq!(poller.post("[not json"), 408, "it will never be accepted");
@@ -504,7 +504,7 @@ fn ch_l13_preflight_requests_are_answered() {
 #[test]
 fn ch_l15_a_session_that_nobody_polls_ends() {
     let window = Duration::from_millis(400);
-    let (server, clock) = serve_stopped(window);
+    let (server, clock) = serve_paused(window);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     poller.join("room:a");
     for _ in 0..3 {
@@ -608,7 +608,7 @@ fn a_client_that_hangs_up_while_it_waits_loses_nothing() {
 
 #[test]
 fn messages_that_nobody_polls_for_are_limited() {
-    let (server, clock) = serve_stopped(LONG);
+    let (server, clock) = serve_paused(LONG);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     poller.join("room:a");
     let payload = "x".repeat(60_000);
@@ -616,7 +616,7 @@ fn messages_that_nobody_polls_for_are_limited() {
         server.handle.broadcast("room:a", "news", json!({ "x": payload })).expect("JSON");
     }
     // The close timeout.
-    clock.advance(Duration::from_secs(5) + ROUNDING);
+    clock.advance(Duration::from_secs(5) + PRECISION);
     assert_eq!(server.logged(), "room:a closed", "a slow consumer");
     assert_eq!(poller.post(HEARTBEAT), 410);
 }
@@ -651,11 +651,11 @@ fn a_client_that_polls_on_has_no_gap_in_a_quiet_topic() {
         .with_history("room:*", History::new().with_max_bytes(1));
     let handle = endpoint.handle();
     let running = endpoint.start(not_found()).expect("a loopback port");
-    let clock = Clock::stop(&running);
+    let clock = Clock::pause(running.workers());
     let poller = Poller::open(running.local_addr(), SOCKET);
     let position = || {
         let held = poller.hold();
-        clock.advance(window + ROUNDING);
+        clock.advance(window + PRECISION);
         let answer = finish(held);
         let told: Value = serde_json::from_str(answer.messages().last()?).expect("JSON");
         assert_eq!(told[3], "phx_history", "{told}");
@@ -718,7 +718,7 @@ fn bodies_and_sessions_have_limits() {
     config.transport = config.transport.with_max_connections(3);
     let body_timeout = Duration::from_millis(100);
     let running = raw(config, LongPollOptions::new().with_body_limits(10, body_timeout).with_max_lines(2));
-    let clock = Clock::stop(&running);
+    let clock = Clock::pause(running.workers());
     let address = running.local_addr();
     let poller = Poller::open(address, "/raw/longpoll?a=1");
     assert_eq!(poller.post("[1]\n[2]\n[3"), 408, "ten bytes, of which two lines count");

@@ -333,7 +333,7 @@ fn latest_by_key_delivers_the_newest_of_each_key() {
 #[test]
 fn slow_clients_are_disconnected_by_default() {
     let server = serve();
-    let clock = Clock::stop(&server.running);
+    let clock = Clock::pause(server.running.workers());
     let stuck = ["plain:1", "strict:1"].map(|topic| flood(&server, topic));
     // A client that reads nothing has twice the close timeout, which is 10 s.
     clock.advance(Duration::from_secs(30));

@@ -2,8 +2,8 @@
 //! here does not run.
 
 mod channel;
-#[allow(dead_code, reason = "these tests only stop the clock")]
-#[path = "../../channels/tests/support/clock.rs"]
+#[allow(dead_code, reason = "these tests only pause the clock")]
+#[path = "../../transport/tests/support/clock.rs"]
 mod clock;
 mod keys;
 mod replay;

@@ -366,7 +366,7 @@ fn broadcasts_by_http() {
 fn any_page_may_send_requests_within_the_rate_limit() {
     let running = serve(Limits::new().with_http_messages(3, 2));
     // Time would refill the bucket.
-    let _clock = Clock::stop(&running);
+    Clock::pause(running.workers());
     let address = running.local_addr();
     let (status, head, _) =
         ask(address, "OPTIONS /realtime/v1/api/broadcast HTTP/1.1\r\norigin: http://elsewhere.test\r\n", b"");
@@ -392,7 +392,7 @@ fn any_page_may_send_requests_within_the_rate_limit() {
 fn refused_messages_count_only_for_their_client() {
     let limits = Limits::new().with_http_messages(2, 2).with_max_http_messages_per_client_per_second(2);
     let running = serve(limits);
-    let _clock = Clock::stop(&running);
+    Clock::pause(running.workers());
     let address = running.local_addr();
     let bearer = |sub: &str| format!("authorization: Bearer {}\r\n", user(sub));
     let private = |count: usize| {

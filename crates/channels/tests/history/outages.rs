@@ -113,10 +113,10 @@ fn a_node_is_ready_once_it_has_the_presences_of_the_others() {
     block_on(old.handle.ready());
     let _tracked = old.handle.track("plain:1", "ann", json!({})).expect("room");
     // A new node waits a short time for answers. That time passes only while the others run, too.
-    let mut clocks = vec![Clock::stop(&old.running)];
+    let mut clocks = vec![Clock::pause(old.running.workers())];
     for name in ["new", "newer", "newest"] {
         let new = node(hub.node(name));
-        clocks.push(Clock::stop(&new.running));
+        clocks.push(Clock::pause(new.running.workers()));
         until("the node is ready", || {
             clocks.iter().for_each(|clock| clock.advance(Duration::from_millis(10)));
             new.handle.is_ready()

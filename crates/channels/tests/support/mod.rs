@@ -5,6 +5,7 @@
 
 pub mod broker;
 pub mod client;
+#[path = "../../../transport/tests/support/clock.rs"]
 pub mod clock;
 pub mod poller;
 pub mod room;

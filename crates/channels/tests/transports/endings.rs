@@ -8,7 +8,7 @@ use wingbeat_transport::Drain;
 use crate::Case;
 use crate::peer::{Peer, Transport};
 use crate::site::{Setup, Site, eventually};
-use crate::support::clock::{Clock, ROUNDING};
+use crate::support::clock::{Clock, PRECISION};
 
 fn end_channel(transport: Transport, event: &str) -> String {
     let site = Site::start(|_| {});
@@ -23,13 +23,13 @@ fn end_channel(transport: Transport, event: &str) -> String {
 /// Returns the reason that `terminate` gets, and how the statistics count the connection.
 fn end_connection(transport: Transport, change: fn(&mut Setup), act: fn(&mut Site, &mut Peer, &Clock)) -> String {
     let mut site = Site::start(change);
-    let clock = Clock::stop(&site.running);
+    let clock = Clock::pause(site.running.workers());
     let mut ada = site.enter(transport, "ada");
     act(&mut site, &mut ada, &clock);
     // Only long poll has a reason of its own for silence.
     let reason = site.noted().replace("inactive", "closed");
     let (cause, _) = eventually(|| {
-        clock.advance(ROUNDING);
+        clock.advance(PRECISION);
         site.running.stats().closes.into_keys().next()
     });
     assert_eq!(site.handle.stats().disconnects, 1);

@@ -1,4 +1,4 @@
-//! A whole socket expires, unless it is renewed. The worker's clock is stopped, so that a slow machine changes nothing.
+//! A whole socket expires, unless it is renewed. The worker's clock is paused, so that a slow machine changes nothing.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ use crate::Case;
 use crate::logouts::see_ada_leave;
 use crate::peer::{Peer, Transport};
 use crate::site::{BLOCK, Site};
-use crate::support::clock::{Clock, ROUNDING};
+use crate::support::clock::{Clock, PRECISION};
 
 const LIFETIME: Duration = BLOCK.saturating_sub(Duration::from_secs(1));
 
 fn start() -> (Site, Clock) {
     let site = Site::start(|_| {});
-    let clock = Clock::stop(&site.running);
+    let clock = Clock::pause(site.running.workers());
     (site, clock)
 }
 
@@ -39,7 +39,7 @@ fn expire(transport: Transport, event: &str) -> String {
     assert_eq!(if event == "wait" { site.noted() } else { ada.recv() }, if event == "wait" { "waits" } else { "ok" });
     ada.send(&reauth(&format!("{}&note=renews", short_lived())));
     assert_eq!(site.noted(), "renews");
-    clock.advance(LIFETIME + ROUNDING);
+    clock.advance(LIFETIME + PRECISION);
     see_ada_leave(&mut bob);
     site.handle.broadcast("room:1", "secret", json!({})).expect("the worker takes it");
     assert_eq!(bob.recv(), "secret");
@@ -68,7 +68,7 @@ fn push_behind_expiry(transport: Transport) -> String {
 fn renew_when_asked(transport: Transport) -> String {
     let (site, clock) = start();
     let mut ada = transport.connect(site.address(), &short_lived());
-    clock.advance(LIFETIME / 2 + ROUNDING);
+    clock.advance(LIFETIME / 2 + PRECISION);
     let notice = ada.recv_json().expect("a notice");
     let asked = notice[3].as_str().expect("an event");
     ada.send(&reauth("name=ada&lifetime_ms=3600000"));

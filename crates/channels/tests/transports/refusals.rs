@@ -7,7 +7,7 @@ use wingbeat_channels::{LongPollOptions, Rate, RateLimits};
 use crate::peer::Transport;
 use crate::site::{Setup, Site, eventually};
 use crate::support::Client;
-use crate::support::clock::{Clock, ROUNDING};
+use crate::support::clock::{Clock, PRECISION};
 use crate::{Case, log};
 
 const ATTEMPTS: u64 = 10;
@@ -22,7 +22,7 @@ const FORWARDED: &str = "x-forwarded-for: 192.0.2.7\r\n";
 fn attempt(transport: Transport, change: fn(&mut Setup), query: &str, fields: &str) -> String {
     let site = Site::start(change);
     // With a running clock, the worker also logs a line whenever the machine has made one of its batches slow.
-    let (clock, worker, address) = (Clock::stop(&site.running), site.worker(), site.address());
+    let (clock, worker, address) = (Clock::pause(site.running.workers()), site.worker(), site.address());
     let (mut ada, _) = Client::connect_with(address, "/socket/websocket?vsn=2.0.0&name=ada", FORWARDED);
     ada.expect_silence();
     let (mut answers, fields) = (Vec::new(), format!("{FORWARDED}{fields}"));
@@ -31,7 +31,7 @@ fn attempt(transport: Transport, change: fn(&mut Setup), query: &str, fields: &s
             let asking = scope.spawn(|| transport.refusal(address, query, &fields));
             if query == "name=undecided" {
                 assert_eq!(site.noted(), "waits");
-                clock.advance(TIMEOUT + ROUNDING);
+                clock.advance(TIMEOUT + PRECISION);
             }
             asking.join().expect("an answer")
         })
@@ -42,7 +42,7 @@ fn attempt(transport: Transport, change: fn(&mut Setup), query: &str, fields: &s
     let count =
         || Some(site.running.stats()).map(|stats| stats.turned_away + stats.handshakes.get(&status).unwrap_or(&0));
     eventually(|| {
-        clock.advance(ROUNDING);
+        clock.advance(PRECISION);
         count().filter(|count| *count == ATTEMPTS)
     });
     let stats = site.handle.stats();

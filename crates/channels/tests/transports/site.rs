@@ -1,10 +1,8 @@
 //! A server with rooms that have presence, and the means to make their callbacks wait.
 
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::task::{self, Waker};
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -18,11 +16,12 @@ use wingbeat_channels::{
 use wingbeat_transport::Listener;
 
 use crate::peer::{Peer, Transport};
+use crate::support::clock::block_for;
 
 /// Longer than any test.
 pub(crate) const LONG: Duration = Duration::from_secs(3600);
 
-/// How long the event `block` keeps the worker, whose clock must be stopped.
+/// How long the event `block` keeps the worker, whose clock must be paused.
 pub(crate) const BLOCK: Duration = Duration::from_secs(6);
 
 pub(crate) struct Site {
@@ -221,8 +220,7 @@ impl Channel for Room {
                 cx.broadcast("secret", json!({}));
             }
             "expire" => {}
-            // The first poll moves the clock, and no timer runs before this callback returns.
-            "block" => _ = pin!(tokio::time::advance(BLOCK)).poll(&mut task::Context::from_waker(Waker::noop())),
+            "block" => block_for(BLOCK),
             "stop" => return Outcome::stop(Reason::Normal),
             _ => return Outcome::stop(Reason::Crashed),
         }

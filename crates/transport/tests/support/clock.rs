@@ -1,19 +1,23 @@
 //! The paused clock of a server. The server keeps its threads and its sockets, but its time passes only when the test
 //! says so. However long a thread is delayed, no timeout ends early, and none needs to be waited for.
+//!
+//! The tests of `wingbeat-channels` and `wingbeat-supabase` use this file, too.
 
 use std::future::pending;
+use std::pin::pin;
 use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
-use futures_util::FutureExt;
-use tokio::runtime::Handle;
+use tokio::runtime::{EnterGuard, Handle};
 use tokio::task::yield_now;
 use wingbeat_transport::Workers;
 
-use super::{PATIENCE, Peer, begin, eventually};
+/// The timeout for a worker that hangs.
+const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The clock advances in steps. A worker would take a jump for a pause of the process, and postpone its timeouts.
-const STEP: Duration = Duration::from_millis(10);
+pub(crate) const STEP: Duration = Duration::from_millis(10);
 
 /// A deadline of a worker is over this long after its time at the latest.
 pub(crate) const PRECISION: Duration = Duration::from_millis(50);
@@ -23,6 +27,7 @@ pub(crate) const PRECISION: Duration = Duration::from_millis(50);
 pub(crate) struct Clock(Vec<Handle>);
 
 impl Clock {
+    /// Workers publish their statistics on a timer, so from now on these change only when the clock advances.
     pub(crate) fn pause(workers: &Workers) -> Self {
         let (paused, runtimes) = channel();
         let job = move |_: &mut _| {
@@ -45,35 +50,15 @@ impl Clock {
     pub(crate) fn advance(&self, time: Duration) {
         self.on_each(move || async move {
             let mut left = time;
-            yield_now().await;
+            settle().await;
             while !left.is_zero() {
                 let step = left.min(STEP);
                 left -= step;
                 tokio::time::advance(step).await;
                 yield_now().await;
             }
+            settle().await;
         });
-    }
-
-    /// Lets time pass until `is_true` returns `true`, but no more than [`PATIENCE`]. Returns how much has passed.
-    #[track_caller]
-    pub(crate) fn advance_until(&self, what: &str, mut is_true: impl FnMut() -> bool) -> Duration {
-        let mut passed = Duration::ZERO;
-        eventually(what, || {
-            let has_happened = is_true();
-            if !has_happened && passed < PATIENCE {
-                self.advance(2 * STEP);
-                passed += 2 * STEP;
-            }
-            has_happened
-        });
-        passed
-    }
-
-    /// Lets time pass until the server sends something to `peer`. Returns how much has passed.
-    #[track_caller]
-    pub(crate) fn advance_until_input(&self, peer: &Peer) -> Duration {
-        self.advance_until("input", || peer.has_input())
     }
 
     /// From now on, time passes by itself again.
@@ -81,10 +66,9 @@ impl Clock {
         self.on_each(|| async { tokio::time::resume() });
     }
 
-    /// Begins a shutdown or a drain, so that its time counts from what this clock shows.
-    pub(crate) fn begin<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
-        let _runtime = self.0[0].enter();
-        begin(future)
+    /// Makes this clock that of the current thread, until the guard is dropped.
+    pub(crate) fn enter(&self) -> EnterGuard<'_> {
+        self.0[0].enter()
     }
 
     /// Runs a task on each worker, and waits until the task or the worker has ended.
@@ -100,8 +84,15 @@ impl Clock {
     }
 }
 
+/// Lets the tasks that are ready run, and those that they wake.
+async fn settle() {
+    for _ in 0..20 {
+        yield_now().await;
+    }
+}
+
 /// For a callback of a server with a paused clock: `time` passes while the callback blocks its worker.
 pub(crate) fn block_for(time: Duration) {
     // The clock advances at the first poll.
-    let _ = tokio::time::advance(time).now_or_never();
+    let _ = pin!(tokio::time::advance(time)).poll(&mut Context::from_waker(Waker::noop()));
 }

@@ -25,7 +25,7 @@ use wingbeat_websocket::deflate::{Compression, DeflateConfig, DeflateParams, Def
 use wingbeat_websocket::handshake::{Answer, ClientHandshake, ClientOptions, WebSocketUri};
 use wingbeat_websocket::{CloseCode, CloseFrame, Connection, Limits, MessageKind, Received, Role};
 
-use self::clock::Clock;
+use self::clock::{Clock, STEP};
 
 /// The timeout for everything that must happen. Only a hang takes so long.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
@@ -124,6 +124,35 @@ impl Drop for TestServer {
         if self.running.is_some() && !std::thread::panicking() {
             self.stop(CloseCode::GOING_AWAY, Duration::ZERO);
         }
+    }
+}
+
+impl Clock {
+    /// Lets time pass until `is_true` returns `true`, but no more than [`PATIENCE`]. Returns how much has passed.
+    #[track_caller]
+    pub(crate) fn advance_until(&self, what: &str, mut is_true: impl FnMut() -> bool) -> Duration {
+        let mut passed = Duration::ZERO;
+        eventually(what, || {
+            let has_happened = is_true();
+            if !has_happened && passed < PATIENCE {
+                self.advance(2 * STEP);
+                passed += 2 * STEP;
+            }
+            has_happened
+        });
+        passed
+    }
+
+    /// Lets time pass until the server sends something to `peer`. Returns how much has passed.
+    #[track_caller]
+    pub(crate) fn advance_until_input(&self, peer: &Peer) -> Duration {
+        self.advance_until("input", || peer.has_input())
+    }
+
+    /// Begins a shutdown or a drain, so that its time counts from what this clock shows.
+    pub(crate) fn begin<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
+        let _runtime = self.enter();
+        begin(future)
     }
 }
 
