@@ -23,12 +23,7 @@ use crate::{install, suite};
 const MAX_PACKAGES: usize = 2;
 
 /// Parts of the names of tests that take 20 s or more, alone or as a group.
-const SLOW_TESTS: &[&str] = &[
-    "as_bsd::",
-    "limits_and_endings_are_the_same_over_both_transports",
-    "slow_clients_are_disconnected_by_default",
-    "ws_l9_answers_are_bounded",
-];
+const SLOW_TESTS: &[&str] = &["as_bsd::", "a_hundred_thousand_", "a_node_warns_of_what_is_wrong_and_of_nothing_else"];
 
 /// The folder that the step `client` tests.
 const BROWSER_CLIENT: &str = "crates/channels/js/";

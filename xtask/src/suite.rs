@@ -16,16 +16,16 @@ const PREPARATION: Stage = &[&["build"], &["install"]];
 
 /// The steps that tell a newcomer that the product works.
 const PRODUCT: &[Stage] =
-    &[&[&["test"], &["doctest", "npm-phoenix"]], &[&["real-time", "transcripts"], &["autobahn"], &["chat"]]];
+    &[&[&["test"], &["doctest", "npm-phoenix"]], &[&["real-time", "transcripts", "autobahn"], &["chat"]]];
 
 /// The other steps that a change must pass. Steps that build in the same folder share a lane, because cargo would make
 /// them wait for each other.
 const REST: &[Stage] = &[
     &[&["fmt", "deny", "spec"]],
     &[
-        &["clippy", "doc", "package", "features", "scripts", "documents", "projects"],
+        &["clippy", "doc", "package", "features", "mistakes", "scripts", "documents", "projects"],
         &["guard", "targets", "wasm-build", "fuzz", "oldest", "semver"],
-        &["mistakes", "simulations"],
+        &["simulations"],
         &["erlang", "client", "api", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
     &[&["nodes"], &["phoenix", "supabase", "browser", "wasm"]],
