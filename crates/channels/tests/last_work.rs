@@ -96,9 +96,11 @@ impl Channel for Writer {
 }
 
 fn endpoint(database: &Database) -> Endpoint<Database> {
-    Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()))
-        .with_state(database.clone())
-        .socket::<User>("/socket")
+    endpoint_with(Config::new(), database)
+}
+
+fn endpoint_with(config: Config, database: &Database) -> Endpoint<Database> {
+    Endpoint::new(config.with_listen(([127, 0, 0, 1], 0).into())).with_state(database.clone()).socket::<User>("/socket")
 }
 
 /// A client whose pushes have reached the server.
@@ -196,7 +198,8 @@ async fn a_task_from_before_the_start_can_do_its_last_work_when_the_connections_
 #[test]
 fn terminate_has_time_even_if_the_client_never_answers_the_close() {
     let database = Database::default();
-    let endpoint = endpoint(&database);
+    // Each worker has its own paused clock, so rows have an order only within one worker.
+    let endpoint = endpoint_with(Config::new().with_threads(1), &database);
     let (handle, of_task) = (endpoint.handle(), database.clone());
     let running = endpoint.start(not_found()).expect("a loopback port");
     let clock = Clock::pause(running.workers());

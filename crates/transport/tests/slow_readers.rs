@@ -4,7 +4,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use wingbeat_transport::{
     Cause, Config, Context, Drain, KeepAlive, Listener, Message, Server, SocketOptions, WebSocket, not_found,
@@ -287,9 +287,16 @@ fn ws_sec6_who_takes_what_it_is_sent_is_alive() {
                 other => panic!("{other:?} after {messages} messages"),
             }
         }
-        // From here on, the peer is really silent.
-        // Its system may still acknowledge the Ping or the Close, which counts as reading.
-        server.pause_clock().advance(10 * TIMEOUT);
-        expect_closed(&events, 1006, Cause::Idle);
+        // From here on, the peer is really silent. Its system acknowledges a Ping or a Close late, by the real clock,
+        // and that counts as reading. So no fixed time on the server's clock is sure to be enough.
+        let (clock, begun) = (server.pause_clock(), Instant::now());
+        let closed = loop {
+            assert!(begun.elapsed() < PATIENCE, "the silent peer is not closed");
+            clock.advance(TIMEOUT);
+            if let Some(Event::Closed(closed)) = events.within(Duration::ZERO) {
+                break closed;
+            }
+        };
+        assert_eq!((closed.code.value(), closed.cause), (1006, Cause::Idle));
     }
 }
