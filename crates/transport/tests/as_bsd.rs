@@ -3,11 +3,10 @@
 
 use std::process::Command;
 
-/// Runs the tests of a module in a process of their own, except those that need a machine without load.
-fn repeat(module: &str) {
+/// Runs the tests that `filter` selects in a process of their own.
+fn repeat(filter: &[&str]) {
     let mut command = Command::new(std::env::current_exe().expect("this program"));
-    command.arg(format!("{module}::")).args(["--skip", "_in_real_time"]);
-    let output = command.env("TEST_WINGBEAT_AS_BSD", "1").output().expect("it starts");
+    let output = command.args(filter).env("TEST_WINGBEAT_AS_BSD", "1").output().expect("it starts");
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && !report.contains("ok. 0 passed"), "{report}");
 }
@@ -16,9 +15,14 @@ macro_rules! repeat {
     ($($module:ident),*) => {$(
         #[test]
         fn $module() {
-            repeat(stringify!($module));
+            repeat(&[concat!(stringify!($module), "::"), "--skip", "_in_real_time"]);
         }
     )*};
 }
 
 repeat!(accepting, drain, http, keep_alive, lanes, pressure, security_endings, shutdown, slow_readers, stats, trust);
+
+#[test]
+fn those_in_real_time() {
+    repeat(&["_in_real_time", "--skip", "as_bsd::"]);
+}
