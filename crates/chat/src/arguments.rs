@@ -6,6 +6,16 @@ use std::net::SocketAddr;
 /// Runs the program `wingbeat`, which has all other options and commands.
 const WINGBEAT: &str = "cargo run --release -p wingbeat-cli";
 
+/// The settings that only a node with a broker has.
+const BROKER_VARIABLES: [&str; 6] = [
+    "WINGBEAT_NATS",
+    "WINGBEAT_REDIS",
+    "WINGBEAT_ROUTING",
+    "WINGBEAT_BROKER_CA",
+    "WINGBEAT_NATS_CREDENTIALS",
+    "WINGBEAT_NATS_REPLICAS",
+];
+
 pub(crate) const HELP: &str = "\
 Serves the chat until Ctrl-C or SIGTERM.
 
@@ -44,11 +54,14 @@ impl Arguments {
                 None if word == "-h" || word == "--help" => return Ok(Self::Help),
                 _ => return Err(refusal(&word)),
             };
+            if listen.is_some() {
+                return Err("expected --listen once, found it twice".to_owned());
+            }
             let expected = "expected an address and a port such as 127.0.0.1:4000";
             listen = Some(address.parse().map_err(|_| format!("--listen is {address:?}, {expected}"))?);
         }
         // A node that ignored its broker would serve its clients apart from the other nodes.
-        match ["WINGBEAT_NATS", "WINGBEAT_REDIS"].into_iter().find(|name| env::var_os(name).is_some()) {
+        match BROKER_VARIABLES.into_iter().find(|name| env::var_os(name).is_some()) {
             Some(name) => Err(format!("{name} is set, but this program has no brokers. Run `{WINGBEAT}` instead.")),
             None => Ok(Self::Serve { listen }),
         }

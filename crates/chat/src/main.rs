@@ -6,6 +6,7 @@ use std::io::{self, Write as _};
 use std::process::ExitCode;
 
 use wingbeat::prelude::*;
+use wingbeat::transport::{Signal, Signals};
 use wingbeat_chat::Server;
 
 use arguments::Arguments;
@@ -26,6 +27,8 @@ async fn serve(listen: Option<std::net::SocketAddr>) -> Result<(), Box<dyn std::
     wingbeat::log::init();
     // Each client takes a file descriptor. If this fails, the log warns near the old limit.
     let _ = wingbeat::transport::raise_open_files_limit();
+    // Nothing is to be reloaded, but SIGHUP must not end the server without closing its connections.
+    let _hangup = Signals::new([Signal::Hangup])?;
     let mut config = Config::from_env()?;
     if let Some(listen) = listen {
         config = config.with_listen(listen);

@@ -28,6 +28,10 @@ impl Chat {
         Self { child, address: line.strip_prefix("listening on http://").unwrap().to_owned() }
     }
 
+    fn signal(&self, signal: &str) {
+        assert!(Command::new("kill").args([signal, &self.child.id().to_string()]).status().unwrap().success());
+    }
+
     /// The status of the response to a request, such as `GET /`, that has the key of the API.
     fn status(&self, request: &str, body: &str) -> String {
         let headers = format!("host: chat\r\nconnection: close\r\nauthorization: Bearer {KEY}");
@@ -76,9 +80,16 @@ fn a_key_turns_the_api_on() {
 fn a_signal_ends_it_without_an_error() {
     for signal in ["-INT", "-TERM"] {
         let mut chat = Chat::start(&[], &[("PORT", "0")]);
-        assert!(Command::new("kill").args([signal, &chat.child.id().to_string()]).status().unwrap().success());
+        chat.signal(signal);
         assert!(chat.child.wait().unwrap().success(), "{signal}");
     }
+}
+
+#[test]
+fn a_hangup_does_not_end_it() {
+    let chat = Chat::start(&[], &[("PORT", "0")]);
+    chat.signal("-HUP");
+    assert_eq!(chat.status("GET /", ""), "200");
 }
 
 /// Runs the program, which must fail with one line. Returns the line.
@@ -99,6 +110,7 @@ fn other_arguments_and_brokers_get_the_command_that_takes_them() {
         (&[KEY], &[], "found another argument."),
         (&[], &[("WINGBEAT_NATS", KEY)], "WINGBEAT_NATS is set"),
         (&[], &[("WINGBEAT_REDIS", KEY)], "WINGBEAT_REDIS is set"),
+        (&[], &[("WINGBEAT_ROUTING", "by-topic")], "WINGBEAT_ROUTING is set"),
     ] {
         let line = refusal(arguments, variables);
         assert!(line.contains(found) && line.contains("cargo run --release -p wingbeat-cli"), "{line}");
@@ -111,6 +123,7 @@ fn wrong_settings_are_named() {
     for (arguments, variable, expected) in [
         (&["--listen", "nowhere"][..], ("PORT", "0"), "--listen is \"nowhere\""),
         (&["--listen"], ("PORT", "0"), "--listen is \"\""),
+        (&["--listen=127.0.0.1:0", "--listen=127.0.0.1:0"], ("PORT", "0"), "expected --listen once"),
         (&[], ("PORT", "many"), "PORT is \"many\""),
         (&[], ("WINGBEAT_SECRET", "short"), "WINGBEAT_SECRET: "),
         (&[], ("WINGBEAT_API_KEY", "short"), "WINGBEAT_API_KEY: "),
