@@ -122,8 +122,15 @@ fn npm_test<I: IntoIterator<Item: AsRef<OsStr>>>(workspace: &Workspace, folder: 
 
 /// The test files in `folder` and below it, except the named ones.
 fn tests_except(workspace: &Workspace, folder: &str, names: &[&str]) -> Result<Vec<PathBuf>, Failure> {
-    let files = workspace.files(&[&format!("{folder}/*.test.js")])?.into_iter();
-    Ok(files.filter(|path| path.exists() && !names.iter().any(|name| path.ends_with(name))).collect())
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(workspace.root.join(folder))? {
+        let path = entry?.path();
+        if path.to_string_lossy().ends_with(".test.js") && !names.iter().any(|name| path.ends_with(name)) {
+            files.push(path);
+        }
+    }
+    files.sort();
+    Ok(files)
 }
 
 /// Runs npm's phoenix, unmodified, over WebSocket and long poll.
@@ -205,7 +212,7 @@ pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
     let tarball = pack::run(workspace)?;
     let mut package = node("conformance/package");
     package.env("WINGBEAT_PACKAGE", tarball).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
-    package.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
+    package.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?).envs(install::browser_for_pages());
     together([modules, workspace.try_run(&mut package)?])
 }
 

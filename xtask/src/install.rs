@@ -105,13 +105,14 @@ impl Missing {
         let (has_system, has_local) = (!system.is_empty(), !local.is_empty());
         if has_system {
             println!("will install on this system, with apt-get: {}", Self(system));
+            println!("    apt-get may start the servers among them as services; the tests do not need those");
         }
         if has_local {
             println!("will install in this checkout, with npm and pip: {}", Self(local));
         }
-        if has_system && !is_root() {
+        if has_system && !is_root() && find("apt-get").is_some() {
             // If this fails, so does the installation, which then names its command.
-            let _ = Command::new("sudo").arg("--validate").status();
+            let _ = Command::new("sudo").arg("true").status();
         }
     }
 
@@ -166,7 +167,9 @@ fn system_packages(workspace: &Workspace, mut packages: Vec<&str>) -> Result<(),
         if !succeeds(Command::new("apt-cache").args(["show", HEADLESS_SHELL])) {
             packages.iter_mut().filter(|name| **name == HEADLESS_SHELL).for_each(|name| *name = "chromium");
         }
-        apt(&["install", "-y", "--no-install-recommends"], &packages)
+        let install = |packages: &[&str]| apt(&["install", "-y", "--no-install-recommends"], packages);
+        // One package that is not available makes apt-get install none.
+        install(&packages).inspect_err(|_| packages.retain(|package| install(&[package]).is_err()))
     });
     installed.map(drop).map_err(|Failure(output)| {
         Failure(format!("{output}\nplease install these packages, which tests need: {}", packages.join(" ")))

@@ -116,6 +116,8 @@ impl<'w> ProjectsFolder<'w> {
         let output = self.workspace.run_linted(self.workspace.cargo(["test"]).current_dir(project))?;
         match Tally::of(&output) {
             Tally { passed: 0, .. } => Err(Failure(format!("{} has no tests: {output}", project.display()))),
+            // Cargo's own warnings count too, such as those about the manifest.
+            _ if output.contains("warning: ") => Err(Failure(output)),
             tally => Ok(tally),
         }
     }

@@ -12,12 +12,13 @@ use std::thread;
 
 use cargo_metadata::{Package, Target};
 
+use crate::install::Missing;
 use crate::report::{Report, Verdict};
 use crate::steps::{STEPS, Step};
+use crate::suite;
 use crate::tally::Tally;
 use crate::unit_tests::{self, Group};
 use crate::workspace::{Failure, Workspace};
-use crate::{install, suite};
 
 /// The maximum number of packages whose integration tests run.
 const MAX_PACKAGES: usize = 2;
@@ -46,9 +47,13 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<bool, Failur
     let steps: Vec<&str> =
         beside.iter().copied().chain(has_tests.then_some("test")).chain(has_client.then_some("client")).collect();
     let tools = STEPS.iter().filter(|step| steps.contains(&step.name)).flat_map(Step::tools);
-    install::tools(workspace, &tools.collect::<Vec<_>>())?;
+    let missing = Missing::among(workspace, tools);
+    missing.announce();
 
     let report = Report::default();
+    if !missing.is_empty() {
+        suite::install(&report, workspace, &missing);
+    }
     let run = |name: &str| {
         STEPS.iter().filter(|step| step.name == name).for_each(|step| suite::run_step(&report, workspace, step));
     };

@@ -16,6 +16,8 @@ pub(crate) struct Step {
     pub(crate) kind: Kind,
     /// Lists of the tools without which the step cannot run.
     needs: &'static [&'static [Tool]],
+    /// Whether the step runs even if a tool is missing, because its tests then count themselves as skipped.
+    pub(crate) skips_tests: bool,
     /// Whether the step runs only with `--all`.
     pub(crate) is_long: bool,
     pub(crate) run: Check,
@@ -36,11 +38,16 @@ pub(crate) enum Kind {
 
 impl Step {
     const fn new(name: &'static str, kind: Kind, run: Check, about: &'static str) -> Self {
-        Self { name, about, kind, needs: &[], is_long: false, run }
+        Self { name, about, kind, needs: &[], skips_tests: false, is_long: false, run }
     }
 
     const fn needs(self, needs: &'static [&'static [Tool]]) -> Self {
         Self { needs, ..self }
+    }
+
+    /// The same as [`Self::needs`] for tools that only some tests of the step need.
+    const fn uses(self, needs: &'static [&'static [Tool]]) -> Self {
+        Self { needs, skips_tests: true, ..self }
     }
 
     const fn long(self) -> Self {
@@ -89,7 +96,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("build", Computes, unit_tests::build,
         "programs, tests and examples compile, with all features"),
     Step::new("test", Waits, |workspace| Group::Ordinary.run(workspace),
-        "the Rust tests, with real NATS and Redis").needs(&[BROKERS]),
+        "the Rust tests, with real NATS and Redis").uses(&[BROKERS]),
     Step::new("doctest", Computes, doc_tests,
         "the examples in the documentation"),
     Step::new("npm-phoenix", Waits, conformance::npm_phoenix,
@@ -97,7 +104,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("chat", MeasuresTime, conformance::chat,
         "the chat in a real browser").needs(&[PAGES, NPM_PHOENIX]),
     Step::new("real-time", MeasuresTime, |workspace| Group::RealTime.run(workspace),
-        "the Rust tests that need the real clock").needs(&[BROKERS]),
+        "the Rust tests that need the real clock").uses(&[BROKERS]),
     Step::new("transcripts", MeasuresTime, |workspace| conformance::transcripts(workspace, None, &[]),
         "recorded conversations with a real Phoenix server, replayed"),
     Step::new("autobahn", MeasuresTime, autobahn::core,

@@ -58,9 +58,7 @@ pub(crate) fn run(workspace: &Workspace, selection: &Selection<'_>) -> Result<bo
     let run_lane = |lane: &[&str]| {
         for step in lane.iter().filter(|name| names.contains(name)).filter_map(|name| Step::named(name).ok()) {
             match step.name {
-                "install" => report.step(step.name, step.about, workspace, |workspace| {
-                    missing.install(workspace).map(|()| Tally::PASSED)
-                }),
+                "install" => install(&report, workspace, &missing),
                 _ => run_step(&report, workspace, step),
             }
         }
@@ -75,6 +73,12 @@ pub(crate) fn run(workspace: &Workspace, selection: &Selection<'_>) -> Result<bo
     Ok(has_passed)
 }
 
+/// Runs the step `install`.
+pub(crate) fn install(report: &Report, workspace: &Workspace, missing: &Missing) {
+    let step = Step::named("install").expect("it is among the steps");
+    report.step(step.name, step.about, workspace, |workspace| missing.install(workspace).map(|()| Tally::PASSED));
+}
+
 /// Runs a step, or says why it cannot run. A missing tool has already failed the step `install`.
 pub(crate) fn run_step(report: &Report, workspace: &Workspace, step: &'static Step) {
     let missing = Missing::among(workspace, step.tools());
@@ -82,10 +86,12 @@ pub(crate) fn run_step(report: &Report, workspace: &Workspace, step: &'static St
         report.skip(step.name, "it runs only with --all");
     } else if report.verdict("build") == Some(Verdict::Failed) {
         report.skip(step.name, "the build has failed");
-    } else if !missing.is_empty() && report.verdict("install") == Some(Verdict::Failed) {
+    } else if !missing.is_empty() && !step.skips_tests && report.verdict("install") == Some(Verdict::Failed) {
         report.skip(step.name, &format!("it needs {missing}"));
     } else {
-        report.step(step.name, step.about, &workspace.with_low_priority(step.kind == Kind::Computes), step.run);
+        // At a low priority, the first command would hardly get on while other programs keep the machine busy.
+        let gives_way = step.kind == Kind::Computes && REST.iter().copied().flat_map(names).any(|it| it == step.name);
+        report.step(step.name, step.about, &workspace.with_low_priority(gives_way), step.run);
     }
 }
 

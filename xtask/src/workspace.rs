@@ -210,8 +210,9 @@ impl Workspace {
     /// Runs a command of cargo with clippy as the compiler of the workspace's own crates, and fails at a warning. Unlike
     /// `cargo clippy`, this works for any command, so that lints and builds share their compiled files.
     pub(crate) fn run_linted(&self, cargo: &mut Command) -> Result<String, Failure> {
-        let output =
-            self.run(cargo.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver").env("CARGO_TERM_COLOR", "never"))?;
+        cargo.env("RUSTC_WORKSPACE_WRAPPER", "clippy-driver");
+        // Warnings are found by cargo's summary, which the user's settings could colour or hide.
+        let output = self.run(cargo.env("CARGO_TERM_COLOR", "never").env("CARGO_TERM_QUIET", "false"))?;
         let has_warning = output.lines().any(|line| line.starts_with("warning: ") && line.contains(" generated "));
         if has_warning { Err(Failure(output)) } else { Ok(output) }
     }

@@ -57,7 +57,7 @@ impl Server {
     fn new(kind: Kind, program: &str, config: &str) -> Option<Self> {
         static NUMBER: AtomicU32 = AtomicU32::new(0);
 
-        let program = find_or_skip(program, "cargo xtask test install")?;
+        let program = find_or_skip(program, "cargo xtask test")?;
         let port = HeldPort::take();
         let config = config.replace("PORT", &port.address().port().to_string());
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
