@@ -120,7 +120,7 @@ fn npm_test<I: IntoIterator<Item: AsRef<OsStr>>>(workspace: &Workspace, folder: 
     npm
 }
 
-/// The test files in `folder` and below it, except the named ones.
+/// The test files in `folder`, except the named ones.
 fn tests_except(workspace: &Workspace, folder: &str, names: &[&str]) -> Result<Vec<PathBuf>, Failure> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(workspace.root.join(folder))? {
