@@ -139,7 +139,6 @@ const PURE_FILES: &[&str] = &[
     "crates/channels/src/presence/window.rs",
     "crates/channels/src/etf",
     "crates/channels/src/token/payload.rs",
-    "crates/client/src/backoff.rs",
     "crates/engine/src/interest.rs",
     "crates/inspector/src/decode",
     "crates/inspector/src/format",

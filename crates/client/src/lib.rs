@@ -30,7 +30,6 @@
 #[doc = include_str!("../README.md")]
 struct Readme;
 
-mod backoff;
 pub mod callback;
 pub mod connection;
 mod dial;
@@ -44,7 +43,6 @@ pub mod sentence;
 mod uri;
 mod websocket;
 
-pub use crate::backoff::Backoff;
 pub use crate::dial::{Connector, DialOptions, InvalidProxy, Io, Proxy, TlsOptions, TlsOptionsError};
 pub use crate::error::{ClientSendError, ConnectError, EndCause, ProxyRefusal, Step, WebSocketEnd};
 pub use crate::uri::take_credentials;
@@ -60,8 +58,8 @@ pub use wingbeat_websocket::handshake::{
     ClientOptions, Extension, HeadLimits, InvalidRequest, InvalidUri, ResponseError,
 };
 pub use wingbeat_websocket::{
-    CloseCode, CloseFrame, Direction, Limits, Message, MessageKind, Opcode, OwnedMessage, ProtocolError, RawFrame,
-    Received, Role,
+    Backoff, CloseCode, CloseFrame, Direction, Limits, Message, MessageKind, Opcode, OwnedMessage, ProtocolError,
+    RawFrame, Received, Role,
 };
 
 // Old names. Structs have a deprecated type alias. Enums are re-exported without a warning, because `use` cannot import

@@ -1,7 +1,7 @@
 //! Delays before reconnects. They are random, so that the clients of a restarted server do not all return at once. The
 //! random number is an argument, so the result is deterministic.
 
-use std::time::Duration;
+use core::time::Duration;
 
 /// Delays between attempts to connect: exponential, with jitter (RFC 6455 §7.2.3).
 ///
