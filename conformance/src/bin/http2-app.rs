@@ -11,7 +11,6 @@ use serde_json::json;
 use wingbeat_transport::{
     Config, Context, DeflateConfig, Handler, Listener, Message, Request, Server, SocketOptions, TlsConfig,
 };
-use wingbeat_websocket::Limits;
 
 struct Echo {
     version: String,
@@ -41,8 +40,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let config = Config::default()
         .with_listener(Listener::tcp(any_port).with_http2(true))
         .with_listener(Listener::tcp(any_port).with_http2(true).with_tls(tls));
-    let limits = Limits::DEFAULT.with_max_frame_bytes(4 << 20);
-    let options = SocketOptions::default().with_limits(limits).with_deflate(DeflateConfig::default());
+    let options = SocketOptions::default().with_deflate(DeflateConfig::default());
     let server = Server::new(config).handler("/echo", options, |request| Ok(Echo::new(request)));
     let mut running = server.start(Router::new().route("/", get(|| async { Html("<title>a page</title>") })))?;
     let [clear, encrypted] = running.local_addrs() else { unreachable!("two addresses") };

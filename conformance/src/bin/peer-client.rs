@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use wingbeat_client::callback::{Client, ClientContext, End, Handle, Options, Reason, Target, start};
 use wingbeat_client::connection::{Connection, ConnectionOptions, Protocols};
 use wingbeat_client::{
-    CloseCode, ConnectOptions, DeflateConfig, EndCause, Limits, Message, OwnedMessage, Proxy, Received, TlsOptions,
+    CloseCode, ConnectOptions, DeflateConfig, EndCause, Message, OwnedMessage, Proxy, Received, TlsOptions,
     WebSocket, WebSocketEnd,
 };
 
@@ -104,8 +104,7 @@ async fn run(arguments: &Arguments) -> Result<()> {
 }
 
 fn options(arguments: &Arguments) -> Result<ConnectOptions> {
-    // Random data grows when it is compressed, so a message of 1 MiB needs a larger frame.
-    let mut options = ConnectOptions::default().with_limits(Limits::DEFAULT.with_max_frame_bytes(2 << 20));
+    let mut options = ConnectOptions::default();
     if !arguments.plain {
         options = options.with_deflate(
             DeflateConfig::DEFAULT

@@ -54,7 +54,7 @@ pub(crate) struct ConnectionArgs {
 impl ConnectionArgs {
     /// Converts the options for a connection to `url`.
     pub(crate) fn options(&self, url: &str) -> Result<ConnectOptions, Failure> {
-        let limits = Limits::DEFAULT.with_max_frame_bytes(MAX_MESSAGE_BYTES).with_max_message_bytes(MAX_MESSAGE_BYTES);
+        let limits = Limits::DEFAULT.with_max_message_bytes(MAX_MESSAGE_BYTES);
         let keep_alive = PingOptions::new(self.ping, PingOptions::DEFAULT.timeout);
         let mut options = ConnectOptions::default()
             .with_limits(limits)

@@ -14,7 +14,9 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Largest payload of one data frame, in bytes. Default: 1 MiB. Control frames have their own limit, 125 (§5.5).
+    /// Largest payload of one data frame, in bytes. Default: `usize::MAX`, so that only
+    /// [`max_message_bytes`](Self::max_message_bytes) limits a frame: most peers send each message in one frame.
+    /// Control frames have their own limit, 125 (§5.5).
     pub max_frame_bytes: usize,
     /// Largest message, its fragments joined, in bytes. Default: 8 MiB.
     pub max_message_bytes: usize,
@@ -23,8 +25,8 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// 1 MiB a frame, 8 MiB a message, 1,024 fragments.
-    pub const DEFAULT: Self = Self { max_frame_bytes: 1 << 20, max_message_bytes: 8 << 20, max_fragments: 1024 };
+    /// 8 MiB a message, in one frame or in up to 1,024.
+    pub const DEFAULT: Self = Self { max_frame_bytes: usize::MAX, max_message_bytes: 8 << 20, max_fragments: 1024 };
 
     /// Sets the largest payload of one data frame, in bytes.
     #[must_use]
@@ -32,7 +34,7 @@ impl Limits {
         Self { max_frame_bytes, ..self }
     }
 
-    /// Sets the largest message, in bytes.
+    /// Sets the largest message, in bytes. It may arrive in one frame, unless you set a lower limit for frames.
     #[must_use]
     pub const fn with_max_message_bytes(self, max_message_bytes: usize) -> Self {
         Self { max_message_bytes, ..self }
@@ -50,5 +52,3 @@ impl Default for Limits {
         Self::DEFAULT
     }
 }
-
-const _: () = assert!(Limits::DEFAULT.max_frame_bytes <= Limits::DEFAULT.max_message_bytes);

@@ -140,3 +140,24 @@ fn an_incomplete_message_over_a_lowered_limit_is_refused() {
 fn an_idle_connection_is_small_and_owns_no_heap() {
     assert!(size_of::<Connection>() <= 48, "{} bytes", size_of::<Connection>());
 }
+
+#[test]
+fn a_frame_may_be_as_large_as_a_message_unless_it_has_its_own_limit() {
+    const RAISED: Limits = Limits::DEFAULT.with_max_message_bytes(64 << 20);
+    let mut assigned = Limits::DEFAULT;
+    assigned.max_message_bytes = 64 << 20;
+    let (message, frame) = (|limit| ProtocolError::MessageTooBig { limit }, |limit| ProtocolError::FrameTooBig { limit });
+    for (limits, largest, error) in [
+        (Limits::DEFAULT, 8 << 20, message(8 << 20)),
+        (RAISED, 64 << 20, message(64 << 20)),
+        (assigned, 64 << 20, message(64 << 20)),
+        (RAISED.with_max_frame_bytes(8 << 20), 8 << 20, frame(8 << 20)),
+        (Limits::DEFAULT.with_max_frame_bytes(8 << 20).with_max_message_bytes(64 << 20), 8 << 20, frame(8 << 20)),
+    ] {
+        let errors = [largest, largest + 1].map(|bytes: u64| {
+            let header = [&b"\x82\xFF"[..], &bytes.to_be_bytes(), &KEY].concat();
+            feed(&mut Connection::new(Role::Server, limits), [&header[..]]).error
+        });
+        assert_eq!(errors, [None, Some(error)], "{limits:?}");
+    }
+}

@@ -209,7 +209,7 @@ fn ws_f13_a_bad_byte_fails_before_the_rest_arrives() {
         check_error(name, Role::Server, bytes, error, 1002);
     }
     let head = [&b"\x82\xFF"[..], &(1_u64 << 40).to_be_bytes(), &KEY].concat();
-    check_error("too big", Role::Server, &head, ProtocolError::FrameTooBig { limit: 1 << 20 }, 1009);
+    check_error("too big", Role::Server, &head, ProtocolError::MessageTooBig { limit: 8 << 20 }, 1009);
 }
 
 #[test]

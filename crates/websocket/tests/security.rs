@@ -82,14 +82,14 @@ fn ws_sec20_a_payload_is_the_callers_and_nothing_else() {
 fn ws_sec20_sec23_there_are_limits_by_default() {
     for role in [Role::Server, CLIENT] {
         let limits = Limits::default();
-        let frame = &to(role, FIN | BINARY, &vec![0; limits.max_frame_bytes + 1])[..14];
+        let frame = &to(role, FIN | BINARY, &vec![0; limits.max_message_bytes + 1])[..14];
         let error = feed(&mut Connection::new(role, limits), [frame]).error;
-        assert_eq!(error, Some(ProtocolError::FrameTooBig { limit: 1 << 20 }));
+        assert_eq!(error, Some(ProtocolError::MessageTooBig { limit: 8 << 20 }));
         let mut connection = Connection::new(role, limits);
-        let payload = vec![0; limits.max_frame_bytes];
+        let payload = vec![0; 1 << 20];
         let mut frames = to(role, BINARY, &payload);
         let mut error = None;
-        for count in 0..=limits.max_message_bytes / limits.max_frame_bytes {
+        for count in 0..=8 {
             error = feed(&mut connection, [&frames]).error;
             assert_eq!(error.is_some(), count == 8, "after {count} MiB");
             frames = to(role, CONTINUATION, &payload);
@@ -110,7 +110,7 @@ fn ws_sec9_sec22_lengths_that_would_overflow_or_be_cut() {
             [masked(BINARY, &[7; 1000]), length(FIN | CONTINUATION, announced)].concat(),
         ] {
             let outcome = outcome("length", Role::Server, &[&stream[..], &[0; 10]].concat());
-            let expected = ProtocolError::FrameTooBig { limit: 1 << 20 };
+            let expected = ProtocolError::MessageTooBig { limit: 8 << 20 };
             assert_eq!((outcome.received, outcome.error), (vec![], Some(expected)), "{announced:#x}");
         }
     }

@@ -113,7 +113,8 @@ pub struct WebSocketOptions {
     /// Headers, subprotocols and compression. Default: no compression.
     pub request: ClientOptions,
     /// Limits for frames, messages and fragments from the server. Beyond them the client closes the connection with
-    /// 1009, or with 1008 if a message has too many fragments. Default: [`Limits::DEFAULT`].
+    /// 1009, or with 1008 if a message has too many fragments. Default: [`Limits::DEFAULT`], but with messages of
+    /// 20 MiB, because a Wingbeat server may send a payload of 16 MiB.
     pub limits: Limits,
     /// When to send Pings to a silent server; `None`: never. Default: [`PingOptions::DEFAULT`].
     pub keep_alive: Option<PingOptions>,
@@ -202,7 +203,7 @@ impl Default for WebSocketOptions {
     fn default() -> Self {
         Self {
             request: ClientOptions::default(),
-            limits: Limits::DEFAULT,
+            limits: Limits::DEFAULT.with_max_message_bytes(20 << 20),
             keep_alive: Some(PingOptions::DEFAULT),
             handshake_timeout: Duration::from_secs(10),
             close_timeout: Duration::from_secs(5),
