@@ -1,15 +1,18 @@
-//! How long to wait before the next attempt to connect or join, with jitter. The default delays are those of
-//! phoenix.js. Deterministic: random numbers are an argument, and come from a generator with a seed.
+//! How long to wait before the next attempt to connect or join, with jitter. Deterministic: random numbers are an
+//! argument, and come from a generator with a seed.
 
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The delays before the first, second and further attempts. The last one repeats.
+use wingbeat_websocket::Backoff;
+
+/// The delays before the first, second and further attempts. The last one repeats. The count of attempts starts again
+/// after a connection or a join that lasted 5 s.
 ///
 /// Jitter spreads reconnecting clients over time, so that they do not all return at once after a server restart. The
-/// default is 0.5: a delay of one second becomes 0.5 to 1.5 s.
+/// default for a list of delays is 0.5: a delay of one second becomes 0.5 to 1.5 s.
 #[derive(Clone)]
 pub struct Delays {
     source: DelaySource,
@@ -18,6 +21,8 @@ pub struct Delays {
 
 #[derive(Clone)]
 enum DelaySource {
+    /// [`Backoff::DEFAULT`] with its own jitter.
+    Backoff,
     Table(Cow<'static, [Duration]>),
     Attempt(Arc<dyn Fn(u32) -> Duration + Send + Sync>),
 }
@@ -32,14 +37,14 @@ const fn ms<const N: usize>(table: [u64; N]) -> [Duration; N] {
     durations
 }
 
-static RECONNECT: [Duration; 10] = ms([10, 50, 100, 150, 200, 250, 500, 1000, 2000, 5000]);
 static REJOIN: [Duration; 4] = ms([1000, 2000, 5000, 10_000]);
 
 impl Delays {
-    /// The default delays before reconnecting: 10, 50, 100, 150, 200, 250, 500 ms, 1, 2, then 5 s.
+    /// The default delays before reconnecting, which are those of [`Backoff::DEFAULT`]: random up to 500 ms, then from
+    /// 0.5 to 1 s, and doubling until they are from 4 to 8 s.
     #[must_use]
     pub const fn reconnect() -> Self {
-        Self { source: DelaySource::Table(Cow::Borrowed(&RECONNECT)), jitter: 0.5 }
+        Self { source: DelaySource::Backoff, jitter: 0.0 }
     }
 
     /// The default delays before rejoining a channel: 1, 2, 5, then 10 s.
@@ -62,16 +67,21 @@ impl Delays {
     }
 
     /// Sets the jitter as a fraction of the delay, from 0 (none) to 1 (from no delay to twice the delay). Values
-    /// outside are clamped.
+    /// outside are clamped. For [`reconnect`](Self::reconnect), this replaces its own jitter, and varies its mean delays.
     #[must_use]
     pub fn with_jitter(self, jitter: f64) -> Self {
-        Self { jitter: jitter.clamp(0.0, 1.0), ..self }
+        let source = match self.source {
+            DelaySource::Backoff => Self::from_fn(|attempt| Backoff::DEFAULT.delay(attempt, 0.5)).source,
+            source => source,
+        };
+        Self { source, jitter: jitter.clamp(0.0, 1.0) }
     }
 
     /// Returns the delay before `attempt`, which counts from 1. `random` is a number from 0 to 1.
     #[must_use]
     pub fn delay(&self, attempt: u32, random: f64) -> Duration {
         let delay = match &self.source {
+            DelaySource::Backoff => return Backoff::DEFAULT.delay(attempt, random),
             DelaySource::Attempt(delay) => delay(attempt),
             DelaySource::Table(delays) => {
                 let at = (attempt.max(1) as usize).min(delays.len());
@@ -87,6 +97,7 @@ impl Delays {
 impl fmt::Debug for Delays {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.source {
+            DelaySource::Backoff => Backoff::DEFAULT.fmt(f),
             DelaySource::Table(delays) => write!(f, "{delays:?} ± {}", self.jitter),
             DelaySource::Attempt(_) => write!(f, "a function ± {}", self.jitter),
         }
@@ -122,12 +133,12 @@ mod tests {
     }
 
     #[test]
-    fn cl_j1_j3_the_default_delays_are_those_of_phoenix_js_with_jitter() {
+    fn cl_j1_j3_the_default_delays_grow_and_have_jitter() {
         let reconnect = Delays::reconnect();
-        assert_eq!(millis(&reconnect, 0.5), [10, 50, 100, 150, 200, 250, 500, 1000, 2000, 5000, 5000, 5000]);
-        assert_eq!(millis(&reconnect, 0.0)[9], 2500);
-        assert_eq!(millis(&reconnect, 1.0)[9], 7500);
-        assert_eq!(millis(&reconnect.with_jitter(0.0), 1.0)[9], 5000);
+        assert_eq!(millis(&reconnect, 0.0)[..6], [0, 500, 1000, 2000, 4000, 4000]);
+        assert_eq!(millis(&reconnect, 1.0)[..6], [500, 1000, 2000, 4000, 8000, 8000]);
+        assert_eq!(millis(&reconnect.with_jitter(0.0), 1.0)[..6], [250, 750, 1500, 3000, 6000, 6000]);
+        assert_eq!([0.0, 1.0].map(|random| millis(&Delays::rejoin(), random)[0]), [500, 1500]);
         assert_eq!(millis(&Delays::rejoin(), 0.5)[..5], [1000, 2000, 5000, 10_000, 10_000]);
         assert_eq!(
             Delays::from_fn(|attempt| Duration::from_secs(attempt.into())).delay(7, 0.9),

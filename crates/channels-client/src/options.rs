@@ -13,7 +13,7 @@ use crate::param_source::ParamSource;
 use crate::session::FallbackMemory;
 use crate::system::{MaybeSend, MaybeSync};
 
-/// The options of a [`Socket`](crate::Socket). The defaults are those of phoenix.js, plus jitter.
+/// The options of a [`Socket`](crate::Socket). The timeouts are by default those of phoenix.js.
 ///
 /// ```
 /// use std::time::Duration;

@@ -30,6 +30,7 @@
 #[doc = include_str!("../README.md")]
 struct Readme;
 
+mod attempts;
 pub mod callback;
 pub mod connection;
 mod dial;

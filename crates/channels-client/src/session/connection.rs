@@ -1,6 +1,5 @@
 //! Decides when to connect and reconnect, detects a dead server with heartbeats, and tells the channels when the
-//! connection opens or ends. An open connection does not reset the delay before the next reconnect; only a received
-//! message does (see `Session::handle_message`).
+//! connection opens or ends.
 
 use std::time::Duration;
 
@@ -48,6 +47,7 @@ impl<A> Session<A> {
             return;
         }
         self.connection = ConnectionState::Open;
+        self.reconnect.succeeded_at = Some(now);
         if needs_heartbeat {
             self.await_heartbeat(now);
         }
@@ -99,7 +99,7 @@ impl<A> Session<A> {
             }
         }
         let random = self.random.fraction();
-        let delay = self.policy.reconnect.delay(self.reconnect.tries + 1, random);
+        let delay = self.policy.reconnect.delay(self.reconnect.next_attempt(now), random);
         let delay = delay.saturating_add(retry_after::delay(retry_after.unwrap_or_default(), random));
         self.timers.cancel(&mut self.reconnect.timer);
         self.reconnect.timer = self.timers.set(now, delay, Deadline::Reconnect);
@@ -107,7 +107,6 @@ impl<A> Session<A> {
 
     pub(super) fn handle_reconnect(&mut self, now: Instant) {
         self.reconnect.timer = None;
-        self.reconnect.tries = self.reconnect.tries.saturating_add(1);
         self.open(now);
     }
 
@@ -116,8 +115,11 @@ impl<A> Session<A> {
             // The old connection still sends the messages in its output buffer.
             self.actions.push_back(Action::Release);
             self.handle_closed(CloseCode::ABNORMAL, now);
+            // The application has closed that connection, so it is no failed attempt.
+            self.reconnect.tries = 0;
         }
         self.timers.cancel(&mut self.reconnect.timer);
+        self.reconnect.succeeded_at = None;
         self.connection = ConnectionState::Opening;
         let by_long_poll = self.by_long_poll || self.fallback.as_mut().is_some_and(super::Fallback::begin);
         if self.fallback.is_some() && !by_long_poll {

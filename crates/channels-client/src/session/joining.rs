@@ -128,7 +128,7 @@ impl<A> Session<A> {
         let joiners = std::mem::take(&mut record.joiners);
         match &answer {
             Ok(response) => {
-                Self::reset(&mut self.timers, &mut record.rejoin);
+                record.rejoin.succeeded_at = Some(now);
                 record.response = Some(response.clone());
                 let buffer = std::mem::take(&mut record.buffer);
                 self.set_state(channel, ChannelState::Joined);
@@ -163,7 +163,6 @@ impl<A> Session<A> {
     pub(super) fn handle_rejoin(&mut self, channel: ChannelId, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         record.rejoin.timer = None;
-        record.rejoin.tries = record.rejoin.tries.saturating_add(1);
         if self.is_open() {
             self.begin_join(channel, now);
         }
@@ -260,7 +259,7 @@ impl<A> Session<A> {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         self.timers.cancel(&mut record.rejoin.timer);
         if is_open {
-            let delay = self.policy.rejoin.delay(record.rejoin.tries + 1, self.random.fraction());
+            let delay = self.policy.rejoin.delay(record.rejoin.next_attempt(now), self.random.fraction());
             record.rejoin.timer = self.timers.set(now, delay, Deadline::Rejoin(channel));
         }
     }

@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use wingbeat_phoenix::{Incoming, Payload, Topic, events};
-use wingbeat_websocket::CloseCode;
+use wingbeat_websocket::{Backoff, CloseCode};
 
 use self::cursor::HistoryCursor;
 pub(crate) use self::fallback::Fallback;
@@ -154,7 +154,18 @@ enum ConnectionState {
 #[derive(Debug, Default)]
 struct Retry {
     tries: u32,
+    /// When the connection opened, or the channel was joined.
+    succeeded_at: Option<Instant>,
     timer: Option<Timer>,
+}
+
+impl Retry {
+    /// Call this after a loss or a failed attempt. Returns the number of the next attempt.
+    fn next_attempt(&mut self, now: Instant) -> u32 {
+        let lasted = self.succeeded_at.take().map_or(Duration::ZERO, |at| now.saturating_duration_since(at));
+        self.tries = Backoff::next_attempt(self.tries, lasted);
+        self.tries
+    }
 }
 
 /// The protocol state of one channel.
@@ -271,9 +282,6 @@ impl<A> Session<A> {
     /// Handles a received message. Returns the channel whose listeners must get it, or `None` if the session has
     /// handled it completely.
     pub(crate) fn handle_message(&mut self, incoming: &Incoming<'_>, now: Instant) -> Option<ChannelId> {
-        // A received message proves that the server works, so the next reconnect may be quick again. An open connection
-        // alone is not enough: the client would flood a server that accepts connections and closes them.
-        self.reconnect.tries = 0;
         if incoming.status.is_some() {
             self.handle_reply(incoming, now);
             return None;
@@ -368,7 +376,7 @@ impl<A> Session<A> {
     }
 
     fn reset(timers: &mut Timers<Deadline>, retry: &mut Retry) {
-        retry.tries = 0;
+        (retry.tries, retry.succeeded_at) = (0, None);
         timers.cancel(&mut retry.timer);
     }
 }

@@ -6,7 +6,7 @@ mod transcript;
 mod typed;
 
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use wingbeat::client::{Backoff, CloseCode, ConnectError, ConnectOptions, DeflateConfig, EndCause, Told, WebSocket};
@@ -73,7 +73,8 @@ pub(crate) struct Connect {
 /// How a connection or an attempt to connect ended.
 struct End {
     outcome: Result<(), Failure>,
-    was_open: bool,
+    /// How long the connection was open.
+    lasted: Duration,
     /// `--reconnect` must not try again: another attempt would fail too, the server closed with 1000, or the user has
     /// quit.
     is_final: bool,
@@ -92,13 +93,13 @@ impl Connect {
         let mut session = self.session()?;
         let mut attempt = 0;
         loop {
-            let End { outcome, was_open, is_final, retry_after } = self.connect(&options, &mut session).await?;
+            let End { outcome, lasted, is_final, retry_after } = self.connect(&options, &mut session).await?;
             match session.phase {
                 Phase::Interrupted => return Err(Failure::interrupted()),
                 Phase::Open | Phase::Lingering(_) if self.reconnect && !is_final => {}
                 _ => return outcome.map(|()| ExitCode::SUCCESS),
             }
-            attempt = if was_open { 1 } else { attempt + 1 };
+            attempt = Backoff::next_attempt(attempt, lasted);
             let delay = retry_after + Backoff::DEFAULT.delay(attempt, random_fraction()?);
             let why = outcome
                 .as_ref()
@@ -117,24 +118,26 @@ impl Connect {
         let handshake = HandshakeLog::new(session.console.remarks(), self.verbose);
         let tell = |told: Told<'_>| handshake.tell(told);
         match session.wait_while_disconnected(WebSocket::connect_with_observer(&self.url, options, &tell)).await? {
-            None => Ok(End { outcome: Ok(()), was_open: false, is_final: true, retry_after: Duration::ZERO }),
+            None => Ok(End { outcome: Ok(()), lasted: Duration::ZERO, is_final: true, retry_after: Duration::ZERO }),
             Some(Err(error)) => {
                 if let ConnectError::Refused(response) = &error {
                     handshake.show(response);
                 }
                 let retry_after = error.retry_after().unwrap_or_default();
-                Ok(End { is_final: !error.is_transient(), retry_after, outcome: Err(error.into()), was_open: false })
+                Ok(End { is_final: !error.is_transient(), retry_after, outcome: Err(error.into()), lasted: Duration::ZERO })
             }
             Some(Ok(mut socket)) => {
                 handshake.show(socket.response());
                 session.report_open(&socket);
+                let opened_at = Instant::now();
                 session.run(&mut socket).await?;
+                let lasted = opened_at.elapsed();
                 let closed = socket.closed().await;
                 let outcome = session.check_end(closed).await;
                 session.report_end(closed, &outcome, self.verbose);
                 // A server that closes with 1000 does not want the client to reconnect.
                 let is_final = closed.cause == EndCause::Peer && closed.code == CloseCode::NORMAL;
-                Ok(End { outcome, was_open: true, is_final, retry_after: Duration::ZERO })
+                Ok(End { outcome, lasted, is_final, retry_after: Duration::ZERO })
             }
         }
     }

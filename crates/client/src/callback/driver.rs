@@ -17,8 +17,8 @@ use super::context::{ClientContext, RunningCallback};
 use super::end::{Disconnected, End, Next, Reason};
 use super::handle::{Command, Handle};
 use super::options::{Options, Target};
+use crate::attempts::Attempts;
 use crate::error::{ClientSendError, ConnectError, EndCause, WebSocketEnd};
-use crate::random::fraction;
 use crate::uri::parse_uri;
 use crate::websocket::{ConnectEvent, Progress, WebSocket};
 
@@ -91,11 +91,12 @@ impl<C: Client> Driver<C> {
 
     /// Connects, and reconnects after each loss, until the client ends.
     async fn run_connections(&mut self) -> Reason {
-        let mut attempt = 0;
+        let (mut attempt, mut attempts) = (0, Attempts::default());
         loop {
             let reason = match self.connect().await {
                 Ok(socket) => {
                     attempt = 0;
+                    attempts.handle_open();
                     self.may_retry = true;
                     Reason::Closed(self.run_connection(socket).await)
                 }
@@ -105,8 +106,7 @@ impl<C: Client> Driver<C> {
                 return reason;
             }
             attempt += 1;
-            let retry_after = reason.connect_error().and_then(ConnectError::retry_after).unwrap_or_default();
-            let delay = retry_after.saturating_add(self.options.backoff.delay(attempt, fraction()));
+            let delay = attempts.handle_end(self.options.backoff, reason.connect_error());
             let disconnected = Disconnected { reason, attempt, delay };
             tracing::debug!(reason = %disconnected.reason, attempt, "no connection");
             let decision = self.client.handle_disconnect(&disconnected, &mut self.target);

@@ -50,7 +50,7 @@ pub struct Disconnected {
     pub reason: Reason,
     /// The number of the next attempt, counted from 1 after the last connection.
     pub attempt: u32,
-    /// The recommended delay before the next attempt. It grows with each attempt and is random; see
+    /// The recommended delay before the next attempt. It is random, and grows until a connection has lasted 5 s; see
     /// [`Backoff`](crate::Backoff). After a response with [`Retry-After`](ConnectError::retry_after) it includes that
     /// time.
     pub delay: Duration,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::broadcast;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::close_timeout::CloseTimeout;
 use super::error::Lost;
@@ -16,18 +16,14 @@ use super::http2::{self, Http2Session};
 use super::inner::{ConnectionInner, HttpSender, OpenConnection, Phase, Streams};
 use super::options::Protocols;
 use super::transfers::Transfers;
+use crate::attempts::Attempts;
 use crate::dial::{H2, HTTP_11, dial, within};
 use crate::error::{ConnectError, Step};
-use crate::random::fraction;
-
-/// A connection that lasted this long counts as a success, even without a response.
-const MIN_STABLE_TIME: Duration = Duration::from_secs(5);
 
 pub(super) struct Driver {
     inner: Arc<ConnectionInner>,
     events: broadcast::Sender<Event>,
-    /// Failures since the last successful connection.
-    failures: u32,
+    attempts: Attempts,
 }
 
 enum Session {
@@ -36,8 +32,8 @@ enum Session {
 }
 
 impl Driver {
-    pub(super) const fn new(inner: Arc<ConnectionInner>, events: broadcast::Sender<Event>) -> Self {
-        Self { inner, events, failures: 0 }
+    pub(super) fn new(inner: Arc<ConnectionInner>, events: broadcast::Sender<Event>) -> Self {
+        Self { inner, events, attempts: Attempts::default() }
     }
 
     /// Connects again and again until the connection is closed or no attempt is left.
@@ -81,7 +77,8 @@ impl Driver {
         session: Session,
         close_timeout: CloseTimeout,
     ) -> Option<Option<Duration>> {
-        let (inner, streams, since) = (self.inner.clone(), connection.streams.clone(), Instant::now());
+        self.attempts.handle_open();
+        let (inner, streams) = (self.inner.clone(), connection.streams.clone());
         let protocol = connection.protocol();
         inner.phase.send_replace(Phase::Up(Arc::new(connection)));
         tracing::debug!(host = inner.origin.host(), ?protocol, "connected");
@@ -96,12 +93,19 @@ impl Driver {
         let lost = lost?;
         let reason = if streams.is_cancelled() { Lost::Cancelled } else { lost };
         inner.phase.send_replace(Phase::Waiting);
-        if streams.has_response() || since.elapsed() >= MIN_STABLE_TIME {
-            self.failures = 0;
+        // HTTP lets a healthy server close the connection after each response. This cannot become a flood, because each
+        // restart of the delays takes a request of the application.
+        if streams.has_response() {
+            self.attempts = Attempts::default();
         }
         let killed = if reason == Lost::GoAway { Vec::new() } else { streams.take_killed() };
         inner.notify(&ObserverEvent::Down(&reason, &killed));
-        let retry_in = if reason == Lost::Cancelled { Some(Duration::ZERO) } else { self.next_delay(None) };
+        let retry_in = if reason == Lost::Cancelled {
+            self.attempts.handle_cancel();
+            Some(Duration::ZERO)
+        } else {
+            self.next_delay(None)
+        };
         tracing::debug!(host = inner.origin.host(), %reason, killed = killed.len(), ?retry_in, "the connection is lost");
         let _ = self.events.send(Event::Down { reason, killed, retry_in });
         Some(retry_in)
@@ -117,8 +121,9 @@ impl Driver {
     }
 
     fn next_delay(&mut self, error: Option<&ConnectError>) -> Option<Duration> {
-        self.failures = self.failures.saturating_add(1);
-        self.inner.options.retry.delay(self.failures, error, fraction())
+        let retry = &self.inner.options.retry;
+        let delay = self.attempts.handle_end(retry.backoff, error);
+        retry.delay(self.attempts.count(), error, delay)
     }
 }
 

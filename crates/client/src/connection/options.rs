@@ -20,7 +20,7 @@ pub struct ConnectionOptions {
     pub dial: DialOptions,
     /// The version of HTTP. Default: HTTP/2 if the server selects it in the TLS handshake, otherwise HTTP/1.1.
     pub protocols: Protocols,
-    /// Whether and when to reconnect. Default: up to 10 consecutive attempts, with growing delays.
+    /// Whether and when to reconnect. Default: with growing delays, for as long as the server is away.
     pub retry: Retry,
     /// When to send Pings of HTTP/2; `None`: never. HTTP/1.1 has no Ping. Default: [`PingOptions::DEFAULT`].
     pub keep_alive: Option<PingOptions>,
@@ -184,7 +184,7 @@ pub struct Retry {
     pub backoff: Backoff,
     /// How many times to reconnect after consecutive failures; 0: never. The count restarts after a connection that
     /// lasted 5 s or carried a response. After an error that is not [transient](ConnectError::is_transient) there is no
-    /// further attempt. Default: 10.
+    /// further attempt. Default: `u32::MAX`, which is no limit.
     pub max_retries: u32,
     decide: Option<Decide>,
 }
@@ -211,11 +211,10 @@ impl Retry {
         Self { decide: Some(Arc::new(decide)), ..self }
     }
 
-    /// How long to wait before retry number `attempt`, which counts from 1.
-    pub(super) fn delay(&self, attempt: u32, error: Option<&ConnectError>, random: f64) -> Option<Duration> {
+    /// How long to wait before retry number `attempt`, which counts from 1, if the backoff recommends `delay`.
+    pub(super) fn delay(&self, attempt: u32, error: Option<&ConnectError>, delay: Duration) -> Option<Duration> {
         let may_retry = attempt <= self.max_retries && error.is_none_or(ConnectError::is_transient);
-        let retry_after = error.and_then(ConnectError::retry_after).unwrap_or_default();
-        let delay = may_retry.then(|| retry_after.saturating_add(self.backoff.delay(attempt, random)));
+        let delay = may_retry.then_some(delay);
         match &self.decide {
             Some(decide) => decide(&Failure { attempt, error, delay }),
             None => delay,
@@ -225,7 +224,7 @@ impl Retry {
 
 impl Default for Retry {
     fn default() -> Self {
-        Self::new(Backoff::DEFAULT, 10)
+        Self::new(Backoff::DEFAULT, u32::MAX)
     }
 }
 
@@ -267,32 +266,15 @@ impl fmt::Debug for Observer {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-    use http::header::RETRY_AFTER;
-    use http::{HeaderValue, Response, StatusCode};
-
     use super::*;
 
     #[test]
     fn cl_gn6_a_hook_has_the_last_word_on_retries() {
-        let seconds = Duration::from_secs;
-        let retry = Retry::new(Backoff::new(seconds(1), seconds(4)), 2);
-        assert_eq!(
-            [1, 2, 3].map(|attempt| retry.delay(attempt, None, 1.0)),
-            [Some(seconds(1)), Some(seconds(2)), None]
-        );
-        assert_eq!(Retry::never().delay(1, None, 1.0), None);
-        let stubborn = retry.with_decision(|failure| failure.delay.or(Some(Duration::from_secs(60))));
-        assert_eq!([2, 3].map(|attempt| stubborn.delay(attempt, None, 1.0)), [Some(seconds(2)), Some(seconds(60))]);
-    }
-
-    #[test]
-    fn retry_after_cannot_overflow_the_delay() {
-        let mut refusal = Response::new(Bytes::new());
-        *refusal.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-        refusal.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("7"));
-        let retry = Retry::new(Backoff::new(Duration::MAX, Duration::MAX), 1);
-        let error = ConnectError::Refused(Box::new(refusal));
-        assert_eq!(retry.delay(1, Some(&error), 1.0), Some(Duration::MAX));
+        let (second, minute) = (Duration::from_secs(1), Duration::from_secs(60));
+        let retry = Retry::new(Backoff::DEFAULT, 2);
+        assert_eq!([1, 2, 3].map(|attempt| retry.delay(attempt, None, second)), [Some(second), Some(second), None]);
+        assert_eq!(Retry::never().delay(1, None, second), None);
+        let stubborn = retry.with_decision(move |failure| failure.delay.or(Some(minute)));
+        assert_eq!([2, 3].map(|attempt| stubborn.delay(attempt, None, second)), [Some(second), Some(minute)]);
     }
 }

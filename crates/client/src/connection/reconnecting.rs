@@ -10,8 +10,8 @@ use wingbeat_websocket::handshake::redact;
 use wingbeat_websocket::{CloseCode, Message, OwnedMessage};
 
 use super::inner::ConnectionInner;
+use crate::attempts::Attempts;
 use crate::error::{ClientSendError, ConnectError, EndCause, WebSocketEnd};
-use crate::random::fraction;
 use crate::websocket::WebSocket;
 use crate::websocket::options::WebSocketOptions;
 
@@ -19,8 +19,9 @@ use crate::websocket::options::WebSocketOptions;
 /// [`Connection::keep_websocket`](super::Connection::keep_websocket).
 ///
 /// It ends when the application closes it, or the server closes it with 1000. The delays are those of the connection's
-/// [`Retry`](super::Retry); a received message resets them. Messages are never repeated, and sending fails while there
-/// is no WebSocket: only the application knows which messages are still valid.
+/// [`Retry`](super::Retry), and start again after a WebSocket that lasted 5 s. The count for `max_retries` also starts
+/// again after a received message. Messages are never repeated, and sending fails while there is no WebSocket: only the
+/// application knows which messages are still valid.
 pub struct ReconnectingWebSocket {
     inner: Arc<ConnectionInner>,
     path: String,
@@ -28,6 +29,7 @@ pub struct ReconnectingWebSocket {
     resume: Resume,
     socket: WebSocket,
     reopening: Option<Reopening>,
+    attempts: Attempts,
     /// Failures since the last received message.
     failures: u32,
     error: Option<ConnectError>,
@@ -38,8 +40,8 @@ pub struct ReconnectingWebSocket {
 pub type KeptWebSocket = ReconnectingWebSocket;
 
 pub(super) type Resume = Box<dyn FnMut(&mut WebSocket, &WebSocketEnd) + Send>;
-/// The result, and the number of failures so far.
-type Reopening = Pin<Box<dyn Future<Output = (Result<WebSocket, ConnectError>, u32)> + Send>>;
+/// The result, and the attempts and failures so far.
+type Reopening = Pin<Box<dyn Future<Output = (Result<WebSocket, ConnectError>, Attempts, u32)> + Send>>;
 
 impl ReconnectingWebSocket {
     pub(super) async fn open(
@@ -49,7 +51,9 @@ impl ReconnectingWebSocket {
         resume: Resume,
     ) -> Result<Self, ConnectError> {
         let socket = inner.websocket(&path, &options).await?;
-        Ok(Self { inner, path, options, resume, socket, reopening: None, failures: 0, error: None })
+        let mut attempts = Attempts::default();
+        attempts.handle_open();
+        Ok(Self { inner, path, options, resume, socket, reopening: None, attempts, failures: 0, error: None })
     }
 
     /// Waits for the next message, and reopens the WebSocket if needed. `None` when it ended permanently:
@@ -58,8 +62,8 @@ impl ReconnectingWebSocket {
     pub async fn recv(&mut self) -> Option<OwnedMessage> {
         loop {
             if let Some(reopening) = &mut self.reopening {
-                let (reopened, failures) = reopening.await;
-                (self.reopening, self.failures) = (None, failures);
+                let (reopened, attempts, failures) = reopening.await;
+                (self.reopening, self.attempts, self.failures) = (None, attempts, failures);
                 match reopened {
                     Ok(mut socket) => {
                         let lost = self.socket.outcome().expect("it has ended, or no other would be opened");
@@ -81,7 +85,7 @@ impl ReconnectingWebSocket {
                 return None;
             }
             let (inner, path, options) = (self.inner.clone(), self.path.clone(), self.options.clone());
-            self.reopening = Some(Box::pin(reopen(inner, path, options, self.failures)));
+            self.reopening = Some(Box::pin(reopen(inner, path, options, (self.attempts, self.failures))));
         }
     }
 
@@ -133,22 +137,25 @@ async fn reopen(
     inner: Arc<ConnectionInner>,
     path: String,
     options: WebSocketOptions,
-    mut failures: u32,
-) -> (Result<WebSocket, ConnectError>, u32) {
-    let mut error = None;
-    loop {
-        failures = failures.saturating_add(1);
-        match (inner.options.retry.delay(failures, error.as_ref(), fraction()), error.take()) {
-            (Some(delay), _) => sleep(delay).await,
-            (None, Some(error)) => return (Err(error), failures),
-            (None, None) => return (Err(super::RequestError::Over(None).into()), failures),
+    (mut attempts, mut failures): (Attempts, u32),
+) -> (Result<WebSocket, ConnectError>, Attempts, u32) {
+    let (retry, mut error) = (&inner.options.retry, None);
+    let reopened = loop {
+        let delay = attempts.handle_end(retry.backoff, error.as_ref());
+        // A WebSocket that lasted restarts this count, too.
+        failures = failures.saturating_add(1).min(attempts.count());
+        match retry.delay(failures, error.as_ref(), delay) {
+            Some(delay) => sleep(delay).await,
+            None => break Err(error.unwrap_or_else(|| super::RequestError::Over(None).into())),
         }
         match inner.websocket(&path, &options).await {
-            Ok(socket) => return (Ok(socket), failures),
-            Err(failed) if !failed.is_transient() => return (Err(failed), failures),
+            Ok(socket) => break Ok(socket),
+            Err(failed) if !failed.is_transient() => break Err(failed),
             Err(failed) => error = Some(failed),
         }
-    }
+    };
+    attempts.handle_open();
+    (reopened, attempts, failures)
 }
 
 impl fmt::Debug for ReconnectingWebSocket {

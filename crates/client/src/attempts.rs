@@ -1,0 +1,69 @@
+//! Applies the rule of [`Backoff`] to one client, with tokio's clock and random numbers from the system.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+use wingbeat_websocket::Backoff;
+
+use crate::error::ConnectError;
+use crate::random::fraction;
+
+/// Counts the attempts to connect since the last healthy connection.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Attempts {
+    count: u32,
+    /// When the current connection opened.
+    opened_at: Option<Instant>,
+}
+
+impl Attempts {
+    /// Call this when a connection has opened.
+    pub(crate) fn handle_open(&mut self) {
+        self.opened_at = Some(Instant::now());
+    }
+
+    /// Call this when the connection has ended, or an attempt has failed with `error`. Returns the delay before the
+    /// next attempt, which includes the server's `Retry-After`.
+    pub(crate) fn handle_end(&mut self, backoff: Backoff, error: Option<&ConnectError>) -> Duration {
+        self.count = self.take_next();
+        delay(backoff, self.count, error, fraction())
+    }
+
+    /// Call this when the client itself has ended the connection, which is no failure.
+    pub(crate) fn handle_cancel(&mut self) {
+        self.count = self.take_next() - 1;
+    }
+
+    fn take_next(&mut self) -> u32 {
+        let lasted = self.opened_at.take().map_or(Duration::ZERO, |opened_at| opened_at.elapsed());
+        Backoff::next_attempt(self.count, lasted)
+    }
+
+    /// The number of the next attempt, counted from 1.
+    pub(crate) const fn count(&self) -> u32 {
+        self.count
+    }
+}
+
+fn delay(backoff: Backoff, attempt: u32, error: Option<&ConnectError>, random: f64) -> Duration {
+    let retry_after = error.and_then(ConnectError::retry_after).unwrap_or_default();
+    retry_after.saturating_add(backoff.delay(attempt, random))
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use http::header::RETRY_AFTER;
+    use http::{HeaderValue, Response, StatusCode};
+
+    use super::*;
+
+    #[test]
+    fn retry_after_cannot_overflow_the_delay() {
+        let mut refusal = Response::new(Bytes::new());
+        *refusal.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+        refusal.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("7"));
+        let error = ConnectError::Refused(Box::new(refusal));
+        assert_eq!(delay(Backoff::new(Duration::MAX, Duration::MAX), 1, Some(&error), 1.0), Duration::MAX);
+    }
+}
