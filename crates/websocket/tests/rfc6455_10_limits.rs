@@ -146,7 +146,8 @@ fn a_frame_may_be_as_large_as_a_message_unless_it_has_its_own_limit() {
     const RAISED: Limits = Limits::DEFAULT.with_max_message_bytes(64 << 20);
     let mut assigned = Limits::DEFAULT;
     assigned.max_message_bytes = 64 << 20;
-    let (message, frame) = (|limit| ProtocolError::MessageTooBig { limit }, |limit| ProtocolError::FrameTooBig { limit });
+    let (message, frame) =
+        (|limit| ProtocolError::MessageTooBig { limit }, |limit| ProtocolError::FrameTooBig { limit });
     for (limits, largest, error) in [
         (Limits::DEFAULT, 8 << 20, message(8 << 20)),
         (RAISED, 64 << 20, message(64 << 20)),

@@ -141,7 +141,12 @@ async fn reopen(
 ) -> (Result<WebSocket, ConnectError>, Attempts, u32) {
     let (retry, mut error) = (&inner.options.retry, None);
     let reopened = loop {
-        let delay = attempts.handle_end(retry.backoff, error.as_ref());
+        let mut backoff = retry.backoff;
+        // This attempt never reached the server, and the connection has its own delays. They must not add up.
+        if matches!(error, Some(ConnectError::Stream(super::RequestError::NotUp(_)))) {
+            backoff.max = backoff.max.min(backoff.first);
+        }
+        let delay = attempts.handle_end(backoff, error.as_ref());
         // A WebSocket that lasted restarts this count, too.
         failures = failures.saturating_add(1).min(attempts.count());
         match retry.delay(failures, error.as_ref(), delay) {

@@ -21,6 +21,10 @@ pub(super) struct Deadlines {
     keep_alive: Option<PingOptions>,
     /// When the server last sent or read something.
     last_activity: Instant,
+    /// When the client last sent something.
+    last_sent: Instant,
+    /// When the first Ping after `last_activity` was sent.
+    unanswered_since: Option<Instant>,
     /// When the last automatic Ping was sent.
     pinged_at: Option<Instant>,
     pings: u32,
@@ -72,6 +76,8 @@ impl Deadlines {
         Self {
             keep_alive: options.keep_alive,
             last_activity: Instant::now(),
+            last_sent: Instant::now(),
+            unanswered_since: None,
             pinged_at: None,
             pings: 0,
             rtt: None,
@@ -94,11 +100,27 @@ impl Deadlines {
     /// Call this when input has arrived. Input does not extend all deadlines: returns one that has passed, if there is
     /// one.
     pub(super) fn handle_input(&mut self) -> Option<Due> {
-        self.last_activity = Instant::now();
+        let now = Instant::now();
+        (self.last_activity, self.unanswered_since) = (now, None);
         if let Some(closing) = self.closing.as_mut().filter(|closing| closing.counts_input) {
-            closing.last_progress = self.last_activity;
+            closing.last_progress = now;
         }
-        self.end().filter(|(at, _)| self.grace.is_over(*at, self.last_activity)).map(|(_, due)| due)
+        let end = self.end().filter(|(at, _)| self.grace.is_over(*at, now)).map(|(_, due)| due);
+        end.or_else(|| self.is_silent_at(now).then_some(Due::Ping))
+    }
+
+    /// Whether a Ping is due because the client has sent nothing.
+    pub(super) fn has_been_silent(&self) -> bool {
+        self.keep_alive.is_some() && self.is_silent_at(Instant::now())
+    }
+
+    fn is_silent_at(&self, now: Instant) -> bool {
+        self.ping_options().is_some_and(|options| now.saturating_duration_since(self.last_sent) >= options.interval)
+    }
+
+    /// `None` while no Ping can be sent. It would have to wait for blocked output.
+    fn ping_options(&self) -> Option<PingOptions> {
+        self.keep_alive.filter(|_| self.closing.is_none() && self.blocked_since.is_none())
     }
 
     /// Call this when a Pong has arrived. If it answers the latest automatic Ping, it gives the round-trip time.
@@ -114,8 +136,9 @@ impl Deadlines {
     /// shows that it is alive.
     pub(super) fn handle_progress(&mut self) {
         let now = Instant::now();
+        self.last_sent = now;
         if let Some(since) = self.blocked_since.take() {
-            self.last_activity = now;
+            (self.last_activity, self.unanswered_since) = (now, None);
             // A block beyond the write timeout was a pause of this process, and says nothing about the server.
             self.longest_block = self.longest_block.max((now - since).min(self.write_timeout));
         }
@@ -141,6 +164,12 @@ impl Deadlines {
         self.blocked_since.get_or_insert_with(Instant::now);
     }
 
+    pub(super) fn restart_write_timeout(&mut self) {
+        if let Some(since) = self.blocked_since.as_mut().filter(|_| self.closing.is_none()) {
+            *since = Instant::now();
+        }
+    }
+
     /// Call this when the closing handshake has begun. Then no more Pings are sent.
     pub(super) fn handle_closing(&mut self) {
         let now = Instant::now();
@@ -158,7 +187,9 @@ impl Deadlines {
 
     /// Records that a Ping is sent now, and returns its payload.
     pub(super) fn ping(&mut self) -> PingPayload {
-        self.pinged_at = Some(Instant::now());
+        let now = Instant::now();
+        (self.pinged_at, self.last_sent) = (Some(now), now);
+        self.unanswered_since.get_or_insert(now);
         self.pings = self.pings.wrapping_add(1);
         self.payload()
     }
@@ -204,15 +235,15 @@ impl Deadlines {
     }
 
     fn next(&self) -> Option<(Instant, Due)> {
-        // A Ping would have to wait for the blocked output.
-        let can_ping = self.closing.is_none() && self.blocked_since.is_none();
-        let ping = self.keep_alive.filter(|_| can_ping).map(|keep_alive| match self.pinged_at {
-            Some(pinged_at) if self.last_activity < pinged_at => {
-                (deadline_after(pinged_at, self.silence_limit(keep_alive.timeout)), Due::Silent)
+        let Some(PingOptions { interval, timeout, .. }) = self.ping_options() else { return self.end() };
+        Some(match self.unanswered_since {
+            None => (deadline_after(self.last_sent.min(self.last_activity), interval), Due::Ping),
+            Some(pinged_at) => {
+                // A Ping that only broke the client's own silence does not shorten the time that the server has.
+                let since = pinged_at.max(deadline_after(self.last_activity, interval));
+                (deadline_after(since, self.silence_limit(timeout)), Due::Silent)
             }
-            _ => (deadline_after(self.last_activity, keep_alive.interval), Due::Ping),
-        });
-        [self.end(), ping].into_iter().flatten().min_by_key(|(at, _)| *at)
+        })
     }
 
     /// How long the server may be silent: `timeout`, or longer if it reads slowly.

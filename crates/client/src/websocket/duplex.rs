@@ -8,9 +8,9 @@ use std::task::{Context, Poll, Wake, Waker, ready};
 use futures_util::task::AtomicWaker;
 use futures_util::{Sink, Stream};
 use wingbeat_websocket::deflate::Compression;
-use wingbeat_websocket::{CloseCode, OwnedMessage, Received};
+use wingbeat_websocket::{CloseCode, OwnedMessage};
 
-use super::{Progress, WebSocket};
+use super::WebSocket;
 use crate::error::ClientSendError;
 
 /// The sink accepts more messages while fewer bytes than this wait to be written. Otherwise it first writes all of
@@ -81,19 +81,7 @@ impl Stream for WebSocket {
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<OwnedMessage>> {
         let this = self.get_mut();
         let waker = this.waker(|tasks| tasks.receiving.register(cx.waker()));
-        let cx = &mut Context::from_waker(&waker);
-        loop {
-            while let Some(received) = this.take_received() {
-                match received {
-                    Received::Text(text) => return Poll::Ready(Some(OwnedMessage::Text(text.into_owned()))),
-                    Received::Binary(bytes) => return Poll::Ready(Some(OwnedMessage::Binary(bytes.into_owned()))),
-                    Received::Ping(_) | Received::Pong(_) | Received::Close(_) => {}
-                }
-            }
-            if ready!(this.poll_progress(cx, None)) == Progress::Closed {
-                return Poll::Ready(None);
-            }
-        }
+        this.poll_recv(&mut Context::from_waker(&waker))
     }
 }
 

@@ -9,6 +9,7 @@ pub(crate) mod options;
 mod polling;
 pub(crate) mod protocol_state;
 pub(crate) mod shared_connection;
+mod unread;
 
 use std::fmt;
 use std::future::poll_fn;
@@ -29,6 +30,7 @@ use self::opening::Opening;
 use self::options::{ConnectOptions, WebSocketOptions};
 use self::protocol_state::{CloseState, ProtocolState};
 use self::shared_connection::SharedConnection;
+use self::unread::Unread;
 use crate::dial::{self, HTTP_11, Io, dial};
 use crate::error::{ClientSendError, ConnectError, Step, WebSocketEnd};
 use crate::grace::{deadline_after, timeout_at};
@@ -37,8 +39,8 @@ use crate::uri::parse_uri;
 
 /// An open WebSocket.
 ///
-/// No task runs in the background: the client answers Pings, and checks that the server is alive, while you await one
-/// of the async methods.
+/// No task runs in the background: the client answers Pings, sends its own, and checks that the server is alive, while
+/// you await one of the async methods. That is enough for a program that only sends or only receives.
 ///
 /// Receive messages in a loop:
 ///
@@ -78,6 +80,9 @@ use crate::uri::parse_uri;
 pub struct WebSocket {
     stream: Box<dyn Io>,
     pub(crate) input: Input,
+    unread: Unread,
+    /// Whether the owner has asked for input since the last flush. Then it finds the server's Pings by itself.
+    is_reading: bool,
     pub(crate) state: ProtocolState,
     closed: Option<WebSocketEnd>,
     subprotocol: Option<String>,
@@ -222,6 +227,8 @@ impl WebSocket {
         Self {
             stream,
             input: Input::new(early),
+            unread: Unread::default(),
+            is_reading: false,
             state,
             closed: None,
             subprotocol: accepted.subprotocol,
@@ -265,18 +272,7 @@ impl WebSocket {
     /// Waits for the next message. Returns `None` when the connection has ended; [`closed`](Self::closed) says how.
     /// Cancel-safe: dropping the future loses no message.
     pub async fn recv(&mut self) -> Option<OwnedMessage> {
-        loop {
-            while let Some(received) = self.take_received() {
-                match received {
-                    Received::Text(text) => return Some(OwnedMessage::Text(text.into_owned())),
-                    Received::Binary(bytes) => return Some(OwnedMessage::Binary(bytes.into_owned())),
-                    Received::Ping(_) | Received::Pong(_) | Received::Close(_) => {}
-                }
-            }
-            if !self.ready().await {
-                return None;
-            }
-        }
+        poll_fn(|cx| self.poll_recv(cx)).await
     }
 
     /// Waits until input has arrived, and writes waiting output meanwhile. Returns false when the connection has ended.
@@ -298,12 +294,13 @@ impl WebSocket {
     /// Pings and Close frames are already answered when this returns them.
     #[inline]
     pub fn take_received(&mut self) -> Option<Received<'_>> {
-        self.state.take(&mut self.input)
+        self.is_reading = true;
+        self.unread.pop().or_else(|| self.state.take(&mut self.input))
     }
 
-    /// Sends a message, and waits until it is written to the socket. If you send and receive much at the same time, use
-    /// [`feed`](Self::feed) and [`ready`](Self::ready) instead. Cancel-safe: the server receives the whole message, or
-    /// nothing if the future was never polled.
+    /// Sends a message, and waits until it is written to the socket, like [`flush`](Self::flush). If you send and
+    /// receive much at the same time, use [`feed`](Self::feed) and [`ready`](Self::ready) instead. Cancel-safe: the
+    /// server receives the whole message, or nothing if the future was never polled.
     ///
     /// # Errors
     /// The same as [`feed`](Self::feed), and [`ClientSendError::Lost`] if the connection ends before the message is
@@ -355,7 +352,10 @@ impl WebSocket {
         self.state.output.waiting_bytes()
     }
 
-    /// Waits until all output is written to the socket. Reads at most one buffer of input meanwhile. Cancel-safe.
+    /// Waits until all output is written to the socket. Cancel-safe.
+    ///
+    /// Meanwhile the client answers the Pings that have arrived, and keeps received messages for [`recv`](Self::recv).
+    /// If 16 MiB of them wait, it reads no more, and so answers no more Pings, until you receive some.
     ///
     /// # Errors
     /// [`ClientSendError::Closed`] if the connection had already ended, [`ClientSendError::Lost`] if it ended before
@@ -374,6 +374,13 @@ impl WebSocket {
         self.state.close(code, reason);
     }
 
+    /// Restarts the [`write_timeout`](WebSocketOptions::write_timeout), unless the connection is closing. For protocols
+    /// that have heartbeats of their own, and whose servers may read so slowly that the socket shows no progress.
+    #[doc(hidden)]
+    pub fn restart_write_timeout(&mut self) {
+        self.state.deadlines.restart_write_timeout();
+    }
+
     /// Waits until the connection has ended, and returns how it ended. Discards messages that arrive meanwhile. Does
     /// not start the closing handshake: call [`close`](Self::close) for that. Cancel-safe.
     pub async fn closed(&mut self) -> &WebSocketEnd {
@@ -386,7 +393,8 @@ impl WebSocket {
         self.outcome().expect("what is not ready any more has ended")
     }
 
-    /// How the connection ended; `None` while it is open or closing.
+    /// How the connection ended; `None` while it is open or closing. Messages that arrived while you were sending can
+    /// still be received after the end.
     #[must_use]
     pub fn outcome(&self) -> Option<&WebSocketEnd> {
         self.closed.as_ref()
@@ -395,6 +403,9 @@ impl WebSocket {
     /// Waits until input has arrived or, if `until` is given, until all output up to this
     /// [position](ProtocolState::fed_until) is written. Cancel-safe.
     pub(crate) async fn progress_until(&mut self, until: Option<u64>) -> Progress {
+        if !self.unread.is_empty() {
+            return Progress::Received;
+        }
         poll_fn(|cx| self.poll_progress(cx, until)).await
     }
 }

@@ -116,7 +116,7 @@ pub struct WebSocketOptions {
     /// 1009, or with 1008 if a message has too many fragments. Default: [`Limits::DEFAULT`], but with messages of
     /// 20 MiB, because a Wingbeat server may send a payload of 16 MiB.
     pub limits: Limits,
-    /// When to send Pings to a silent server; `None`: never. Default: [`PingOptions::DEFAULT`].
+    /// When to send Pings; `None`: never. Default: [`PingOptions::DEFAULT`].
     pub keep_alive: Option<PingOptions>,
     /// The timeout of the opening handshake, from the request to the complete response. Default: 10 s.
     pub handshake_timeout: Duration,
@@ -214,14 +214,17 @@ impl Default for WebSocketOptions {
     }
 }
 
-/// When to send Pings to a silent server, and when to end the connection.
+/// When to send Pings, and when to end the connection.
+///
+/// The client sends a Ping when either side has been silent: to learn whether the server is alive, and because servers
+/// close connections on which they receive nothing.
 ///
 /// Any input counts as an answer. [`WebSocket::rtt`](crate::WebSocket::rtt) returns the round-trip time of the latest
 /// Ping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PingOptions {
-    /// How long the server may be silent before the client sends a Ping. Default: 30 s.
+    /// How long the server or the client may be silent before the client sends a Ping. Default: 30 s.
     pub interval: Duration,
     /// How long after the Ping the server may still be silent. Then the connection ends with
     /// [`EndCause::Silent`](crate::EndCause::Silent). If the server has been reading slowly, the client waits longer.

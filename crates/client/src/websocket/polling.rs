@@ -1,9 +1,9 @@
 //! Moves the bytes of a [`WebSocket`] while its owner awaits one of its methods: writes, reads, and acts on deadlines.
 
 use std::io::ErrorKind;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use wingbeat_websocket::CloseCode;
+use wingbeat_websocket::{CloseCode, OwnedMessage, Received};
 
 use super::deadlines::Due;
 use super::protocol_state::ProtocolState;
@@ -14,7 +14,30 @@ use crate::error::{ClientSendError, EndCause};
 /// some of them are written.
 const MAX_ANSWER_BYTES: usize = 64 << 10;
 
+/// How often a flush reads before it goes on, so that a server that sends without a pause cannot delay it for long.
+const MAX_READS_AHEAD: usize = 16;
+
 impl WebSocket {
+    pub(super) fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<OwnedMessage>> {
+        // A slow reader can take minutes for the messages of one read, and the server must hear from it meanwhile.
+        if self.closed.is_none() && self.state.deadlines.has_been_silent() {
+            self.handle_due(Due::Ping);
+            self.write(cx);
+        }
+        loop {
+            while let Some(received) = self.take_received() {
+                match received {
+                    Received::Text(text) => return Poll::Ready(Some(OwnedMessage::Text(text.into_owned()))),
+                    Received::Binary(bytes) => return Poll::Ready(Some(OwnedMessage::Binary(bytes.into_owned()))),
+                    Received::Ping(_) | Received::Pong(_) | Received::Close(_) => {}
+                }
+            }
+            if ready!(self.poll_progress(cx, None)) == Progress::Closed {
+                return Poll::Ready(None);
+            }
+        }
+    }
+
     pub(super) fn poll_progress(&mut self, cx: &mut Context<'_>, until: Option<u64>) -> Poll<Progress> {
         loop {
             if self.closed.is_some() {
@@ -27,22 +50,7 @@ impl WebSocket {
             if !self.input.needs_more {
                 return Poll::Ready(Progress::Received);
             }
-            if self.state.output.answer_bytes <= MAX_ANSWER_BYTES
-                && let Poll::Ready(read) = self.input.poll_read(&mut self.stream, cx)
-            {
-                match read {
-                    Ok(0) => self.end(EndCause::Lost),
-                    // If the server sends without a pause, the timer is never polled. So check the deadlines here, too.
-                    Ok(_) => {
-                        if let Some(due) = self.state.deadlines.handle_input() {
-                            self.handle_due(due);
-                        }
-                    }
-                    // Some servers close the TCP connection without a TLS close_notify. Handle this like an ordinary
-                    // end of the stream.
-                    Err(error) if error.kind() == ErrorKind::UnexpectedEof => self.end(EndCause::Lost),
-                    Err(error) => self.end(EndCause::Io(error.kind())),
-                }
+            if self.read(cx) {
                 continue;
             }
             if let Some(shared_connection) = &mut self.shared_connection
@@ -51,29 +59,80 @@ impl WebSocket {
                 self.close(CloseCode::GOING_AWAY, "");
                 continue;
             }
-            std::task::ready!(self.poll_deadlines(cx));
+            ready!(self.poll_deadlines(cx));
         }
     }
 
-    /// The same as [`poll_progress`](Self::poll_progress), but leaves the input in its buffer.
+    /// The same as [`poll_progress`](Self::poll_progress), but keeps the input for later.
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>, until: u64) -> Poll<Result<(), ClientSendError>> {
         loop {
             let progress = self.poll_progress(cx, Some(until));
             if self.state.output.write_error().is_some() {
                 return Poll::Ready(Err(ClientSendError::Lost));
             }
-            match std::task::ready!(progress) {
-                Progress::Written => return Poll::Ready(Ok(())),
+            match ready!(progress) {
+                Progress::Written => {
+                    if !std::mem::take(&mut self.is_reading) {
+                        self.read_ahead(cx);
+                    }
+                    return Poll::Ready(Ok(()));
+                }
                 Progress::Closed => return Poll::Ready(Err(ClientSendError::Lost)),
-                // Reading one buffer can unblock a server that waits until its own output is read. More is not read, so
-                // memory stays limited.
-                Progress::Received => std::task::ready!(self.poll_deadlines(cx)),
+                Progress::Received if self.unread.is_full() => ready!(self.poll_deadlines(cx)),
+                // Reading can unblock a server that waits until its own output is read.
+                Progress::Received => self.keep_input(),
             }
         }
     }
 
+    /// Reads what has arrived, without waiting, and writes the answers to its Pings.
+    fn read_ahead(&mut self, cx: &mut Context<'_>) {
+        self.keep_input();
+        for _ in 0..MAX_READS_AHEAD {
+            // After a Close, the end of the stream is left to a call that reports it.
+            if !(self.input.needs_more && self.state.can_send() && self.closed.is_none() && self.read(cx)) {
+                break;
+            }
+            self.keep_input();
+        }
+        if self.closed.is_none() && self.waiting_bytes() > 0 {
+            self.write(cx);
+        }
+    }
+
+    /// Moves messages from the input buffer to the unread ones, as far as their limit allows.
+    fn keep_input(&mut self) {
+        while !self.unread.is_full()
+            && let Some(received) = self.state.take(&mut self.input)
+        {
+            self.unread.push(received);
+        }
+    }
+
+    /// Reads once. Returns whether input has arrived or the connection has ended.
+    fn read(&mut self, cx: &mut Context<'_>) -> bool {
+        if self.state.output.answer_bytes > MAX_ANSWER_BYTES {
+            return false;
+        }
+        let Poll::Ready(read) = self.input.poll_read(&mut self.stream, cx) else { return false };
+        match read {
+            Ok(0) => self.end(EndCause::Lost),
+            // If the server sends without a pause, the timer is never polled. So check the deadlines here, too.
+            Ok(_) => {
+                if let Some(due) = self.state.deadlines.handle_input() {
+                    self.handle_due(due);
+                }
+            }
+            // Some servers close the TCP connection without a TLS close_notify. Handle this like an ordinary end of the
+            // stream.
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => self.end(EndCause::Lost),
+            Err(error) => self.end(EndCause::Io(error.kind())),
+        }
+        true
+    }
+
     fn poll_deadlines(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let due = std::task::ready!(self.state.deadlines.poll(cx));
+        let due = ready!(self.state.deadlines.poll(cx));
         self.handle_due(due);
         Poll::Ready(())
     }

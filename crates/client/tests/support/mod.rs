@@ -2,6 +2,8 @@
 
 #![allow(dead_code, reason = "each test uses a part of it")]
 
+pub(crate) mod outages;
+
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
@@ -37,7 +39,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
         let mut answer = Vec::new();
         write_response_head(&upgrade.accept(None).unwrap(), &mut answer);
         stream.write_all(&answer).await.unwrap();
-        let connection = Connection::new(Role::Server, Limits::DEFAULT);
+        let connection = Connection::new(Role::Server, Limits::DEFAULT.with_max_message_bytes(10_000_000));
         Self { stream, connection, input, request: http::Request::from_parts(parts, ()) }
     }
 

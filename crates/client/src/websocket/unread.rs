@@ -1,0 +1,65 @@
+//! What a WebSocket has read while its owner was sending. The client must read then to find the server's Pings, and the
+//! messages between them wait here for the owner.
+
+use std::collections::VecDeque;
+
+use wingbeat_websocket::Received;
+
+/// With this many bytes the client stops reading while it sends. The last message may exceed the limit.
+const MAX_BYTES: usize = 16 << 20;
+/// The assumed memory of an entry besides its payload, in bytes.
+const OVERHEAD_BYTES: usize = 64;
+/// Further Pings and Pongs are not kept. They are handled already, and would fill the queue of a client that only sends.
+const MAX_CONTROL_FRAMES: usize = 64;
+
+#[derive(Default)]
+pub(super) struct Unread {
+    entries: VecDeque<Received<'static>>,
+    bytes: usize,
+    control_frames: usize,
+}
+
+impl Unread {
+    pub(super) fn push(&mut self, received: Received<'_>) {
+        if is_ping_or_pong(&received) {
+            if self.control_frames == MAX_CONTROL_FRAMES {
+                return;
+            }
+            self.control_frames += 1;
+        }
+        self.bytes += size(&received);
+        self.entries.push_back(received.into_owned());
+    }
+
+    #[inline]
+    pub(super) fn pop(&mut self) -> Option<Received<'static>> {
+        let received = self.entries.pop_front()?;
+        self.bytes -= size(&received);
+        self.control_frames -= usize::from(is_ping_or_pong(&received));
+        if self.entries.is_empty() {
+            self.entries.shrink_to(MAX_CONTROL_FRAMES);
+        }
+        Some(received)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    pub(super) const fn is_full(&self) -> bool {
+        self.bytes >= MAX_BYTES
+    }
+}
+
+const fn is_ping_or_pong(received: &Received<'_>) -> bool {
+    matches!(received, Received::Ping(_) | Received::Pong(_))
+}
+
+fn size(received: &Received<'_>) -> usize {
+    OVERHEAD_BYTES
+        + match received {
+            Received::Text(text) => text.len(),
+            Received::Binary(bytes) | Received::Ping(bytes) | Received::Pong(bytes) => bytes.len(),
+            Received::Close(_) => 0,
+        }
+}
