@@ -49,6 +49,19 @@ impl Connection {
         matches!(self, Self::WebSocket(_))
     }
 
+    /// Whether the server slows down if the client takes no messages for a while. Otherwise they would pile up.
+    pub(crate) const fn can_pause(&self) -> bool {
+        WebSocket::CAN_PAUSE || matches!(self, Self::LongPoll(_))
+    }
+
+    /// The size of the output that is not sent yet, in bytes.
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        match self {
+            Self::WebSocket(socket) => socket.waiting_bytes(),
+            Self::LongPoll(poll) => poll.waiting_bytes(),
+        }
+    }
+
     /// Waits until messages may have arrived, and sends queued output meanwhile. Returns false when the connection has
     /// ended. Cancel-safe.
     pub(crate) async fn ready(&mut self) -> bool {

@@ -16,7 +16,7 @@ use crate::error::SocketError;
 use crate::inbox::Responder;
 use crate::listeners::{ChannelListeners, SocketListeners};
 use crate::param_source::ParamSource;
-use crate::queue::ReceivedEvent;
+use crate::queue::{Queue, ReceivedEvent};
 use crate::session::{Action, ChannelId, Session};
 use crate::state::StateCell;
 use crate::system::{Instant, now};
@@ -32,6 +32,8 @@ pub(crate) struct Dispatcher {
     pub(crate) channels: BTreeMap<ChannelId, ChannelEntry>,
     pub(crate) listeners: SocketListeners,
     pub(crate) has_hooks: bool,
+    /// Queues of events that the latest message has filled. The driver takes them, and waits for their readers.
+    pub(crate) full_queues: Vec<Arc<Queue>>,
     scratch: Vec<u8>,
 }
 
@@ -78,6 +80,7 @@ impl Dispatcher {
             channels: BTreeMap::new(),
             listeners: SocketListeners::default(),
             has_hooks: false,
+            full_queues: Vec::new(),
             scratch: Vec::new(),
         }
     }
@@ -97,13 +100,8 @@ impl Dispatcher {
             let RecentEvent { head, event, join_ref, .. } = &self.recent;
             if let Some(entry) = self.channels.get_mut(&channel) {
                 let (event, join_ref) = (&head[event.clone()], *join_ref);
-                entry.listeners.handle_event(&ReceivedEvent {
-                    event,
-                    payload,
-                    join_ref,
-                    is_early: false,
-                    position: None,
-                });
+                let received = ReceivedEvent { event, payload, join_ref, is_early: false, position: None };
+                entry.listeners.handle_event(&received, &mut self.full_queues);
             }
             return;
         }
@@ -161,13 +159,14 @@ impl Dispatcher {
         if let Some(channel) = channel
             && let Some(entry) = self.channels.get_mut(&channel)
         {
-            entry.listeners.handle_event(&ReceivedEvent {
+            let received = ReceivedEvent {
                 event: &incoming.event,
                 payload: incoming.payload,
                 join_ref: self.session.join_ref(channel),
                 is_early: self.session.is_joining(channel),
                 position: incoming.message_ref.as_deref(),
-            });
+            };
+            entry.listeners.handle_event(&received, &mut self.full_queues);
         }
         self.listeners.handle_message(incoming);
         channel
@@ -185,7 +184,9 @@ impl Dispatcher {
             Action::Joined(channel, answer) => self.with(channel, |listeners| listeners.handle_joined(&answer)),
             Action::Errored(channel, error) => self.with(channel, |listeners| listeners.handle_error(&error)),
             Action::HistoryMoved { channel, at, state } => {
-                self.with(channel, |listeners| listeners.handle_moved(&at, state));
+                if let Some(entry) = self.channels.get_mut(&channel) {
+                    entry.listeners.handle_moved(&at, state, &mut self.full_queues);
+                }
             }
             Action::Closed(channel) => {
                 self.with(channel, ChannelListeners::handle_close);

@@ -39,6 +39,10 @@ pub(crate) struct Driver {
     inbox: Arc<Inbox>,
     states: watch::Sender<SocketState>,
     connection: ConnectionState,
+    /// The wait for the readers of full event queues. The driver does not poll the connection meanwhile.
+    pause: Option<BoxFuture<'static, ()>>,
+    /// How many bytes were ever added to the output that waited, to tell how many have left it.
+    queued_bytes: u64,
     dispatcher: Dispatcher,
     /// Calls to the application's functions for join payloads.
     join_payloads: FuturesUnordered<BoxFuture<'static, Option<JoinPayload>>>,
@@ -96,6 +100,8 @@ impl Driver {
             inbox,
             states,
             connection: ConnectionState::Down,
+            pause: None,
+            queued_bytes: 0,
             dispatcher,
             join_payloads: FuturesUnordered::new(),
             renewing: FuturesUnordered::new(),
@@ -118,7 +124,8 @@ impl Driver {
             }
             let due = self.dispatcher.session.next_deadline().map(|deadline| timer.until(deadline));
             tokio::select! {
-                progress = self.connection.progress() => self.handle_progress(progress),
+                progress = self.connection.progress(), if self.pause.is_none() => self.handle_progress(progress),
+                Some(()) = OptionFuture::from(self.pause.as_mut()) => self.pause = None,
                 () = self.inbox.arrived() => {
                     commands = self.inbox.take(commands);
                     for command in commands.drain(..) {
@@ -133,7 +140,7 @@ impl Driver {
                 },
                 Some(payload) = self.renewing.next() => self.handle_renewal(payload),
                 Some(()) = self.released.next() => {}
-                Some(()) = OptionFuture::from(due) => self.dispatcher.session.handle_due(now()),
+                Some(()) = OptionFuture::from(due) => self.handle_due(),
             }
         }
     }
@@ -141,19 +148,7 @@ impl Driver {
     fn handle_progress(&mut self, progress: Progress) {
         let now = now();
         match progress {
-            Progress::Received => {
-                self.dispatcher.session.note_heard();
-                while let ConnectionState::Open(connection) = &mut self.connection
-                    && let Some(received) = connection.take_received()
-                {
-                    self.dispatcher.handle_received(&received, now);
-                    // Actions run before the next message, so the application sees everything in order.
-                    if self.dispatcher.session.has_actions() {
-                        self.run_actions();
-                    }
-                }
-                self.dispatcher.forget_recent();
-            }
+            Progress::Received => self.handle_input(now),
             Progress::Opened(Ok(connection)) => {
                 tracing::debug!("connected");
                 let needs_heartbeat = connection.needs_heartbeat();
@@ -177,6 +172,47 @@ impl Driver {
                 self.handle_end(connection.outcome(), now);
             }
         }
+    }
+
+    /// Dispatches the received messages, until one of them fills a queue of events.
+    fn handle_input(&mut self, now: Instant) {
+        self.dispatcher.session.note_heard();
+        while let ConnectionState::Open(connection) = &mut self.connection
+            && self.pause.is_none()
+            && let Some(received) = connection.take_received()
+        {
+            self.dispatcher.handle_received(&received, now);
+            // Actions run before the next message, so the application sees everything in order.
+            if self.dispatcher.session.has_actions() {
+                self.run_actions();
+            }
+            if !self.dispatcher.full_queues.is_empty() {
+                self.wait_for_readers();
+            }
+        }
+        self.dispatcher.forget_recent();
+    }
+
+    fn wait_for_readers(&mut self) {
+        let queues = mem::take(&mut self.dispatcher.full_queues);
+        if matches!(&self.connection, ConnectionState::Open(connection) if connection.can_pause()) {
+            self.pause = Some(Box::pin(async move {
+                queues.iter().map(|queue| queue.room()).collect::<FuturesUnordered<_>>().count().await;
+            }));
+        }
+    }
+
+    fn handle_due(&mut self) {
+        let session = &mut self.dispatcher.session;
+        // The server cannot be heard while the client does not read.
+        if self.pause.is_some() {
+            session.note_heard();
+        }
+        if let ConnectionState::Open(connection) = &self.connection {
+            let waiting = connection.waiting_bytes() as u64;
+            session.note_backlog(self.queued_bytes.saturating_sub(waiting), waiting > 0);
+        }
+        session.handle_due(now());
     }
 
     /// After an error the connection stays, and the server asks again.
@@ -275,7 +311,10 @@ impl Driver {
             Ok(text) if !self.dispatcher.serializer.writes_binary(&message) => Message::Text(text),
             _ => Message::Binary(&self.output),
         };
-        connection.feed(frame)
+        let before = connection.waiting_bytes();
+        connection.feed(frame)?;
+        self.queued_bytes += connection.waiting_bytes().saturating_sub(before) as u64;
+        Ok(())
     }
 
     fn request_payload(&mut self, channel: ChannelId, join: u64) {

@@ -18,8 +18,13 @@ use crate::queue::{EventError, Queue, QueueWriter};
 
 /// A stream of a channel's events, parsed as `T`. See [`Channel::events`].
 ///
-/// Up to 1,024 events and 16 MiB wait to be read. If the application reads too slowly, the oldest events are dropped
-/// and the next call returns [`EventError::Lagged`] with their number. The stream keeps its channel joined.
+/// Up to 16,384 events and 20 MiB wait to be read. Then the whole socket stops reading until you have taken 256 events
+/// or 320 KiB, so a reader that keeps up loses nothing. If that takes more than 2 s, the socket goes on, and does not
+/// wait for this stream again until you have emptied it. Meanwhile the oldest events are dropped, and the next call
+/// returns [`EventError::Lagged`] with their number. The WebSocket of a browser cannot stop reading, so there a full
+/// queue drops events at once.
+///
+/// The stream keeps its channel joined.
 pub struct Events<T = RawEvent> {
     queue: Arc<Queue>,
     _channel: Channel,

@@ -17,7 +17,8 @@
 //!
 //! - **The client reconnects and rejoins automatically**, with growing delays and jitter.
 //! - **Callbacks borrow payloads from the received frame.** A payload is parsed or copied only if you ask for it.
-//! - **Every queue has a limit.** When one is full, pushes fail and event streams report how many events were lost.
+//! - **Every queue has a limit.** When one is full, pushes fail. An event stream slows the connection down, and
+//!   reports how many events were lost if its reader does not keep up.
 //!
 //! # In a browser
 //!

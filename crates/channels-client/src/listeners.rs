@@ -1,11 +1,13 @@
 //! The application's callbacks and event queues. Each callback runs within [`call`], which catches its panic.
 
+use std::sync::Arc;
+
 use wingbeat_phoenix::{Incoming, Payload, RawPayload};
 
 use crate::callback::call;
 use crate::error::{ChannelError, PushError, SocketError};
 use crate::history::HistoryState;
-use crate::queue::{QueueWriter, ReceivedEvent};
+use crate::queue::{Queue, QueueWriter, ReceivedEvent};
 use crate::state::ConnectionEnd;
 
 /// Identifies a callback, to remove it with [`Channel::off`](crate::Channel::off) or
@@ -75,13 +77,14 @@ impl ChannelListeners {
         changed
     }
 
-    pub(crate) fn handle_event(&mut self, received: &ReceivedEvent<'_>) {
+    /// Adds to `full` the queues that the socket's task should wait for.
+    pub(crate) fn handle_event(&mut self, received: &ReceivedEvent<'_>, full: &mut Vec<Arc<Queue>>) {
         let mut is_abandoned = false;
         for listener in &mut self.listeners {
             match listener {
                 ChannelListener::Event(_, event, callback) if **event == *received.event => call(|| callback(received)),
                 ChannelListener::Queue(queue) if queue.is_abandoned() => is_abandoned = true,
-                ChannelListener::Queue(queue) => queue.push(received),
+                ChannelListener::Queue(queue) => full.extend(queue.push(received).then(|| queue.0.clone())),
                 _ => {}
             }
         }
@@ -109,11 +112,13 @@ impl ChannelListeners {
 
     /// Call this when the channel has reached this position in the history. `state` is set after a join, or if the
     /// server dropped messages.
-    pub(crate) fn handle_moved(&mut self, position: &str, state: Option<HistoryState>) {
+    pub(crate) fn handle_moved(&mut self, position: &str, state: Option<HistoryState>, full: &mut Vec<Arc<Queue>>) {
         for listener in &mut self.listeners {
             match (listener, state) {
                 (ChannelListener::History(_, callback), Some(state)) => call(|| callback(state)),
-                (ChannelListener::Queue(queue), _) => queue.move_to(position, state),
+                (ChannelListener::Queue(queue), _) => {
+                    full.extend(queue.move_to(position, state).then(|| queue.0.clone()))
+                }
                 _ => {}
             }
         }

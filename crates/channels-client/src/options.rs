@@ -30,7 +30,8 @@ use crate::system::{MaybeSend, MaybeSync};
 pub struct ClientSocketOptions {
     /// Headers, TLS, proxies and limits of the connection. Default:
     /// [`ConnectOptions::default`](crate::ConnectOptions::default) without automatic Pings, because heartbeats already
-    /// detect a dead server. Absent in a browser.
+    /// detect a dead server. For the same reason, input from the server restarts its `write_timeout`. Absent in a
+    /// browser.
     #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
     pub connect: wingbeat_client::ConnectOptions,
     /// How long the server may take to reply to a push, a join or a leave. Default: 10 s.
@@ -40,7 +41,8 @@ pub struct ClientSocketOptions {
     /// The time from the reply to a heartbeat until the next heartbeat. Default: 30 s.
     pub heartbeat_interval: Duration,
     /// How long the server may take to reply to a heartbeat. After this the client closes the connection and
-    /// reconnects, unless other messages have arrived meanwhile. Default: 30 s.
+    /// reconnects, unless the server has meanwhile sent anything, or has read some of the output that waited before the
+    /// heartbeat. Default: 30 s.
     pub heartbeat_timeout: Duration,
     /// The delays before reconnecting. Default: [`Delays::reconnect`]. After a refusal with `Retry-After`, the client
     /// first waits for that time (at most an hour), plus up to 50 %.
@@ -55,7 +57,7 @@ pub struct ClientSocketOptions {
     /// [`BufferFull`](crate::PushError::BufferFull). Default: 100.
     pub max_buffered_pushes: usize,
     /// How many bytes may wait to be written. Further messages fail with [`BufferFull`](crate::PushError::BufferFull);
-    /// a single message may be larger. Default: 8 MiB.
+    /// a single message may be larger. Default: 16 MiB.
     pub max_buffered_bytes: usize,
     /// The transport. Default: WebSocket.
     pub transport: Transport,
@@ -102,7 +104,7 @@ impl Default for ClientSocketOptions {
             reconnects_after_normal_close: true,
             rejoin: Delays::rejoin(),
             max_buffered_pushes: 100,
-            max_buffered_bytes: 8 << 20,
+            max_buffered_bytes: 16 << 20,
             transport: Transport::WebSocket,
             long_poll_fallback: None,
             fallback_memory: FallbackMemory::default(),

@@ -1,22 +1,31 @@
-//! The events that wait between the socket's task and one [`Events`](crate::Events) stream. The queue has a limit, and
-//! tells the reader how many events it has dropped.
+//! The events that wait between the socket's task and one [`Events`](crate::Events) stream. When the queue is full, the
+//! task waits for the reader, which slows the server down. It does not wait for a reader that is too slow or has
+//! stopped, because that reader may itself wait for a reply behind the events. Then the queue drops the oldest events,
+//! and tells the reader how many.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use wingbeat_phoenix::{PayloadError, RawEvent, RawPayload};
 
 use crate::history::HistoryState;
 use crate::sentence::debug_as_sentence;
+use crate::system::timeout;
 
-/// How many events may wait to be read. Beyond this, the oldest are dropped.
-const MAX_EVENTS: usize = 1024;
-/// How many bytes of event names and payloads may wait to be read. Beyond this, the oldest events are dropped; a single
-/// event may be larger.
-const MAX_BYTES: usize = 16 << 20;
+/// With this many events the queue is full. Together with `MAX_BYTES` it holds the largest burst of a Wingbeat server,
+/// so that one burst neither delays replies nor loses events, however slow the reader is.
+const MAX_EVENTS: usize = 16_384;
+/// With this many bytes of event names and payloads the queue is full. The last event may exceed the limit.
+const MAX_BYTES: usize = 20 << 20;
+/// A reader keeps up if it frees this part of a full queue within `PATIENCE`: 256 events, or 320 KiB.
+const FREED_PART: usize = 64;
+/// Short compared with the timeout of a push, whose reply may wait behind the events.
+const PATIENCE: Duration = Duration::from_secs(2);
 
 debug_as_sentence!(EventError);
 
@@ -87,7 +96,11 @@ struct QueueContents {
     bytes: usize,
     lost: u64,
     is_closed: bool,
+    /// Whether the reader did not keep up, and has not emptied the queue since. The task does not wait for it.
+    is_lagging: bool,
     waker: Option<Waker>,
+    /// Wakes the socket's task, if it waits for room.
+    writer: Option<Waker>,
 }
 
 struct Event {
@@ -97,31 +110,47 @@ struct Event {
 }
 
 impl Queue {
-    pub(crate) fn push(&self, received: &ReceivedEvent<'_>) {
+    /// Returns whether the task should [wait for room](Self::room) before it adds more.
+    pub(crate) fn push(&self, received: &ReceivedEvent<'_>) -> bool {
         let event = received.event.to_owned();
         let event = match received.payload.to_payload() {
             Ok(payload) => Ok(RawEvent { event, payload }),
             Err(error) => Err(EventError::Payload { event, error }),
         };
         let event = Event { event, position: received.position.map(Into::into) };
-        self.with(|contents| contents.push(event));
+        self.with(|contents| contents.push(event))
     }
 
-    /// Call this when the channel has reached this position without an event, or after a gap.
-    pub(crate) fn move_to(&self, position: &str, state: Option<HistoryState>) {
+    /// Call this when the channel has reached this position without an event, or after a gap. Returns the same as
+    /// [`push`](Self::push).
+    pub(crate) fn move_to(&self, position: &str, state: Option<HistoryState>) -> bool {
         let position = Some(position.into());
-        self.with(|contents| match contents.events.back_mut() {
-            _ if matches!(state, Some(HistoryState::Gap { .. })) => {
-                contents.push(Event { event: Err(EventError::Gap), position });
+        self.with(|contents| {
+            if matches!(state, Some(HistoryState::Gap { .. })) {
+                return contents.push(Event { event: Err(EventError::Gap), position });
             }
-            Some(last) => last.position = position,
-            None => contents.position = position,
+            *contents.events.back_mut().map_or(&mut contents.position, |last| &mut last.position) = position;
+            false
+        })
+    }
+
+    /// Waits until the reader has made room, or has shown that it does not keep up.
+    pub(crate) async fn room(&self) {
+        let room = poll_fn(|cx| {
+            let mut contents = self.lock();
+            if contents.has_room() || self.is_abandoned() {
+                return Poll::Ready(());
+            }
+            contents.writer = Some(cx.waker().clone());
+            Poll::Pending
         });
+        if timeout(PATIENCE, room).await.is_err() {
+            self.lock().is_lagging = true;
+        }
     }
 
     pub(crate) fn position(&self) -> Option<String> {
-        let contents = self.contents.lock().unwrap_or_else(PoisonError::into_inner);
-        contents.position.as_deref().map(str::to_owned)
+        self.lock().position.as_deref().map(str::to_owned)
     }
 
     pub(crate) fn close(&self) {
@@ -130,6 +159,7 @@ impl Queue {
 
     pub(crate) fn abandon(&self) {
         self.is_abandoned.store(true, Ordering::Relaxed);
+        wake_writer(self.lock());
     }
 
     pub(crate) fn is_abandoned(&self) -> bool {
@@ -137,7 +167,7 @@ impl Queue {
     }
 
     pub(crate) fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Result<RawEvent, EventError>>> {
-        let mut contents = self.contents.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut contents = self.lock();
         if contents.lost > 0 {
             return Poll::Ready(Some(Err(EventError::Lagged(std::mem::take(&mut contents.lost)))));
         }
@@ -145,6 +175,10 @@ impl Queue {
             contents.bytes -= next.len();
             if next.position.is_some() {
                 contents.position = next.position;
+            }
+            contents.is_lagging &= !contents.events.is_empty();
+            if contents.has_room() {
+                wake_writer(contents);
             }
             return Poll::Ready(Some(next.event));
         }
@@ -156,26 +190,47 @@ impl Queue {
     }
 
     /// Changes the queue, then wakes the reader. The lock is released before the wake.
-    fn with(&self, change: impl FnOnce(&mut QueueContents)) {
-        let waker = {
-            let mut contents = self.contents.lock().unwrap_or_else(PoisonError::into_inner);
-            change(&mut contents);
-            contents.waker.take()
-        };
+    fn with<T>(&self, change: impl FnOnce(&mut QueueContents) -> T) -> T {
+        let mut contents = self.lock();
+        let (changed, waker) = (change(&mut contents), contents.waker.take());
+        drop(contents);
         if let Some(waker) = waker {
             waker.wake();
         }
+        changed
+    }
+
+    fn lock(&self) -> MutexGuard<'_, QueueContents> {
+        self.contents.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Releases the lock, then wakes the socket's task if it waits for room.
+fn wake_writer(mut contents: MutexGuard<'_, QueueContents>) {
+    let writer = contents.writer.take();
+    drop(contents);
+    if let Some(writer) = writer {
+        writer.wake();
     }
 }
 
 impl QueueContents {
-    fn push(&mut self, event: Event) {
-        self.bytes += event.len();
-        self.events.push_back(event);
-        while self.events.len() > MAX_EVENTS || (self.bytes > MAX_BYTES && self.events.len() > 1) {
+    fn push(&mut self, event: Event) -> bool {
+        while self.is_full() {
             self.lost += 1;
             self.bytes -= self.events.pop_front().as_ref().map_or(0, Event::len);
         }
+        self.bytes += event.len();
+        self.events.push_back(event);
+        self.is_full() && !self.is_lagging
+    }
+
+    fn is_full(&self) -> bool {
+        self.events.len() >= MAX_EVENTS || self.bytes >= MAX_BYTES
+    }
+
+    fn has_room(&self) -> bool {
+        self.events.len() <= MAX_EVENTS - MAX_EVENTS / FREED_PART && self.bytes <= MAX_BYTES - MAX_BYTES / FREED_PART
     }
 }
 
@@ -212,10 +267,9 @@ mod tests {
         };
         assert_eq!(next(), "3 events were lost: the application did not read them in time");
         assert_eq!(next(), "small");
-        hear("large", &bytes);
-        hear("large", &bytes);
+        (0..3).for_each(|_| hear("large", &bytes));
         assert_eq!(next(), format!("{MAX_EVENTS} events were lost: the application did not read them in time"));
-        assert_eq!(next(), "large");
+        assert_eq!([next(), next()], ["large", "large"]);
         assert_eq!(next(), "Pending");
         queue.close();
         assert_eq!(next(), "Ready(None)");

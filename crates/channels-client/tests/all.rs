@@ -1,9 +1,11 @@
 //! All tests of this folder are one program, so that their dependencies are linked only once. A file that is not named
 //! here does not run.
 
+mod bursts;
 mod flapping;
 mod history;
 mod patience;
+mod reconnecting;
 mod renewal;
 mod rows;
 mod secrets;

@@ -43,9 +43,10 @@ struct Records {
     heard: HashSet<u64>,
     /// When each topic was joined on a connection that replied.
     served: HashMap<String, Vec<(Instant, Instant)>>,
-    /// The number of closed connections since the last message, and the time of the latest.
-    closes: usize,
+    /// The number of closed connections since the last one that lasted 5 s, and the time of the latest.
+    closes: u32,
     closed: Option<Instant>,
+    opened: Option<Instant>,
     /// Each delay before a connection attempt, divided by the expected one.
     waits: Vec<f64>,
     /// Pushes without a reply, by topic.
@@ -61,17 +62,17 @@ fn lock(records: &SharedRecords) -> MutexGuard<'_, Records> {
 
 /// Accepts or refuses each connection, serves it for a while, and ends it in a random way.
 async fn serve(mut server: Server, records: SharedRecords, mut dice: Dice) {
-    let table = Delays::reconnect().with_jitter(0.0);
     let mut outage = Instant::now();
     loop {
         let stream = server.next_stream().await;
         {
             let mut records = lock(&records);
             if let Some(closed) = records.closed.take() {
-                let expected = table.delay(records.closes as u32, 0.0).as_secs_f64();
+                let [least, expected, most] =
+                    [0.0, 0.5, 1.0].map(|random| Delays::reconnect().delay(records.closes, random).as_secs_f64());
                 let wait = closed.elapsed().as_secs_f64();
                 // Timers are rounded to whole milliseconds.
-                assert!(wait >= expected * 0.5 && wait <= expected * 1.5 + 0.002, "{wait} s, {expected} s expected");
+                assert!(wait >= least && wait <= most + 0.002, "{wait} s, {expected} s expected");
                 records.waits.push(wait / expected);
             }
         }
@@ -183,13 +184,14 @@ fn a_day_on_an_unreliable_network() {
         let options = options.with_reconnect(Delays::reconnect()).with_rejoin(Delays::rejoin()).with_seed(seed);
         let records = SharedRecords::default();
         let socket = connect(options);
-        let (on_close, on_message) = (records.clone(), records.clone());
+        let (on_close, on_open) = (records.clone(), records.clone());
         socket.on_close(move |_| {
             let mut records = lock(&on_close);
-            records.closes += 1;
+            let has_lasted = records.opened.take().is_some_and(|opened| opened.elapsed() >= Duration::from_secs(5));
+            records.closes = if has_lasted { 1 } else { records.closes + 1 };
             records.closed = Some(Instant::now());
         });
-        socket.on_message(move |_| lock(&on_message).closes = 0);
+        socket.on_open(move || lock(&on_open).opened = Some(Instant::now()));
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(serve(server, records.clone(), Dice(seed | 1)));
         for (number, topic) in (1..).zip(TOPICS) {

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, advance, sleep, timeout};
 use wingbeat_channels_client::{SocketState, Transport};
 
-use crate::support::{Server, connect, read_request};
+use crate::support::{NEW_SESSION, Server, connect, read_request, respond};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -114,15 +114,6 @@ async fn calls_for_a_join_payload_that_never_return_do_not_pile_up() {
     sleep(50 * SECOND).await;
     assert_eq!(Arc::strong_count(&calls) - 1, 1);
 }
-
-/// Reads a request and answers it. `head` is the status and any headers.
-async fn respond(stream: &mut DuplexStream, head: &str, body: &str) {
-    read_request(stream).await;
-    let response = format!("HTTP/1.1 {head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-    stream.write_all(response.as_bytes()).await.unwrap();
-}
-
-const NEW_SESSION: &str = r#"{"status":410,"token":"t"}"#;
 
 /// The seconds until the client connects again.
 async fn absence(server: &mut Server) -> u64 {

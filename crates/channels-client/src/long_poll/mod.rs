@@ -27,6 +27,10 @@ const MAX_BATCH_LINES: usize = 100;
 /// The maximum size of a request body, in bytes. Servers wait 15 s for a body, so this needs a link of 5 kB a second. A
 /// single message may be larger.
 const MAX_BATCH_BYTES: usize = 64 << 10;
+/// The largest body that Phoenix and Wingbeat servers accept by default, in bytes. A larger message is still sent,
+/// because a server may have a higher limit.
+const USUAL_BODY_LIMIT_BYTES: usize = 8_000_000;
+const TOO_BIG: &str = "message too big: long poll takes 8,000,000 bytes";
 /// The delays before repeating a failed poll, in milliseconds. Polls are repeated only if the server numbers its
 /// messages: then it can send lost ones again. After the last delay the session ends.
 const RETRY_MILLIS: [u64; 3] = [100, 500, 2000];
@@ -113,8 +117,8 @@ impl LongPoll {
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
         loop {
-            if self.closed.is_some() || !self.received.is_empty() {
-                return Poll::Ready(self.closed.is_none());
+            if self.closed.is_some() {
+                return Poll::Ready(!self.received.is_empty());
             }
             if let Some(code) = self.closing.filter(|_| self.lines.is_empty() && self.posting.is_none()) {
                 self.end(code, "");
@@ -127,15 +131,24 @@ impl LongPoll {
                 && let Poll::Ready(answer) = posting.as_mut().poll(cx)
             {
                 self.posting = None;
-                self.posted_bytes = 0;
+                let posted_bytes = std::mem::take(&mut self.posted_bytes);
                 self.retry_after =
                     answer.as_ref().filter(|answer| answer.status != 200).and_then(|answer| answer.retry_after);
                 match answer.map(|answer| answer.status) {
                     Some(200) => {}
                     Some(410) => self.end(SESSION_GONE, "session_gone"),
+                    // A server that refuses a body may close the connection before the client can read why.
+                    None | Some(400 | 413) if posted_bytes > USUAL_BODY_LIMIT_BYTES => {
+                        tracing::warn!(bytes = posted_bytes, "{TOO_BIG}");
+                        self.end(CloseCode::TOO_BIG, TOO_BIG);
+                    }
                     _ => self.end(CloseCode::INTERNAL_ERROR, "a message was not taken"),
                 }
                 continue;
+            }
+            // The next poll waits until these are taken, which slows the server down.
+            if !self.received.is_empty() {
+                return Poll::Ready(true);
             }
             if self.closing.is_none() {
                 let polling = self.polling.get_or_insert_with(|| poll(&self.requester, &self.token, self.cursor, None));
@@ -184,6 +197,10 @@ impl LongPoll {
         self.received.pop_front()
     }
 
+    pub(crate) const fn waiting_bytes(&self) -> usize {
+        self.waiting_bytes + self.posted_bytes
+    }
+
     pub(crate) fn feed(&mut self, message: Message<'_>) -> Result<(), PushError> {
         if self.closing.is_some() || self.closed.is_some() {
             return Err(PushError::Lost);
@@ -192,7 +209,7 @@ impl LongPoll {
             Message::Text(text) => BatchLine { text: text.to_owned(), is_alone: !text.starts_with('[') },
             Message::Binary(bytes) => BatchLine { text: STANDARD.encode(bytes), is_alone: false },
         };
-        let waiting = self.waiting_bytes + self.posted_bytes;
+        let waiting = self.waiting_bytes();
         if waiting > 0 && waiting + line.text.len() > self.max_output_bytes {
             return Err(PushError::BufferFull);
         }

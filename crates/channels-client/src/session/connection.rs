@@ -145,14 +145,23 @@ impl<A> Session<A> {
         (self.has_heard, self.has_heard_in_trial) = (true, true);
     }
 
+    /// Call this before [`handle_due`](Self::handle_due), with the bytes of output that have left so far, and whether
+    /// more wait.
+    pub(crate) fn note_backlog(&mut self, sent_bytes: u64, is_waiting: bool) {
+        // Output that did not have to wait proves nothing: the kernel accepts it also for a dead server.
+        self.has_heard |= self.sent_before_heartbeat.is_some_and(|before| sent_bytes > before);
+        self.backlog = is_waiting.then_some(sent_bytes);
+    }
+
     pub(super) fn handle_heartbeat_due(&mut self, now: Instant) {
-        self.has_heard = false;
+        (self.has_heard, self.sent_before_heartbeat) = (false, self.backlog);
         self.heartbeat = self.timers.set_timeout(now, self.policy.heartbeat_timeout, Deadline::HeartbeatOverdue);
         self.send_heartbeat(Purpose::Heartbeat);
     }
 
     pub(super) fn handle_heartbeat_overdue(&mut self, now: Instant) {
-        // On a slow link the reply waits behind other messages. A new heartbeat keeps the server from closing.
+        // On a slow link the heartbeat or its reply waits behind other messages. A new heartbeat keeps the server from
+        // closing.
         if self.has_heard {
             self.messages.retain(|_, message| !matches!(message.purpose, Purpose::Heartbeat));
             return self.handle_heartbeat_due(now);

@@ -125,8 +125,12 @@ pub(crate) struct Session<A> {
     by_long_poll: bool,
     /// When to send the next heartbeat, or when the reply to the last one is overdue.
     heartbeat: Option<Timer>,
-    /// Whether any message has arrived since the last heartbeat was sent.
+    /// Whether input has arrived since the last heartbeat was sent, or the server has read output that waited.
     has_heard: bool,
+    /// How many bytes of output have left, if more wait.
+    backlog: Option<u64>,
+    /// The `backlog` when the last heartbeat was sent.
+    sent_before_heartbeat: Option<u64>,
     /// When a new WebSocket must have opened, and then answered; see [`Fallback`].
     trial: Option<Timer>,
     /// Whether anything has arrived since `trial` was set.
@@ -241,6 +245,8 @@ impl<A> Session<A> {
             by_long_poll,
             heartbeat: None,
             has_heard: false,
+            backlog: None,
+            sent_before_heartbeat: None,
             trial: None,
             has_heard_in_trial: false,
             channels: BTreeMap::new(),

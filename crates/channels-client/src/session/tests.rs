@@ -140,28 +140,20 @@ fn policy() -> Policy {
 }
 
 #[test]
-fn cl_j1_reconnect_delays_grow_until_a_message_arrives() {
+fn cl_j1_reconnect_delays_grow_until_a_connection_lasts() {
     let mut client = TestClient::with(policy(), None);
     client.expect(&["connect"]);
-    for delay in [10, 50, 100, 150, 200, 250, 500, 1000, 2000, 5000, 5000] {
+    for delay in [250, 750, 1500, 3000, 6000, 6000] {
         client.lose_connection(CloseCode::ABNORMAL);
         client.advance_clock(Duration::from_millis(delay - 1));
         client.expect(&[]);
         client.advance_clock(Duration::from_millis(1));
         client.expect(&["connect"]);
     }
-    // An open connection does not reset the delay. Otherwise the client would flood a server that accepts connections
-    // and closes them.
     client.open_connection();
+    client.advance_clock(5 * SECOND);
     client.lose_connection(CloseCode::GOING_AWAY);
-    client.advance_clock(Duration::from_millis(4999));
-    client.expect(&[]);
-    client.advance_clock(Duration::from_millis(1));
-    client.open_connection();
-    client.receive(r#"[null,null,"t","e",{}]"#);
-    client.lose_connection(CloseCode::GOING_AWAY);
-    client.expect(&["connect"]);
-    client.advance_clock(Duration::from_millis(10));
+    client.advance_clock(Duration::from_millis(250));
     client.expect(&["connect"]);
 }
 
@@ -172,7 +164,7 @@ fn cl_j2_reconnects_after_every_close_that_it_did_not_request() {
         let mut client = TestClient::open();
         client.joined(1, "room:1");
         client.lose_connection(code);
-        client.advance_clock(Duration::from_millis(10));
+        client.advance_clock(Duration::from_millis(250));
         client.open_connection();
         client.expect(&["1 errored: the connection was closed", "connect", "> 2 2 room:1 phx_join {}"]);
         client.session.disconnect(CloseCode::NORMAL, String::new(), client.now);
@@ -202,7 +194,7 @@ fn cl_j2_an_option_keeps_it_disconnected_after_1000() {
 }
 
 #[test]
-fn cl_j3_rejoin_delays_grow_until_a_join_succeeds() {
+fn cl_j3_rejoin_delays_grow_until_a_join_lasts() {
     let mut client = TestClient::open();
     client.join(1, "room:1");
     client.expect(&["> 1 1 room:1 phx_join {}"]);
@@ -218,10 +210,12 @@ fn cl_j3_rejoin_delays_grow_until_a_join_succeeds() {
         client.expect(&[&format!("> {0} {0} room:1 phx_join {{}}", join + 1)]);
     }
     client.receive(r#"["6","6","room:1","phx_reply",{"response":{},"status":"ok"}]"#);
+    client.advance_clock(5 * SECOND);
+    client.expect(&["> 0 7 phoenix heartbeat {}"]);
     client.receive(r#"["6","6","room:1","phx_error",{"reason":"channel_crash"}]"#);
     client.expect(&[r#"1 errored: the channel ended on the server: Json(RawValue({"reason":"channel_crash"}))"#]);
     client.advance_clock(SECOND);
-    client.expect(&["> 7 7 room:1 phx_join {}"]);
+    client.expect(&["> 8 8 room:1 phx_join {}"]);
 }
 
 #[test]
@@ -230,7 +224,7 @@ fn cl_j4_all_channels_rejoin_at_once_when_the_connection_opens() {
     client.joined(1, "room:1");
     client.joined(2, "room:2");
     client.lose_connection(CloseCode::GOING_AWAY);
-    client.advance_clock(Duration::from_millis(10));
+    client.advance_clock(Duration::from_millis(250));
     client.actions.clear();
     client.open_connection();
     client.expect(&["> 3 3 room:1 phx_join {}", "> 4 4 room:2 phx_join {}"]);
@@ -261,7 +255,7 @@ fn cl_j5_the_client_disconnects_if_a_heartbeat_gets_no_reply() {
     client.expect(&["> 0 4 phoenix heartbeat {}"]);
     client.advance_clock(30 * SECOND);
     client.expect(&["hang up 1000 heartbeat timeout", "1 errored: the server did not answer a heartbeat"]);
-    client.advance_clock(Duration::from_millis(10));
+    client.advance_clock(Duration::from_millis(250));
     client.expect(&["connect"]);
 }
 
@@ -494,6 +488,6 @@ fn cl_j18_long_poll_replaces_a_blocked_websocket_and_is_remembered() {
     assert!(!memory.recall());
     // A WebSocket that has worked once is tried again after any loss.
     next.lose_connection(CloseCode::ABNORMAL);
-    next.advance_clock(Duration::from_millis(10));
+    next.advance_clock(Duration::from_millis(250));
     next.expect(&["connect"]);
 }

@@ -5,11 +5,11 @@
 mod peer;
 
 use serde_json::{Value, json};
-use tokio::io::{DuplexStream, duplex};
+use tokio::io::{AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{ClientSocketOptions, Delays, Socket};
 
-pub(crate) use peer::{Log, Peer, read_request};
+pub(crate) use peer::{Log, Peer, outages, read_request};
 
 /// Accepts the connections of a client.
 pub(crate) struct Server(mpsc::Receiver<DuplexStream>);
@@ -90,3 +90,13 @@ impl Client {
         (join_ref, payload)
     }
 }
+
+/// Reads a request and answers it. `head` is the status and any headers.
+pub(crate) async fn respond(stream: &mut DuplexStream, head: &str, body: &str) {
+    read_request(stream).await;
+    let response = format!("HTTP/1.1 {head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    stream.write_all(response.as_bytes()).await.unwrap();
+}
+
+/// The body with which a server opens a long-poll session.
+pub(crate) const NEW_SESSION: &str = r#"{"status":410,"token":"t"}"#;

@@ -35,6 +35,9 @@ pub(crate) struct WebSocket {
 }
 
 impl WebSocket {
+    /// The browser reads whatever the server sends.
+    pub(crate) const CAN_PAUSE: bool = false;
+
     /// Dropping the future ends the attempt.
     pub(crate) async fn connect(network: Network, url: &str, subprotocols: Vec<String>) -> Result<Self, BoxError> {
         let subprotocols: Array = subprotocols.into_iter().map(JsValue::from).collect();
@@ -63,6 +66,10 @@ impl WebSocket {
         self.end.is_none()
     }
 
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        self.socket.buffered_amount() as usize
+    }
+
     pub(crate) fn take_received(&mut self) -> Option<Received<'_>> {
         self.received.take()
     }
@@ -72,7 +79,7 @@ impl WebSocket {
         if self.socket.ready_state() != web_sys::WebSocket::OPEN {
             return Err(PushError::Lost);
         }
-        let waiting = self.socket.buffered_amount() as usize;
+        let waiting = self.waiting_bytes();
         if waiting > 0 && waiting.saturating_add(message.as_bytes().len()) > self.max_output_bytes {
             return Err(PushError::BufferFull);
         }

@@ -13,6 +13,8 @@ use crate::state::ConnectionEnd;
 pub(crate) struct WebSocket(wingbeat_client::WebSocket);
 
 impl WebSocket {
+    pub(crate) const CAN_PAUSE: bool = true;
+
     /// Offers `subprotocols` after those that the application has set.
     pub(crate) async fn connect(network: Network, url: &str, subprotocols: Vec<String>) -> Result<Self, BoxError> {
         let Network { mut connect, dialer, dialer_timeout } = network;
@@ -26,8 +28,15 @@ impl WebSocket {
         }))
     }
 
-    pub(crate) fn ready(&mut self) -> impl Future<Output = bool> {
-        self.0.ready()
+    pub(crate) async fn ready(&mut self) -> bool {
+        let is_open = self.0.ready().await;
+        // A busy channel reads so slowly that the socket may accept no output for minutes. A server that sends is alive.
+        self.0.restart_write_timeout();
+        is_open
+    }
+
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        self.0.waiting_bytes()
     }
 
     #[inline]
