@@ -57,8 +57,8 @@ export class Run {
         timeout: 3001,
         heartbeatIntervalMs: 7003,
         connectTimeoutMs: this.excepts(ROWS.connectTimeout) ? 1e9 : undefined,
-        reconnectAfterMs: (/** @type {number} */ tries) => tries * 101,
-        rejoinAfterMs: (/** @type {number} */ tries) => tries * 503,
+        reconnectAfterMs: (/** @type {number} */ tries) => (this.excepts(ROWS.delays) ? 1 : tries) * 101,
+        rejoinAfterMs: (/** @type {number} */ tries) => (this.excepts(ROWS.delays) ? 1 : tries) * 503,
       }),
     );
     this.#listen();

@@ -178,7 +178,6 @@ function open(run) {
   if (rejoins && run.excepts(ROWS.offlineJoin)) run.withoutReactions(() => run.connection.open());
   else run.connection.open();
   if (run.excepts(ROWS.offlineJoin)) run.trace.push(...run.trace.splice(start).sort());
-  if (run.excepts(ROWS.delays)) run.connection.say([null, null, "other", "hello", {}]);
 }
 
 /** @param {Run} run */

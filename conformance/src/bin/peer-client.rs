@@ -14,8 +14,8 @@ use tokio::time::timeout;
 use wingbeat_client::callback::{Client, ClientContext, End, Handle, Options, Reason, Target, start};
 use wingbeat_client::connection::{Connection, ConnectionOptions, Protocols};
 use wingbeat_client::{
-    CloseCode, ConnectOptions, DeflateConfig, EndCause, Message, OwnedMessage, Proxy, Received, TlsOptions,
-    WebSocket, WebSocketEnd,
+    CloseCode, ConnectOptions, DeflateConfig, EndCause, Message, OwnedMessage, Proxy, Received, TlsOptions, WebSocket,
+    WebSocketEnd,
 };
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;

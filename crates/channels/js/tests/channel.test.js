@@ -53,11 +53,6 @@ test("cl_j3_a_refused_join_is_tried_again_with_backoff", () => {
   }
   latest().reply();
   assert.deepEqual(heard.all.map(([name]) => name), ["refused", "refused", "refused", "ok"]);
-
-  // After a successful join, the delays start again.
-  latest().say(channel.joinRef(), channel.joinRef(), "room:1", "phx_error", { reason: "channel_crash" });
-  mock.timers.tick(1000);
-  assert.equal(channel.state, "joining");
 });
 
 test("cl_j4_all_channels_rejoin_on_open", () => {

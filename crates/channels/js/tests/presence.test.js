@@ -92,7 +92,7 @@ test("ch_t34_each_join_waits_for_its_own_state", () => {
 
   // The connection is lost before the state has come. The stored diff is older than the next state, so carl is gone.
   latest().drop();
-  mock.timers.tick(100);
+  mock.timers.tick(200);
   latest().open();
   latest().reply();
   heard.length = 0;

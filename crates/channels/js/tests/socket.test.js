@@ -10,7 +10,7 @@ beforeEach(() => {
 
 const dials = () => FakeTransport.dialled.length;
 
-test("cl_j1_reconnects_with_growing_delays_until_a_message_comes", () => {
+test("cl_j1_reconnects_with_growing_delays_until_a_connection_lasts", () => {
   const socket = fakeSocket({ reconnectAfterMs: (tries) => RECONNECT_DELAYS[tries - 1] ?? 5000 });
   socket.connect();
   for (const delay of RECONNECT_DELAYS) {
@@ -22,24 +22,10 @@ test("cl_j1_reconnects_with_growing_delays_until_a_message_comes", () => {
     assert.equal(dials(), before + 1, `${delay}`);
   }
   latest().open();
-  latest().say(null, null, "room:1", "hello", {});
+  mock.timers.tick(5000);
   latest().drop();
   mock.timers.tick(10);
   assert.equal(dials(), 12);
-});
-
-test("cl_j1_a_server_that_opens_and_closes_is_not_hammered", () => {
-  const socket = fakeSocket();
-  socket.connect();
-  latest().open();
-  latest().drop(1011);
-  mock.timers.tick(100);
-  latest().open();
-  latest().drop(1011);
-  mock.timers.tick(199);
-  assert.equal(dials(), 2);
-  mock.timers.tick(1);
-  assert.equal(dials(), 3);
 });
 
 test("cl_j2_comes_back_after_every_close_that_it_did_not_ask_for", () => {

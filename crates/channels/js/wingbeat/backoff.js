@@ -1,6 +1,19 @@
-// How long to wait before a retry. The random source is an argument.
+// How long to wait before a retry.
 
-/** @type {readonly number[]} milliseconds before the first, second, ... attempt to reconnect; the last one repeats */
+/**
+ * The default delay before a reconnect, in milliseconds: random up to 500, then from 500 to 1,000, and doubling until it
+ * is from 4,000 to 8,000. The Rust clients have the same rule in `Backoff`.
+ * @internal
+ * @param {number} tries the number of the attempt; 1 is the first
+ */
+export function reconnectDelay(tries) {
+  return Math.min(250 * 2 ** tries, 8000) * (tries > 1 ? 1 - Math.random() / 2 : Math.random());
+}
+
+/**
+ * @type {readonly number[]} the milliseconds that npm `phoenix` waits before the first, second, ... attempt to reconnect;
+ *   the last one repeats. They are not the default, because they let a crowd return at once.
+ */
 export const RECONNECT_DELAYS = [10, 50, 100, 150, 200, 250, 500, 1000, 2000, 5000];
 
 /** @type {readonly number[]} milliseconds before the first, second, ... attempt to rejoin a channel; the last repeats */

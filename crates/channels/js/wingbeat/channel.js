@@ -399,7 +399,7 @@ export class Channel {
   /** @internal */
   _handleJoined() {
     this.state = "joined";
-    this._rejoinTimer.reset();
+    this._rejoinTimer.handleSuccess();
     for (const push of this._buffer.splice(0)) push.resend(push.timeout);
   }
 

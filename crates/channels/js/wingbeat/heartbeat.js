@@ -1,4 +1,5 @@
-// Checks that the server is still there: sends a heartbeat at an interval, and expects any message before a timeout.
+// Checks that the server is still there: sends a heartbeat at an interval, and expects a sign of life before a
+// timeout: any message, or that the server reads output that had to wait.
 
 import { Deadline } from "./deadline.js";
 
@@ -13,12 +14,14 @@ export class Heartbeat {
   _ref;
   /** Whether a message has come since that heartbeat. @internal */
   _hasHeard = false;
+  /** How many bytes were ever added to `bufferedAmount`, to tell how many have left it. @internal */
+  _queued = 0;
   /** @type {Map<string | null, () => void>} callbacks for the replies to pings, by ref @internal */
   _pings = new Map();
 
   /**
    * @param {Socket} socket
-   * @param {() => void} handleTimeout called when no message has followed a heartbeat
+   * @param {() => void} handleTimeout called when no sign of life has followed a heartbeat
    */
   constructor(socket, handleTimeout) {
     this._socket = socket;
@@ -46,6 +49,17 @@ export class Heartbeat {
     this._send(ref);
   }
 
+  /**
+   * Sends a frame, and counts its bytes.
+   * @param {import("./transport.js").Connection} conn
+   * @param {import("./transport.js").Frame} frame
+   */
+  send(conn, frame) {
+    const before = this._waiting();
+    conn.send(frame);
+    this._queued += this._waiting() - before;
+  }
+
   /** A message has come. */
   handleFrame() {
     this._hasHeard = true;
@@ -63,15 +77,23 @@ export class Heartbeat {
   }
 
   /**
-   * On a slow link, the reply waits behind other messages. Then the next heartbeat is sent without it, because the
-   * server closes a connection on which it receives nothing.
+   * On a slow link, the heartbeat or its reply waits behind other messages. Then the next heartbeat is sent without the
+   * reply, because the server closes a connection on which it receives nothing.
    * @internal
    */
   _beat() {
     this._hasHeard = false;
     this._ref = this._socket.makeRef();
-    this._deadline.start(this._socket.heartbeatTimeoutMs, () => (this._hasHeard ? this._beat() : this._handleTimeout()));
+    const sent = () => this._queued - this._waiting();
+    // Output that did not have to wait proves nothing: the system accepts it also for a dead server.
+    const before = this._waiting() ? sent() : Infinity;
+    this._deadline.start(this._socket.heartbeatTimeoutMs, () => (this._hasHeard || sent() > before ? this._beat() : this._handleTimeout()));
     this._send(this._ref);
+  }
+
+  /** @internal */
+  _waiting() {
+    return this._socket.conn?.bufferedAmount ?? 0;
   }
 
   /** @param {string} ref @internal */

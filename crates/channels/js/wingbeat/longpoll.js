@@ -11,6 +11,8 @@ import { BEARER, CLOSED, CLOSING, CONNECTING, OPEN } from "./transport.js";
 const MAX_BATCH_LINES = 100;
 /** The longest body of a request, in characters, because servers limit its size. */
 const MAX_BATCH_LENGTH = 1024 * 1024;
+/** The largest body that servers accept by default, in bytes. A larger message is still sent: the limit may be higher. */
+const USUAL_BODY_LIMIT = 8_000_000;
 /** In bytes. If the page is closed, browsers finish a request only if it has at most 64 KiB, including its head. */
 const MAX_KEPT_ALIVE = 60_000;
 /** Milliseconds before each retry of a poll, if the server can send lost messages again. */
@@ -174,7 +176,9 @@ export class LongPoll {
       this.bufferedAmount -= body.length + 1 - lines.length;
       if (status === 200) continue;
       this._lines = [];
-      this._fail(status);
+      // A server that refuses a body answers without JSON, or closes the connection.
+      if (!status && new Blob([body]).size > USUAL_BODY_LIMIT) this._fail(status, 1009, "message too big");
+      else this._fail(status);
     }
   }
 

@@ -1,6 +1,6 @@
 // One connection to the server for any number of channels. It reconnects by itself and sends heartbeats.
 
-import { backoff, RECONNECT_DELAYS, REJOIN_DELAYS } from "./backoff.js";
+import { backoff, REJOIN_DELAYS, reconnectDelay } from "./backoff.js";
 import { encodeToken } from "./base64.js";
 import { Callbacks, callSafely } from "./callbacks.js";
 import { Channel } from "./channel.js";
@@ -41,16 +41,19 @@ import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @property {number} [connectTimeoutMs] how long an attempt to connect waits for its params, and again for the
  *   connection to open; then it fails and is repeated; default 20,000
  * @property {number} [heartbeatIntervalMs] default 30,000
- * @property {number} [heartbeatTimeoutMs] how long the server may be silent after a heartbeat; default: the interval
- * @property {(tries: number) => number} [reconnectAfterMs] default: `RECONNECT_DELAYS` with jitter
+ * @property {number} [heartbeatTimeoutMs] how long the server may be silent after a heartbeat, unless it reads output
+ *   that waited before the heartbeat; default: the interval
+ * @property {(tries: number) => number} [reconnectAfterMs] `tries` starts again at 1 after a connection that lasted
+ *   5 s; default: random up to 500 ms, then doubling up to 8 s
  * @property {boolean} [reconnectAfterNormalClose] whether to reconnect after a Close with code 1000, which proxies
  *   send; default true
  * @property {boolean} [reconnectWhenHidden] whether to reconnect while the page is hidden; default false: it reconnects
  *   when the page is visible again
- * @property {(tries: number) => number} [rejoinAfterMs] default: `REJOIN_DELAYS` with jitter
+ * @property {(tries: number) => number} [rejoinAfterMs] `tries` starts again at 1 after a join that lasted 5 s, and with
+ *   each connection; default: `REJOIN_DELAYS` with jitter
  * @property {number} [maxBufferedPushes] how many pushes each channel buffers while it is not joined; default 100
  * @property {number} [maxBufferedMessages] how many messages `socket.push` buffers while not connected; default 100
- * @property {number} [maxBufferedBytes] how many bytes the browser may buffer before pushes are refused; default 8 MiB
+ * @property {number} [maxBufferedBytes] how many bytes the browser may buffer before pushes are refused; default 16 MiB
  * @property {string} [vsn] the protocol version: "2.0.0" by default, or "1.0.0"; others need `encode` and `decode`
  * @property {BinaryType} [binaryType] default "arraybuffer"
  * @property {Encode} [encode] replaces that of the serializer; ignored if the transport is `LongPoll`, as in phoenix.js
@@ -118,13 +121,13 @@ export class Socket {
     this.connectTimeoutMs = options.connectTimeoutMs || 20_000;
     this.heartbeatIntervalMs = options.heartbeatIntervalMs || 30_000;
     this.heartbeatTimeoutMs = options.heartbeatTimeoutMs || this.heartbeatIntervalMs;
-    this.reconnectAfterMs = options.reconnectAfterMs ?? backoff(RECONNECT_DELAYS);
+    this.reconnectAfterMs = options.reconnectAfterMs ?? reconnectDelay;
     this.rejoinAfterMs = options.rejoinAfterMs ?? backoff(REJOIN_DELAYS);
     this._staysAwayAfter = options.reconnectAfterNormalClose === false ? 1000 : undefined;
     this.reconnectWhenHidden = options.reconnectWhenHidden ?? false;
     this.maxBufferedPushes = options.maxBufferedPushes ?? 100;
     this.maxBufferedMessages = options.maxBufferedMessages ?? 100;
-    this.maxBufferedBytes = options.maxBufferedBytes ?? 8 * 1024 * 1024;
+    this.maxBufferedBytes = options.maxBufferedBytes ?? 16 * 1024 * 1024;
     this.vsn = options.vsn ?? "2.0.0";
     this.binaryType = options.binaryType ?? "arraybuffer";
     const serializer = this.vsn.startsWith("1.") ? SerializerV1 : Serializer;
@@ -201,7 +204,7 @@ export class Socket {
     if (hasRoom && isOpen) {
       this._logMessage("push", message);
       // `encode` may be asynchronous.
-      this.encode(message, (frame) => conn.readyState === OPEN && conn.send(frame));
+      this.encode(message, (frame) => conn.readyState === OPEN && this._heartbeat.send(conn, frame));
     } else if (hasRoom) this._buffer.push(message);
     return hasRoom;
   }
@@ -407,6 +410,7 @@ export class Socket {
     this._deadline.cancel();
     this.log("transport", `connected to ${publicAddress(this.endPoint)}`);
     this._established += 1;
+    this._reconnectTimer.handleSuccess();
     if (!this.conn?.skipHeartbeat) this._heartbeat.start();
     this._fallback.handleOpen();
     for (const message of this._buffer.splice(0)) this.push(message);
@@ -486,9 +490,6 @@ export class Socket {
   /** @param {Message} message @internal */
   _handleMessage(message) {
     this._logMessage("receive", message);
-    // Reset the delays only after a message: otherwise the client would reconnect too often to a server that closes
-    // each connection at once.
-    this._reconnectTimer.reset();
     const finishPing = this._heartbeat.handleReply(message.ref);
     for (const channel of this.channels) {
       if (message.topic === "phoenix") channel.follow(message.payload?.response ?? {});

@@ -124,7 +124,12 @@ impl Connect {
                     handshake.show(response);
                 }
                 let retry_after = error.retry_after().unwrap_or_default();
-                Ok(End { is_final: !error.is_transient(), retry_after, outcome: Err(error.into()), lasted: Duration::ZERO })
+                Ok(End {
+                    is_final: !error.is_transient(),
+                    retry_after,
+                    outcome: Err(error.into()),
+                    lasted: Duration::ZERO,
+                })
             }
             Some(Ok(mut socket)) => {
                 handshake.show(socket.response());
