@@ -1,4 +1,7 @@
-/** @type {readonly number[]} milliseconds before the first, second, ... attempt to reconnect; the last one repeats */
+/**
+ * @type {readonly number[]} the milliseconds that npm `phoenix` waits before the first, second, ... attempt to reconnect;
+ *   the last one repeats. They are not the default, because they let a crowd return at once.
+ */
 export declare const RECONNECT_DELAYS: readonly number[];
 /** @type {readonly number[]} milliseconds before the first, second, ... attempt to rejoin a channel; the last repeats */
 export declare const REJOIN_DELAYS: readonly number[];

@@ -3,7 +3,7 @@ export type Socket = import("./socket.js").Socket;
 export declare class Heartbeat {
     /**
      * @param {Socket} socket
-     * @param {() => void} handleTimeout called when no message has followed a heartbeat
+     * @param {() => void} handleTimeout called when no sign of life has followed a heartbeat
      */
     constructor(socket: Socket, handleTimeout: () => void);
     /** Sends a heartbeat after one interval, and again one interval after each reply. */
@@ -12,6 +12,12 @@ export declare class Heartbeat {
     stop(): void;
     /** @param {(rttMs: number) => void} callback gets the round-trip time in milliseconds */
     ping(callback: (rttMs: number) => void): void;
+    /**
+     * Sends a frame, and counts its bytes.
+     * @param {import("./transport.js").Connection} conn
+     * @param {import("./transport.js").Frame} frame
+     */
+    send(conn: import("./transport.js").Connection, frame: import("./transport.js").Frame): void;
     /** A message has come. */
     handleFrame(): void;
     /**

@@ -1,3 +1,4 @@
+import { reconnectDelay } from "./backoff.js";
 import { Channel } from "./channel.js";
 import { LongPoll } from "./longpoll.js";
 import type { ChannelArguments, Messages, Route, Topics } from "./channel.js";
@@ -52,11 +53,13 @@ export type SocketOptions = {
      */
     heartbeatIntervalMs?: number;
     /**
-     * how long the server may be silent after a heartbeat; default: the interval
+     * how long the server may be silent after a heartbeat, unless it reads output
+     * that waited before the heartbeat; default: the interval
      */
     heartbeatTimeoutMs?: number;
     /**
-     * default: `RECONNECT_DELAYS` with jitter
+     * `tries` starts again at 1 after a connection that lasted
+     * 5 s; default: random up to 500 ms, then doubling up to 8 s
      */
     reconnectAfterMs?: (tries: number) => number;
     /**
@@ -70,7 +73,8 @@ export type SocketOptions = {
      */
     reconnectWhenHidden?: boolean;
     /**
-     * default: `REJOIN_DELAYS` with jitter
+     * `tries` starts again at 1 after a join that lasted 5 s, and with
+     * each connection; default: `REJOIN_DELAYS` with jitter
      */
     rejoinAfterMs?: (tries: number) => number;
     /**
@@ -82,7 +86,7 @@ export type SocketOptions = {
      */
     maxBufferedMessages?: number;
     /**
-     * how many bytes the browser may buffer before pushes are refused; default 8 MiB
+     * how many bytes the browser may buffer before pushes are refused; default 16 MiB
      */
     maxBufferedBytes?: number;
     /**
@@ -124,7 +128,7 @@ export declare class Socket<R extends Route[] = any> {
     connectTimeoutMs: number;
     heartbeatIntervalMs: number;
     heartbeatTimeoutMs: number;
-    reconnectAfterMs: (tries: number) => number;
+    reconnectAfterMs: typeof reconnectDelay;
     rejoinAfterMs: (tries: number) => number;
     reconnectWhenHidden: boolean;
     maxBufferedPushes: number;
