@@ -117,7 +117,7 @@ impl ChannelListeners {
             match (listener, state) {
                 (ChannelListener::History(_, callback), Some(state)) => call(|| callback(state)),
                 (ChannelListener::Queue(queue), _) => {
-                    full.extend(queue.move_to(position, state).then(|| queue.0.clone()))
+                    full.extend(queue.move_to(position, state).then(|| queue.0.clone()));
                 }
                 _ => {}
             }
