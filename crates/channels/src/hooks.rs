@@ -115,6 +115,13 @@ pub fn into_parts(reply: Reply) -> (Cow<'static, str>, Option<Payload>) {
     (reply.status, reply.payload)
 }
 
+/// Whether `reply` is the one of `Refusal::reason(reason)`.
+pub fn has_reason(reply: &Reply, reason: &str) -> bool {
+    reply.status == "error"
+        && reply.payload.as_ref().and_then(Payload::as_json)
+            == Refusal::reason(reason).payload().and_then(Payload::as_json)
+}
+
 /// Logs the error that the client of a refusal does not get, if there is one.
 pub fn log_refusal(refusal: &Refusal, callback: &'static str, of: &'static str, topic: &str) {
     refusal.log(callback, of, Some(topic));

@@ -7,6 +7,7 @@ mod support;
 mod api;
 mod assigns;
 mod awaiting;
+mod backpressure;
 mod broker_subscriptions;
 mod callbacks;
 mod calling;

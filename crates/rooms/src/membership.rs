@@ -2,7 +2,6 @@
 
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
@@ -11,6 +10,7 @@ use wingbeat_channels::{Channel, Context, IntoPayload, Outcome, Payload, Payload
 use wingbeat_transport::timeout;
 
 use crate::cluster::wire::SessionId;
+use crate::instance::Kind;
 use crate::member::Member;
 use crate::node::Node;
 use crate::refused::Refused;
@@ -48,7 +48,7 @@ pub async fn enter<R: Room>(
     let search = Search::new::<R>(cx.endpoint(), cx.topic().clone())?;
     let entered = timeout(search.kind.options.timeout, join(search, member, &follower)).await;
     let (snapshot, stay) = entered.map_err(|_| Refused::Unavailable)??;
-    Ok((Membership { stay, _follower: follower, room: PhantomData }, snapshot))
+    Ok((Membership { stay, follower, room: PhantomData }, snapshot))
 }
 
 fn follower<C: Channel>(cx: &Context<C>) -> Follower {
@@ -62,8 +62,8 @@ async fn join(mut search: Search, mut member: Member, follower: &Follower) -> Re
         let id = search.node.next_id();
         member.id = id;
         let (stay, answer) = if let Some((cluster, session)) = search.guest() {
-            let (node, topic, timeout) = (search.node.clone(), search.topic.clone(), search.kind.options.timeout);
-            let stay = Stay { id, room: Location::Elsewhere(Box::new(Remote { node, session, topic, timeout })) };
+            let (node, topic, kind) = (search.node.clone(), search.topic.clone(), search.kind.clone());
+            let stay = Stay { id, room: Location::Elsewhere(Box::new(Remote { node, session, topic, kind })) };
             (Some(stay), as_task(cluster.guest.join(session, &search.topic, &member, follower.clone())).await)
         } else {
             let (sender, mut answer) = oneshot::channel();
@@ -92,7 +92,7 @@ async fn join(mut search: Search, mut member: Member, follower: &Follower) -> Re
 pub struct Membership<R> {
     stay: Stay,
     /// If the room ends before the join has its reply, only the follower knows it.
-    _follower: Follower,
+    follower: Follower,
     room: PhantomData<fn() -> R>,
 }
 
@@ -111,23 +111,46 @@ struct Remote {
     node: Arc<Node>,
     session: SessionId,
     topic: Topic,
-    timeout: Duration,
+    kind: Arc<Kind>,
 }
 
 impl<R: Room> Membership<R> {
     /// Calls the room, at most once, and returns its outcome, which `handle_in` can return as it is. If the room does
     /// not answer, the outcome is an `error` reply with one of the reasons in `docs/guide/rooms.md`.
+    ///
+    /// A member's calls run in order and without a hole. If one cannot reach the room, no later one does, and the
+    /// channel ends with `phx_error`. The exception is a limit that the application has set with
+    /// [`RoomOptions::with_max_waiting_calls`](crate::RoomOptions::with_max_waiting_calls).
     pub async fn call(&self, call: R::In) -> Outcome {
-        let slot = match &self.stay.room {
-            Location::Here(slot) => slot,
-            Location::Elsewhere(remote) => return Box::pin(remote.call(self.stay.id, Payload::json(&call))).await,
+        if self.follower.has_failed() {
+            return Refused::Unavailable.into();
+        }
+        let (answer, kind) = match &self.stay.room {
+            Location::Here(slot) => {
+                let (sender, mut answer) = oneshot::channel();
+                let request = Request::Call(Some(self.stay.id), Call::Value(Box::new(call)), Caller::Here(sender));
+                let answer = match answered_here(slot.offer(request, Runner::start_here), &mut answer) {
+                    None => {
+                        Box::pin(as_task(timeout(slot.kind.options.timeout, answer))).await.ok().and_then(Result::ok)
+                    }
+                    answer => answer,
+                };
+                (answer, &slot.kind)
+            }
+            Location::Elsewhere(remote) => {
+                (Box::pin(remote.call(self.stay.id, Payload::json(&call))).await, &remote.kind)
+            }
         };
-        let (sender, mut answer) = oneshot::channel();
-        let request = Request::Call(Some(self.stay.id), Call::Value(Box::new(call)), Caller::Here(sender));
-        outcome(match answered_here(slot.offer(request, Runner::start_here), &mut answer) {
-            None => Box::pin(as_task(timeout(slot.kind.options.timeout, answer))).await.ok().and_then(Result::ok),
-            answer => answer,
-        })
+        let has_hole = match &answer {
+            Some(Answer::Miss { .. }) => true,
+            Some(Answer::Outcome(outcome)) => !kind.options.has_own_call_limit && Refused::Busy.is(outcome),
+            // The call keeps its place in the queue, or the room has ended with its members.
+            None | Some(Answer::Entered(_)) => false,
+        };
+        if has_hole {
+            self.follower.fail();
+        }
+        outcome(answer)
     }
 }
 
@@ -143,14 +166,14 @@ async fn as_task<T>(answer: impl Future<Output = T>) -> T {
 }
 
 impl Remote {
-    async fn call(&self, member: u64, call: Result<Payload, PayloadError>) -> Outcome {
+    async fn call(&self, member: u64, call: Result<Payload, PayloadError>) -> Option<Answer> {
         let (cluster, call) = match (self.node.cluster.get(), call) {
             (Some(cluster), Ok(call)) if !cluster.wire.is_silent(self.session) => (cluster, call),
-            (_, Ok(_)) => return Refused::Unavailable.into(),
+            (_, Ok(_)) => return Some(Answer::MISS),
             (_, Err(error)) => panic!("a call cannot be sent to another node: {error}"),
         };
         let call = cluster.guest.call((self.session, self.node.next_id()), &self.topic, Some(member), &call);
-        outcome(as_task(timeout(self.timeout, call)).await.ok().flatten())
+        as_task(timeout(self.kind.options.timeout, call)).await.ok().flatten()
     }
 }
 

@@ -24,6 +24,8 @@ pub struct RoomOptions {
     pub(crate) timeout: Duration,
     pub(crate) max_rooms: usize,
     pub(crate) max_waiting_calls: usize,
+    /// The application has set `max_waiting_calls`, so it expects refusals.
+    pub(crate) has_own_call_limit: bool,
     pub(crate) max_snapshot_bytes: usize,
 }
 
@@ -38,6 +40,7 @@ impl RoomOptions {
             timeout: Duration::from_secs(5),
             max_rooms: 250_000,
             max_waiting_calls: 20_000,
+            has_own_call_limit: false,
             max_snapshot_bytes: 4 << 20,
         }
     }
@@ -78,9 +81,10 @@ impl RoomOptions {
     }
 
     /// Sets how many joins and calls may wait for one room, at least 1. Default: 20,000. Further ones are refused with
-    /// `room busy`.
+    /// `room busy`. With the default, a member whose call is refused also has to join again. With a limit that is set
+    /// here, it stays, and its later calls run without the refused one.
     pub fn with_max_waiting_calls(self, max_calls: usize) -> Self {
-        Self { max_waiting_calls: max_calls.max(1), ..self }
+        Self { max_waiting_calls: max_calls.max(1), has_own_call_limit: true, ..self }
     }
 
     /// Sets the size of the largest snapshot, as JSON. Default: 4 MiB. A join that would get a larger one is refused with

@@ -1,6 +1,7 @@
 //! The reasons with which the server itself refuses a join or a call. Clients compare their texts, so these must stay.
 
-use wingbeat_channels::{Outcome, Refusal};
+use wingbeat_channels::{Outcome, Refusal, hooks};
+use wingbeat_transport::note_limit;
 
 use crate::metrics;
 
@@ -20,6 +21,11 @@ pub(crate) enum Refused {
 }
 
 impl Refused {
+    /// Whether `outcome` is this refusal. Other nodes send nothing but its reply.
+    pub(crate) fn is(self, outcome: &Outcome) -> bool {
+        matches!(outcome, Outcome::Reply(reply) if hooks::has_reason(reply, self.reason()))
+    }
+
     fn reason(self) -> &'static str {
         match self {
             Self::TooManyRooms => "too many rooms",
@@ -33,10 +39,15 @@ impl Refused {
     }
 }
 
-/// Counts the refusal, too.
+/// Counts the refusal, too, and logs it if it is due to a limit.
 impl From<Refused> for Refusal {
     fn from(refused: Refused) -> Self {
         metrics::count("wingbeat_rooms_refusals_total", "reason", refused.reason());
+        match refused {
+            Refused::TooManyRooms => note_limit("rooms", None),
+            Refused::Busy => note_limit("waiting_calls", None),
+            _ => {}
+        }
         Self::reason(refused.reason())
     }
 }

@@ -80,9 +80,10 @@ impl Request {
         }
     }
 
-    /// Whether its caller has given up, so that the room can skip it.
+    /// Whether its caller has given up, so that the room can skip it. The call of a member is never skipped, because
+    /// the member's next call may depend on it.
     pub(crate) fn is_abandoned(&self) -> bool {
-        matches!(self, Self::Join(_, Caller::Here(sender)) | Self::Call(_, _, Caller::Here(sender)) if sender.is_closed())
+        matches!(self, Self::Join(_, Caller::Here(sender)) | Self::Call(None, _, Caller::Here(sender)) if sender.is_closed())
     }
 }
 

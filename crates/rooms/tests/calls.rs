@@ -102,6 +102,37 @@ fn calls_beyond_the_limit_are_refused_at_once_but_a_leave_is_not() {
 }
 
 #[test]
+fn a_call_of_a_member_keeps_its_place_after_its_timeout() {
+    here_and_elsewhere(RoomOptions::new(), async |node, _| {
+        let ((_, ann), (_, bob)) = (node.join().await, node.join().await);
+        ann.push("slow", json!({ "n": 1, "ms": 7000 }));
+        sleep(MS).await;
+        let (late, next) = (bob.push("add", json!({ "n": 2 })), bob.push("add", json!({ "n": 3 })));
+        assert_reply!(bob, late, "error", { "reason": "no answer" }, within = 6 * SECOND);
+        assert_reply!(bob, next, "ok", { "length": 3 }, within = 3 * SECOND);
+    });
+}
+
+#[test]
+fn a_member_whose_call_finds_the_default_queue_full_joins_again() {
+    here_and_elsewhere(RoomOptions::new(), async |node, _| {
+        let ((_, ann), (_, bob)) = (node.join().await, node.join().await);
+        ann.push("slow", json!({ "n": 1, "ms": 1000 }));
+        sleep(MS).await;
+        let crowd = futures_util::future::join_all((0..20_000).map(|_| node.call(Edit::Members)));
+        let late = async {
+            sleep(500 * MS).await;
+            let refused = bob.push("add", json!({ "n": 2 }));
+            bob.push("add", json!({ "n": 3 }));
+            assert_reply!(bob, refused, "error", { "reason": "room busy" });
+            assert_push!(bob, "phx_error");
+        };
+        tokio::join!(crowd, late);
+        assert_eq!(node.join().await.0["items"], json!([1]));
+    });
+}
+
+#[test]
 fn a_call_without_an_answer_in_time_is_not_repeated() {
     here_and_elsewhere(RoomOptions::new().with_timeout(SECOND), async |node, _| {
         let (_, ann) = node.join().await;

@@ -246,13 +246,27 @@ fn a_short_outage_in_which_nothing_is_lost_ends_no_member() {
         let (_, there) = guest.join().await;
         link.cut(true);
         sleep(4 * SECOND).await;
-        let refused = there.push("add", json!({ "n": 1 }));
-        assert_reply!(there, refused, "error", { "reason": "room unavailable" });
         link.cut(false);
         refute_push!(there, "phx_error", within = 60 * SECOND);
         owner.call(Edit::Add { n: 2 }).await.unwrap();
         assert_push!(there, "added", { "n": 2 });
         assert_eq!(store.get().loads.len(), 1);
+    });
+}
+
+#[test]
+fn a_member_whose_call_cannot_reach_the_room_joins_again_before_a_later_one_runs() {
+    two_nodes(RoomOptions::new(), async |(_owner, link), guest, _| {
+        let (_, there) = guest.join().await;
+        link.cut(true);
+        sleep(4 * SECOND).await;
+        let refused = there.push("add", json!({ "n": 1 }));
+        assert_reply!(there, refused, "error", { "reason": "room unavailable" });
+        assert_push!(there, "phx_error");
+        link.cut(false);
+        sleep(2 * SECOND).await;
+        there.push("add", json!({ "n": 2 }));
+        assert_eq!(guest.join().await.0["items"], json!([]));
     });
 }
 

@@ -48,7 +48,7 @@ pub enum Cause {
     TooBig,
     /// The peer was silent for longer than the idle timeout, or did not answer a Ping.
     Idle,
-    /// The peer did not read, and its output queue was full.
+    /// The peer did not read, or too slowly, and its output queue or the budget of its worker was full.
     SlowConsumer,
     /// The peer closed the TCP connection without a Close (§7.1.5: 1006).
     Lost,

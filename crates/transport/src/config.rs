@@ -51,7 +51,7 @@ pub struct Config {
     /// The maximum number of header fields in a request. Default: 100. Beyond it: 431.
     pub max_headers: usize,
     /// The maximum number of bytes that one read takes from a socket. Each worker has one buffer of this size. Default:
-    /// 512 KiB.
+    /// 512 KiB. The reads of a connection start at 16 KiB, and grow while its peer sends more.
     ///
     /// A connection may stop reading before all bytes of such a read are handled, because its handler pauses it or its
     /// peer does not read. It then keeps the remaining bytes until it reads again. For each such connection this takes
@@ -62,6 +62,13 @@ pub struct Config {
     /// The size of the operating system's send buffer for each TCP connection (SO_SNDBUF). The system treats it as a
     /// hint. Default: `None`, the system decides. It may then buffer megabytes for a peer that does not read.
     pub send_buffer_bytes: Option<usize>,
+    /// The memory for all output that waits for the peers of one worker, in bytes. Default: `None`, which divides
+    /// 256 MiB among the workers, but gives each at least 32 MiB. A message for many connections counts once.
+    ///
+    /// Beyond it the worker drops the connections whose peers have read nothing for the longest time, without a Close.
+    /// Their handlers get [`Cause::SlowConsumer`](crate::Cause::SlowConsumer). It never drops the only connection that
+    /// has output waiting.
+    pub output_budget_bytes: Option<usize>,
     /// The maximum number of commands from other threads in one worker's inbox. Default: 1,048,576. Beyond it:
     /// [`SendError::Busy`](crate::SendError::Busy).
     pub max_inbox_commands: usize,
@@ -95,6 +102,7 @@ impl Default for Config {
             max_headers: 100,
             read_buffer_bytes: 512 << 10,
             send_buffer_bytes: None,
+            output_budget_bytes: None,
             max_inbox_commands: 1 << 20,
             spin: Duration::ZERO,
             http2: Http2Config::default(),
@@ -122,6 +130,8 @@ impl Config {
         fn with_read_buffer_bytes(read_buffer_bytes: usize);
         /// Sets the size of the operating system's send buffer for each TCP connection; `None` lets the system decide.
         fn with_send_buffer_bytes(send_buffer_bytes: Option<usize>);
+        /// Sets the memory for all output that waits for the peers of one worker.
+        fn with_output_budget_bytes(output_budget_bytes: usize);
         /// Sets the maximum number of commands from other threads in one worker's inbox.
         fn with_max_inbox_commands(max_inbox_commands: usize);
         /// Sets the options of HTTP/2.
@@ -132,6 +142,11 @@ impl Config {
         fn with_handshake_timeout(handshake_timeout: Duration);
         /// Sets which secrets are masked in logs and for observers.
         fn with_redaction(redaction: Redaction);
+    }
+
+    /// The budget for the output of each worker, in bytes. The smallest default has room for one whole burst.
+    pub(crate) fn worker_output_bytes(&self) -> usize {
+        self.output_budget_bytes.unwrap_or(((256 << 20) / self.threads.max(1)).max(32 << 20))
     }
 
     /// Adds an address to listen on. [`listen`](Self::listen) is then ignored.

@@ -310,14 +310,6 @@ impl Context<'_> {
         self.connection().set_paused(false);
     }
 
-    /// For `wingbeat-channels`: a message of `bytes` that was just sent does not count towards the limit of the output
-    /// queue. Only the largest such message is exempt.
-    #[doc(hidden)]
-    pub fn exempt_output(&mut self, bytes: usize) {
-        self.settle();
-        self.connection().connection.output.allow(bytes);
-    }
-
     /// The worker, which gives access to its other connections and its local state.
     pub fn turn(&mut self) -> &mut Turn {
         self.settle();

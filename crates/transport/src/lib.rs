@@ -15,7 +15,7 @@
 //!     context                   Context::send: its answer
 //!       output/answers            append its frame to the buffer of this turn
 //! connection/writing        after the messages: write the frames
-//! output                    queue what the socket does not accept
+//! output                    queue what the socket does not accept, in the worker's store
 //! stream                    TCP, TLS, Unix socket or memory
 //! ```
 //!
@@ -86,6 +86,8 @@ pub use crate::mount::http_mount::{BodyError, HttpAnswer, HttpMount, RequestBody
 pub use crate::mount::network::{Network, NetworkError};
 pub use crate::mount::refusal::refuse;
 pub use crate::mount::{Answer, Mount, PathParams, Request, Upgrade};
+#[doc(hidden)]
+pub use crate::observer::limits::{count_limit, note_limit};
 pub use crate::observer::redaction::Redaction;
 pub use crate::observer::stats::Stats;
 pub use crate::observer::{Direction, Exchange, Frame, Observer, RequestHead};

@@ -9,6 +9,7 @@ mod accepting;
 mod answers;
 #[cfg(all(target_os = "linux", feature = "testing"))]
 mod as_bsd;
+mod bursts;
 mod commands;
 mod cowboy_callbacks;
 mod cowboy_endings;

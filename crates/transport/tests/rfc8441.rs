@@ -26,6 +26,9 @@ use crate::support::{
 
 const KEY: [u8; 4] = [1, 2, 3, 4];
 
+/// The setting for the window of a stream (RFC 9113 §6.5.2).
+const INITIAL_WINDOW_SIZE: u16 = 4;
+
 /// A server with an echo at `/ws`.
 fn server_with(config: Config) -> (TestServer, support::Events) {
     let (open, events) = probe(echo);
@@ -629,7 +632,7 @@ fn http2_rapid_resets_end_the_connection() {
     // Only the resets count that arrive before the server has taken their request, so it must not keep up.
     let mut held = Some(support::hold(server.running().workers()));
     let gone = (0..10_000).any(|count| {
-        held.take_if(|_| count == 100);
+        held.take_if(|_| count == 300);
         let stream = 2 * count + 1;
         client.try_headers(stream, &GOOD).is_err()
             || client.try_send(RST_STREAM, 0, stream, &CANCEL.to_be_bytes()).is_err()
@@ -638,6 +641,57 @@ fn http2_rapid_resets_end_the_connection() {
     assert!(gone || told, "ENHANCE_YOUR_CALM");
     eventually("no seat is left", || server.running().connections() == 0);
     let _still_there = server.open("/ws");
+}
+
+#[test]
+fn a_page_may_abort_all_its_requests_while_the_server_is_busy() {
+    let (server, _events) = server();
+    let mut client = Raw::connect(server.addr());
+    client.until(SETTINGS, 0);
+    let held = support::hold(server.running().workers());
+    for stream in (1..500).step_by(2) {
+        client.headers(stream, &GOOD);
+        client.send(RST_STREAM, 0, stream, &CANCEL.to_be_bytes());
+    }
+    drop(held);
+    client.headers(501, &GOOD);
+    assert_eq!(client.until(HEADERS, 501).payload[0], 0x88);
+}
+
+#[test]
+fn ws_x10_a_websocket_that_the_server_drops_gives_up_its_stream_without_a_window() {
+    let (server, events) = server();
+    let clock = server.pause_clock();
+    let mut client = Raw::connect_with(server.addr(), &[(INITIAL_WINDOW_SIZE, 0)]);
+    client.headers(1, &GOOD);
+    client.until(HEADERS, 1);
+    events.opened().close(CloseCode::NORMAL, "").expect("a worker");
+    // Twice the close timeout, and the time for the last writes.
+    clock.advance(Duration::from_secs(21));
+    assert_eq!(client.until(RST_STREAM, 1).number(), CANCEL);
+}
+
+/// The answer to a PING waits behind the output before it, here for longer than its timeout.
+#[test]
+fn http2_keep_alive_waits_for_a_peer_that_is_still_reading() {
+    const BYTES: usize = 4 << 20;
+    let second = Duration::from_secs(1);
+    let config = http2(|http2| http2.with_keep_alive(second, 2 * second)).with_send_buffer_bytes(Some(64 << 10));
+    let (server, events) = server_with(config);
+    let clock = server.pause_clock();
+    let mut client = Raw::connect_with(server.addr(), &[(INITIAL_WINDOW_SIZE, 1 << 30)]);
+    client.send(WINDOW_UPDATE, 0, 0, &(1_u32 << 30).to_be_bytes());
+    client.headers(1, &GOOD);
+    client.until(HEADERS, 1);
+    client.answers_pings = false;
+    events.opened().send(vec![0; BYTES].into()).expect("a worker");
+    let mut came = 0;
+    while came < BYTES {
+        came += client.until(DATA, 1).payload.len();
+        clock.advance(Duration::from_millis(30));
+    }
+    clock.advance(6 * second);
+    assert_eq!(events.until_closed().code.value(), 1006, "at last the peer is silent");
 }
 
 #[test]

@@ -32,6 +32,7 @@ pub(crate) struct Alarm {
 /// Which alarm went off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AlarmKind {
+    /// A channel has got no message for a while, or the server has not read from a socket.
     Silence,
     Expiry,
 }

@@ -41,8 +41,8 @@ use crate::socket::Socket;
 /// One client that has joined one topic. Its callbacks run one at a time, in order, so `&mut self` needs no lock.
 ///
 /// Write the callbacks as `async fn`. A callback that does not wait runs directly on the worker of its connection. One
-/// that waits continues as a task, and further messages for this topic wait in a queue of up to
-/// [`MountOptions::max_mailbox_messages`](crate::MountOptions). **A callback that blocks its thread stalls every
+/// that waits continues as a task, and further messages for this topic wait in a queue, see
+/// [`MountOptions::max_waiting_bytes`](crate::MountOptions). **A callback that blocks its thread stalls every
 /// connection of its worker**: use `tokio::task::spawn_blocking` for blocking calls.
 ///
 /// When the connection ends, a waiting callback gets

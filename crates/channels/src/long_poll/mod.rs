@@ -23,7 +23,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{Method, StatusCode, Uri};
-use wingbeat_transport::{HttpAnswer, HttpMount, OpenError, Request, RequestBody, refuse, timeout};
+use wingbeat_transport::{
+    BodyError, HttpAnswer, HttpMount, OpenError, Request, RequestBody, note_limit, refuse, timeout,
+};
 
 use self::answer::{Messages, Polled, Response, Status};
 use self::batch::FrameError;
@@ -178,6 +180,9 @@ impl<O: Opener> Polling<O> {
             Ok(body) => body,
             Err(error) => {
                 tracing::debug!(%error, "cannot read the body of a request");
+                if matches!(error, BodyError::TooLarge(_) | BodyError::TooSlow) {
+                    note_limit("long_poll_body", None);
+                }
                 return answer::failed(StatusCode::BAD_REQUEST);
             }
         };
@@ -185,7 +190,10 @@ impl<O: Opener> Polling<O> {
         let mut lines = batch::frames(&request.head.headers, &body);
         match lines.by_ref().take(self.options.max_lines.max(1)).collect::<Result<Vec<_>, _>>() {
             Ok(frames) => answer::status(match session.publish(permit, &frames, self.options.window).await {
-                Status::Ok if lines.next().is_some() => Status::Timeout,
+                Status::Ok if lines.next().is_some() => {
+                    note_limit("long_poll_lines", None);
+                    Status::Timeout
+                }
                 status => status,
             }),
             Err(FrameError::Base64) => answer::not_base64(),

@@ -22,6 +22,7 @@ use crate::error::Error;
 use crate::handle::EndpointState;
 use crate::limits::{CountedConnection, Limit, Limits};
 use crate::long_poll::{LongPollMount, Opened, Opener, SocketHooks};
+use crate::multiplexer::backpressure::SHARED_UNITS;
 use crate::multiplexer::listing::list;
 use crate::multiplexer::{AcceptedClient, Multiplexer};
 use crate::params::{Param, Params};
@@ -92,6 +93,8 @@ impl<S: Socket> SocketMount<S> {
             versions,
             socket_options,
             polled_options,
+            waiting_units: Arc::new(tokio::sync::Semaphore::new(SHARED_UNITS)),
+            started_at: tokio::time::Instant::now(),
         })))
     }
 }

@@ -14,7 +14,7 @@ use crate::socket::Socket;
 use crate::telemetry::ObservedLimit;
 
 /// Smaller messages are checked only if they have to wait, because the callback of a channel holds at most one of them.
-const SMALL_BYTES: usize = 4 << 10;
+pub(super) const SMALL_BYTES: usize = 4 << 10;
 
 /// Whether a message may be handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl<S: Socket> OpenSocket<S> {
         if is_raw || event == Some(events::LEAVE) || self.has_room_for(message) {
             return Admission::Admitted;
         }
-        self.refuse(&message.join_ref, message, "busy", cx);
+        self.refuse_as_busy(message, cx);
         Admission::Refused
     }
 

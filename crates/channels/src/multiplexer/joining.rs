@@ -50,15 +50,19 @@ impl<S: Socket> OpenSocket<S> {
     ) {
         let join = join.to_message(S::unscope(topic));
         let reason = match done {
-            Done::JoinTimedOut => {
-                self.client.tally().joins_timed_out.increment();
-                "join timeout"
-            }
+            Done::JoinTimedOut => self.note_join_timeout(topic),
             Done::Refused(_) => UNAVAILABLE,
             _ => return self.join_with(&join, replaces, Some(at_broker), cx),
         };
         self.refuse(&join.join_ref, &join, reason, cx);
         self.close_replaced(topic, replaces, cx);
+    }
+
+    /// Logs and counts a join that took too long. Returns the reason for its client.
+    fn note_join_timeout(&self, topic: &str) -> &'static str {
+        self.client.tally().joins_timed_out.increment();
+        transport::note_limit("join_timeout", Some(shorten(topic)));
+        "join timeout"
     }
 
     /// As [`join`](Self::join). `confirmed` is the subscription to the topic if the join has already waited for it.
@@ -103,7 +107,9 @@ impl<S: Socket> OpenSocket<S> {
         }
         if self.slots.len() + self.ending() >= self.client.mounted.options.max_channels_per_transport {
             let max_channels = self.client.mounted.options.max_channels_per_transport;
-            tracing::error!(topic, max_channels, "a client joins more channels than it may");
+            if let Some(unsaid) = transport::count_limit("channels") {
+                tracing::error!(topic, max_channels, unsaid, "a client joins more channels than it may");
+            }
             return self.refuse(&message.join_ref, message, "too many channels joined", cx);
         }
         let topic = match entry {
@@ -221,10 +227,7 @@ impl<S: Socket> OpenSocket<S> {
                 ("ok", reply, Some(actor))
             }
             Done::Refused(refusal) => ("error", refusal.payload().cloned(), None),
-            Done::JoinTimedOut => {
-                self.client.tally().joins_timed_out.increment();
-                ("error", Refusal::reason("join timeout").payload().cloned(), None)
-            }
+            Done::JoinTimedOut => ("error", Refusal::reason(self.note_join_timeout(&topic)).payload().cloned(), None),
             // The channel crashed.
             _ => ("error", Refusal::reason("join crashed").payload().cloned(), None),
         };
@@ -254,7 +257,7 @@ impl<S: Socket> OpenSocket<S> {
                 None => registry.subscribe(&topic, member, interest),
             };
             at_broker.keep();
-            Joiners::settle(&topic, (id, index), payload.as_ref(), cx);
+            Joiners::settle(&topic, (id, index), cx);
             let member_index = Some(index);
             self.slots.push(topic.clone(), Stage::Idle(ActiveJoin { join_ref, instance, member_index }, actor));
         }

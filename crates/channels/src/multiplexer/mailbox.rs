@@ -1,6 +1,6 @@
 //! The messages and notifications that wait for a channel while its callback waits, in the order in which they came.
-//! Clients and broadcasts fill it, so it has limits. One leave, and the channel's own alarms, have room even in a full
-//! mailbox.
+//! Notifications have limits here. Messages have those that the application sets, and otherwise `backpressure`. One
+//! leave, and the channel's own alarms, have room even in a full mailbox.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::socket::MountOptions;
 
 /// How many infos and intercepted broadcasts may wait for one channel. Beyond it they are dropped, and an error is
 /// logged. Alarms do not count, because the channel has set them and must get them.
-const MAX_INFOS: usize = 4096;
+const MAX_INFOS: usize = 16_384;
 
 /// The size of the payloads of these broadcasts, in bytes. Beyond it broadcasts are dropped, but a single one of any
 /// size is always kept.
@@ -188,6 +188,11 @@ impl Mailbox {
     /// The size of the client's messages, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// The number of the client's messages.
+    pub(super) fn messages(&self) -> usize {
+        self.messages
     }
 
     pub(super) fn is_empty(&self) -> bool {

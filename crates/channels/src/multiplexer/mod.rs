@@ -11,10 +11,11 @@
 //! ```
 //!
 //! While a callback waits, further messages for its topic go into a mailbox, and are handled by the same rules
-//! afterwards. Other topics and heartbeats do not wait. Tasks report their results through `Handler::handle_info`, so
+//! afterwards. Other topics and heartbeats do not wait, unless so much waits that `backpressure` stops reading. Tasks report their results through `Handler::handle_info`, so
 //! only one thread at a time uses the state of a client.
 
 mod admission;
+pub(crate) mod backpressure;
 mod callbacks;
 mod dropped;
 mod ending;
@@ -32,7 +33,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Instant, SystemTime};
 
-use admission::Admission;
+use admission::{Admission, SMALL_BYTES};
 use expiry::Checked;
 use mailbox::Notification;
 use open_socket::{OpenSocket, Queued};
@@ -40,7 +41,7 @@ use wingbeat_phoenix::DecodeError;
 use wingbeat_transport::{self as transport, Closed, Handler};
 use wingbeat_websocket::CloseCode;
 
-use crate::channel::{ChannelCommand, Info};
+use crate::channel::{AlarmKind, ChannelCommand, Info};
 use crate::limits::CountedConnection;
 use crate::pubsub::{SOCKET, SocketCommand};
 use crate::reason::Reason;
@@ -125,6 +126,9 @@ impl<S: Socket> Handler for Multiplexer<S> {
             let admission = open.admit(&message, cx);
             if admission == Admission::Admitted {
                 open.handle(&message, cx);
+                if message.len() > SMALL_BYTES {
+                    open.regulate(cx);
+                }
             }
             Ok::<_, DecodeError>(admission)
         });
@@ -143,41 +147,12 @@ impl<S: Socket> Handler for Multiplexer<S> {
     }
 
     fn handle_info(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
-        let Phase::Open(open) = &mut self.phase else { return };
-        // The last alarm ends the socket here. So does a task that is earlier, because messages may wait behind it.
-        if open.has_expired() {
-            return self.expire(cx);
+        self.dispatch(info, cx);
+        if let Phase::Open(open) = &mut self.phase
+            && open.has_backpressure()
+        {
+            open.regulate(cx);
         }
-        let info = match info.downcast::<ChannelCommand>() {
-            Ok(command) => {
-                return match *command {
-                    ChannelCommand::HandleInfo(instance, info) => open.notify(instance, Notification::Info(info), cx),
-                    ChannelCommand::HandleAlarm(alarm) if alarm.instance == SOCKET => {
-                        open.handle_expiry_alarm(&alarm, cx);
-                    }
-                    ChannelCommand::HandleAlarm(alarm) => open.notify(alarm.instance, Notification::Alarm(alarm), cx),
-                    ChannelCommand::Finish(finished) => open.handle_finished(finished, cx),
-                };
-            }
-            Err(info) => info,
-        };
-        let (instance, notification) = match info.downcast::<SocketCommand>().map(|command| *command) {
-            Ok(SocketCommand::HandleInfo(instance, broadcast)) => (instance, Notification::Info(Info::new(broadcast))),
-            Ok(SocketCommand::HandleOut(instance, intercepted)) => (instance, Notification::Broadcast(intercepted)),
-            Ok(SocketCommand::Fail(instance)) => (instance, Notification::Failure),
-            Ok(SocketCommand::Kick(topic)) => return open.kick(&topic, cx),
-            Ok(SocketCommand::Disconnect) => {
-                open.client.logged_out.store(true, Ordering::Relaxed);
-                return self.disconnect(CloseCode::GOING_AWAY, "", cx);
-            }
-            Err(info) => {
-                if let Ok(checked) = info.downcast::<Checked>() {
-                    open.handle_checked(*checked, cx);
-                }
-                return;
-            }
-        };
-        open.notify(instance, notification, cx);
     }
 
     fn handle_ping(&mut self, payload: &[u8], _: &mut transport::Context<'_>) {
@@ -217,6 +192,50 @@ impl<S: Socket> Handler for Multiplexer<S> {
 }
 
 impl<S: Socket> Multiplexer<S> {
+    /// Handles what tasks, timers and broadcasts have sent to this connection.
+    fn dispatch(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
+        let Phase::Open(open) = &mut self.phase else { return };
+        // The last alarm ends the socket here. So does a task that is earlier, because messages may wait behind it.
+        if open.has_expired() {
+            return self.expire(cx);
+        }
+        let info = match info.downcast::<ChannelCommand>() {
+            Ok(command) => {
+                return match *command {
+                    ChannelCommand::HandleInfo(instance, info) => open.notify(instance, Notification::Info(info), cx),
+                    ChannelCommand::HandleAlarm(alarm) if alarm.instance == SOCKET => match alarm.kind {
+                        AlarmKind::Expiry => open.handle_expiry_alarm(&alarm, cx),
+                        AlarmKind::Silence => {
+                            if let Err(code) = open.end_pause(&alarm, cx) {
+                                self.disconnect(code, "too many pushes", cx);
+                            }
+                        }
+                    },
+                    ChannelCommand::HandleAlarm(alarm) => open.notify(alarm.instance, Notification::Alarm(alarm), cx),
+                    ChannelCommand::Finish(finished) => open.handle_finished(finished, cx),
+                };
+            }
+            Err(info) => info,
+        };
+        let (instance, notification) = match info.downcast::<SocketCommand>().map(|command| *command) {
+            Ok(SocketCommand::HandleInfo(instance, broadcast)) => (instance, Notification::Info(Info::new(broadcast))),
+            Ok(SocketCommand::HandleOut(instance, intercepted)) => (instance, Notification::Broadcast(intercepted)),
+            Ok(SocketCommand::Fail(instance)) => (instance, Notification::Failure),
+            Ok(SocketCommand::Kick(topic)) => return open.kick(&topic, cx),
+            Ok(SocketCommand::Disconnect) => {
+                open.client.logged_out.store(true, Ordering::Relaxed);
+                return self.disconnect(CloseCode::GOING_AWAY, "", cx);
+            }
+            Err(info) => {
+                if let Ok(checked) = info.downcast::<Checked>() {
+                    open.handle_checked(*checked, cx);
+                }
+                return;
+            }
+        };
+        open.notify(instance, notification, cx);
+    }
+
     /// The client sent a malformed message.
     fn handle_malformed(&mut self, error: &dyn std::fmt::Display, cx: &mut transport::Context<'_>) {
         let Phase::Open(open) = &mut self.phase else { return };
@@ -228,7 +247,9 @@ impl<S: Socket> Multiplexer<S> {
             return open.refuse_malformed(cx);
         }
         let code = if limit == 0 { CloseCode::INTERNAL_ERROR } else { CloseCode::POLICY };
-        tracing::warn!(%error, %code, "closing the connection: the client sent a malformed message");
+        if let Some(unsaid) = transport::count_limit("malformed") {
+            tracing::warn!(%error, %code, unsaid, "closing the connection: the client sent a malformed message");
+        }
         self.disconnect(code, "", cx);
     }
 

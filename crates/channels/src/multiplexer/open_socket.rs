@@ -10,6 +10,7 @@ use wingbeat_transport::{self as transport, Cause, Closed, MessageKind};
 use wingbeat_websocket::CloseCode;
 
 use super::AcceptedClient;
+use super::backpressure::Backpressure;
 use super::expiry::Expiry;
 use super::joining::is_too_long;
 use super::mailbox::{Mailbox, MailboxItem};
@@ -45,6 +46,7 @@ pub(super) struct RareState {
     /// Counts this connection towards the limit for its id, if there is one.
     pub(super) _counted: Option<CountedConnection>,
     pub(super) expiry: Option<Box<Expiry>>,
+    pub(super) backpressure: Option<Box<Backpressure>>,
 }
 
 /// There may be millions of idle clients, so the size matters.
@@ -71,7 +73,9 @@ impl<S: Socket> OpenSocket<S> {
         });
         let expiry = expiry.map(|expiry| Box::new(Expiry::new(expiry.0, expiry.1, &connection)));
         let (id, logged_out) = (id.map(Into::into), false.into());
-        let client = Client { socket, id, serializer, transport, logged_out, connection, mounted };
+        let client =
+            Client { socket, id, serializer, transport, logged_out, heartbeat_ms: 0.into(), connection, mounted };
+        client.note_heartbeat();
         let rare = (counted.is_some() || expiry.is_some())
             .then(|| Box::new(RareState { _counted: counted, expiry, ..RareState::default() }));
         let (client, slots, joins) = (Arc::new(client), Slots::default(), Bucket::default());
@@ -88,6 +92,7 @@ impl<S: Socket> OpenSocket<S> {
         if topic == Some(events::PHOENIX) {
             match event {
                 Some(events::HEARTBEAT) => {
+                    self.client.note_heartbeat();
                     return self.reply(&Ref::NULL, message, "ok", self.position(cx).as_ref(), cx);
                 }
                 Some(events::REAUTH) if self.expiry().is_some() => return self.reauth(message, cx),
@@ -136,16 +141,25 @@ impl<S: Socket> OpenSocket<S> {
         }
         let has_room = self.has_room_for(message);
         let Stage::Busy(busy) = &mut self.slots[index].stage else { return };
-        if !has_room || !busy.mailbox.push_message(message, &self.client.mounted.options) {
-            self.refuse(&message.join_ref, message, "busy", cx);
+        if has_room && busy.mailbox.push_message(message, &self.client.mounted.options) {
+            self.regulate(cx);
+        } else {
+            self.refuse_as_busy(message, cx);
         }
     }
 
-    /// Whether the message fits into the memory that waiting messages of this client may take, in mailboxes and in
-    /// callbacks.
+    /// Refuses a message beyond a limit that the application has set for waiting messages.
+    pub(super) fn refuse_as_busy(&self, message: &Message<'_>, cx: &mut transport::Context<'_>) {
+        transport::note_limit("mailbox", message.topic.as_str().map(wingbeat_phoenix::shorten));
+        self.refuse(&message.join_ref, message, "busy", cx);
+    }
+
+    /// Whether the message fits into the memory that the application allows for waiting messages of this client, in
+    /// mailboxes and in callbacks.
     pub(super) fn has_room_for(&self, message: &Message<'_>) -> bool {
-        let waiting = self.slots.waiting_bytes();
-        waiting == 0 || waiting + message.len() <= self.client.mounted.options.max_waiting_bytes
+        let most = self.client.mounted.options.max_waiting_bytes;
+        let waiting = if most == usize::MAX { 0 } else { self.slots.waiting_bytes() };
+        waiting == 0 || waiting + message.len() <= most
     }
 
     /// Handles the messages that have waited for `topic`. If a callback has to wait again, the others stay in the

@@ -14,6 +14,9 @@ use crate::history::{HistoryId, HistoryRequest};
 use crate::pubsub::{BrokerSubscription, Interest, MemberIndex};
 use crate::reason::Reason;
 
+/// The memory of a message in a mailbox besides its text, roughly.
+const MESSAGE_OVERHEAD_BYTES: usize = 192;
+
 /// The state of one topic of one client.
 pub(super) struct Slot {
     pub(super) topic: Topic,
@@ -97,6 +100,16 @@ pub(super) struct Busy {
 }
 
 impl Busy {
+    /// The size of the client's messages here, in bytes.
+    fn message_bytes(&self) -> usize {
+        self.callback_bytes + self.mailbox.bytes() + self.activity.bytes()
+    }
+
+    /// The memory of the client's messages here, in bytes.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.message_bytes() + self.mailbox.messages() * MESSAGE_OVERHEAD_BYTES
+    }
+
     /// Empties the mailbox, and returns the events and infos for this channel.
     pub(super) fn take_work(&mut self) -> VecDeque<QueuedWork> {
         match &self.activity {
@@ -170,11 +183,20 @@ impl Slots {
 
     /// The size of all messages in mailboxes and waiting callbacks, in bytes.
     pub(super) fn waiting_bytes(&self) -> usize {
-        let of = |slot: &Slot| match &slot.stage {
-            Stage::Busy(busy) => busy.callback_bytes + busy.mailbox.bytes() + busy.activity.bytes(),
-            Stage::Idle(..) | Stage::Raw(..) | Stage::Vacant => 0,
+        self.busy().map(Busy::message_bytes).sum()
+    }
+
+    /// The memory of these messages, in bytes. A single one counts as none, because its size has a limit of its own.
+    pub(super) fn queued_bytes(&self) -> usize {
+        let add = |(bytes, count): (usize, usize), busy: &Busy| {
+            (bytes + busy.memory_bytes(), count + 1 + busy.mailbox.messages())
         };
-        self.0.iter().map(of).sum()
+        let (bytes, count) = self.busy().fold((0, 0), add);
+        if count > 1 { bytes } else { 0 }
+    }
+
+    fn busy(&self) -> impl Iterator<Item = &Busy> {
+        self.0.iter().filter_map(|slot| if let Stage::Busy(busy) = &slot.stage { Some(&**busy) } else { None })
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Slot> {

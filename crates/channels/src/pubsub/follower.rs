@@ -24,9 +24,6 @@ use crate::history::lock;
 /// The most broadcasts in a backlog, and their size in bytes. Beyond it the channel fails right after its reply.
 const MAX_BACKLOG: (usize, usize) = (16_384, 16 << 20);
 
-/// A larger snapshot does not count towards the limit of its connection's output.
-const LARGE_SNAPSHOT_BYTES: usize = 64 << 10;
-
 /// One channel as a room sees it. Its methods take effect on the channel's worker, in order with broadcasts.
 #[derive(Clone, Debug)]
 pub struct Follower(Arc<Inner>);
@@ -82,6 +79,12 @@ impl Follower {
         if self.0.run_in_order(move |turn| this.send(&broadcast, turn)).is_err() {
             self.fail();
         }
+    }
+
+    /// Whether [`fail`](Self::fail) was called.
+    #[must_use]
+    pub fn has_failed(&self) -> bool {
+        self.0.is_failing.load(Ordering::Relaxed)
     }
 
     /// Stops all broadcasts to the client, and ends its channel with `phx_error`, so that it joins again.
@@ -154,19 +157,10 @@ impl Stage {
 }
 
 impl Joiners {
-    /// Sends its backlog to a channel that has just become a member, if it is a follower. `reply` is its snapshot.
-    pub(crate) fn settle(
-        topic: &Topic,
-        (id, index): (MemberId, MemberIndex),
-        reply: Option<&Payload>,
-        cx: &mut transport::Context<'_>,
-    ) {
+    /// Sends its backlog to a channel that has just become a member, if it is a follower.
+    pub(crate) fn settle(topic: &Topic, (id, index): (MemberId, MemberIndex), cx: &mut transport::Context<'_>) {
         let joiner = cx.turn().local::<Self>().take(topic, id, |_| true);
         let Some(follower) = joiner.and_then(|joiner| joiner.upgrade()) else { return };
-        // Otherwise the next broadcast would close a slow client that is still reading a large snapshot, at each join.
-        if let Some(bytes) = reply.map(|reply| reply.borrow().len()).filter(|bytes| *bytes > LARGE_SNAPSHOT_BYTES) {
-            cx.exempt_output(bytes);
-        }
         let stage = std::mem::replace(&mut *lock(&follower.stage), Stage::Joined(index));
         match stage {
             Stage::Joining(backlog, _) => backlog.iter().for_each(|broadcast| follower.send(broadcast, cx.turn())),

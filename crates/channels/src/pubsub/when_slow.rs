@@ -39,8 +39,9 @@ const PROTOCOL: &str = "phx_";
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub enum WhenSlow {
-    /// Closes the connection with 1013 when the client's output queue is full (1 MiB or 1,024 messages). The client
-    /// reconnects and joins again, so it never misses messages without noticing. For topics that must not have gaps.
+    /// Closes the connection with 1013 if the client does not catch up with its output; a burst of 16 MiB may wait for
+    /// it. The client reconnects and joins again, so it never misses messages without noticing. For topics that must not
+    /// have gaps.
     #[default]
     Disconnect,
     /// Drops the oldest queued broadcasts. For logs and feeds where the newest messages matter.

@@ -2,8 +2,11 @@
 //! the same for all of them belongs in [`Mounted`].
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
 
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
 use wingbeat_phoenix::{Requirement, Serializer};
 use wingbeat_transport::{ConnectionHandle, SocketOptions};
 
@@ -23,6 +26,8 @@ pub(crate) struct Client<S: Socket> {
     pub(crate) transport: Transport,
     /// The application has disconnected the client by its id, or the socket has expired.
     pub(crate) logged_out: AtomicBool,
+    /// When the client last sent a heartbeat, or else connected, in the time of [`Mounted::now_ms`].
+    pub(crate) heartbeat_ms: AtomicU32,
     pub(crate) connection: ConnectionHandle,
     pub(crate) mounted: Arc<Mounted<S>>,
 }
@@ -34,6 +39,14 @@ impl<S: Socket> Client<S> {
 
     pub(crate) fn is_logged_out(&self) -> bool {
         self.logged_out.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_heartbeat(&self) {
+        self.heartbeat_ms.store(self.mounted.now_ms(), Ordering::Relaxed);
+    }
+
+    pub(crate) fn since_heartbeat(&self) -> Duration {
+        Duration::from_millis(self.mounted.now_ms().wrapping_sub(self.heartbeat_ms.load(Ordering::Relaxed)).into())
     }
 
     pub(crate) fn serializer(&self) -> &dyn Serializer {
@@ -69,4 +82,14 @@ pub(crate) struct Mounted<S: Socket> {
     pub(crate) socket_options: Arc<SocketOptions>,
     /// The options for long-poll sessions, if the mount has them.
     pub(crate) polled_options: Arc<SocketOptions>,
+    /// The memory for waiting pushes that the clients share.
+    pub(crate) waiting_units: Arc<Semaphore>,
+    pub(crate) started_at: Instant,
+}
+
+impl<S: Socket> Mounted<S> {
+    /// The milliseconds since the start, modulo 2^32, so that a client needs only four bytes for a time.
+    fn now_ms(&self) -> u32 {
+        self.started_at.elapsed().as_millis() as u32
+    }
 }

@@ -13,6 +13,7 @@ use std::time::SystemTime;
 pub(crate) use client::{Client, Mounted};
 pub use connect_info::ConnectInfo;
 pub use drainer::{DrainOptions, Drainer};
+pub(crate) use options::DEFAULT_TIMEOUT;
 pub use options::{ErrorHandler, MountOptions};
 pub(crate) use renewal::{KeptRequest, Renewal, expiry_of};
 pub(crate) use routes::{Entry, JoinRaw};

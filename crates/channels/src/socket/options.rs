@@ -17,6 +17,9 @@ use crate::limits::RateLimits;
 use crate::long_poll::LongPollOptions;
 use crate::refusal::Refusal;
 
+/// How long a client may be silent by default: twice the time between its heartbeats.
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// Creates the response to a refused connection.
 pub type ErrorHandler = Arc<dyn Fn(&Refusal) -> http::Response<Bytes> + Send + Sync>;
 
@@ -74,14 +77,21 @@ pub struct MountOptions {
     /// How many [subscriptions](crate::Context::subscribe) a channel may have. Two subscriptions to the same topic
     /// count twice. Default: 100.
     pub max_subscriptions: usize,
-    /// How many messages may wait for a channel while a callback runs. Default: 64. Beyond it, the client gets the
-    /// error `busy`. One `phx_leave` may wait in addition.
+    /// How many messages may wait for a channel while a callback runs. Beyond it, the client gets the error `busy`, and
+    /// its later messages run without the refused one. One `phx_leave` may wait in addition. Default: `usize::MAX`; the
+    /// server then slows the client down, see [`max_waiting_bytes`](Self::max_waiting_bytes).
     pub max_mailbox_messages: usize,
-    /// How many bytes of payload may wait for a channel. Default: 1 MiB. Beyond it: `busy`.
+    /// How many bytes of payload may wait for a channel. Beyond it: `busy`. Default: `usize::MAX`, as for
+    /// [`max_mailbox_messages`](Self::max_mailbox_messages).
     pub max_mailbox_bytes: usize,
     /// How many bytes of payload may wait for all channels of one client together, including those in callbacks that
-    /// wait. Default: 16 MiB. Beyond it: `busy`. A single message is always accepted, and messages of up to 4 KiB are
-    /// refused only if they have to wait.
+    /// wait. Beyond it: `busy`. A single message is always accepted, and messages of up to 4 KiB are refused only if
+    /// they have to wait.
+    ///
+    /// Default: `usize::MAX`, which refuses nothing. The server then stops reading from a client while 16 MiB of its
+    /// messages wait, or 128 MiB of all clients of the mount. It reads again before the client's heartbeat times out:
+    /// if the pause still lasts three quarters of [`timeout`](Self::timeout) after the last heartbeat, the channel with
+    /// the most waiting messages ends with `phx_error`. For clients without heartbeats, a pause may last 5 s.
     pub max_waiting_bytes: usize,
     /// How often clients may connect, join and push. Default: `None`, the endpoint's
     /// [`Config::rate_limits`](crate::Config::rate_limits).
@@ -131,16 +141,16 @@ impl Default for MountOptions {
             check_csrf: true,
             auth_token: false,
             subprotocols: None,
-            timeout: Some(Duration::from_secs(60)),
+            timeout: Some(DEFAULT_TIMEOUT),
             max_frame_size: 10_000_000,
             validate_utf8: true,
             max_malformed: 0,
             tells_payload_errors: false,
             max_channels_per_transport: 100,
             max_subscriptions: 100,
-            max_mailbox_messages: 64,
-            max_mailbox_bytes: 1 << 20,
-            max_waiting_bytes: 16 << 20,
+            max_mailbox_messages: usize::MAX,
+            max_mailbox_bytes: usize::MAX,
+            max_waiting_bytes: usize::MAX,
             rate_limits: None,
             max_connections_per_id: None,
             join_timeout: Duration::from_secs(30),

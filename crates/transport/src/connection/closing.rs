@@ -8,6 +8,7 @@ use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
 use crate::closed::{Cause, Closed};
 use crate::connection::{Connection, ConnectionMut, Phase};
+use crate::observer::limits::note_limit;
 use crate::send_error::SendError;
 
 /// How long a shutdown waits for a peer to close its TCP connection, unless it still reads. Otherwise one silent peer
@@ -72,6 +73,11 @@ impl ConnectionMut<'_> {
         self.write_corked(0, |connection, cork| connection.protocol.fail(error, cork));
         // If the server has already sent a Close, the cause of that one stays.
         let (cause, code) = (Cause::from(error), error.close_code());
+        match code {
+            CloseCode::TOO_BIG => note_limit("message_size", None),
+            CloseCode::POLICY => note_limit("fragments", None),
+            _ => {}
+        }
         let closed = match self.connection.closing {
             Some(_) => self.connection.unanswered(),
             None => Closed { code, sent: Some(code), reason: String::new(), cause },

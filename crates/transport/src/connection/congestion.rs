@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::connection::turn_state::Event;
 use crate::connection::{ConnectionMut, Phase};
+use crate::observer::limits::note_limit;
 use crate::output::policy::Dropped;
 
 /// The minimum time between two reports of dropped messages while a connection stays congested.
@@ -75,12 +76,16 @@ impl ConnectionMut<'_> {
         self.turn.watcher.tell(|observer| observer.handle_drop(id, messages));
     }
 
-    /// Counts dropped messages. For those of a group, `handle_drained` is called once the peer reads again.
+    /// Counts dropped messages; the first of a connection counts as a limit that it has reached. For those of a group,
+    /// `handle_drained` is called once the peer reads again.
     #[cold]
     pub(crate) fn count_dropped(&mut self, Dropped { group, messages }: Dropped) {
         self.note_drop(messages);
         self.turn.stats.messages_dropped += messages;
         let connection = &mut *self.connection;
+        if connection.rare_mut().dropped == 0 {
+            note_limit("dropped_messages", None);
+        }
         connection.rare_mut().dropped += messages;
         if group == 0 {
             return;
@@ -101,7 +106,7 @@ impl ConnectionMut<'_> {
     pub(crate) fn take_missed(&mut self) -> Option<(u32, u64)> {
         let connection = &mut *self.connection;
         connection.rare.as_ref()?.missed.first()?;
-        let limits = connection.options.output_limits();
+        let limits = connection.output_limits();
         if connection.phase == Phase::Open && !connection.output.fits(DROP_REPORT_BYTES, limits) {
             connection.congested = true;
             return None;

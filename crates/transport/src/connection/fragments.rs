@@ -9,9 +9,8 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use wingbeat_websocket::{self as websocket, CloseCode, Message};
+use wingbeat_websocket::{self as websocket, Message};
 
-use crate::closed::Cause;
 use crate::connection::sending::Sender;
 use crate::connection::{Connection, ConnectionMut, RoomNotifier};
 use crate::output::PAUSE_OUTPUT_BYTES;
@@ -140,7 +139,7 @@ impl ConnectionMut<'_> {
             self.count_dropped(Dropped { group, messages: 1 });
             return Err(SendError::Dropped);
         }
-        self.close(Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER, "too slow");
+        self.close_as_too_slow();
         Err(SendError::Full)
     }
 

@@ -2,6 +2,7 @@
 //! idle, no buffer. It does not know its handler; the worker calls that. Each idle connection takes the whole size of
 //! `Connection`, so state that only some need belongs in `RareState`.
 
+pub(crate) mod burst;
 pub(crate) mod closing;
 pub(crate) mod congestion;
 pub(crate) mod deadlines;
@@ -94,6 +95,8 @@ pub(crate) struct Connection {
     pub(crate) takes_parts: bool,
     /// The last message was large. Of the next one, only the beginning is read into the shared buffer.
     pub(crate) receives_large: bool,
+    /// How often the size of a read has doubled; see `read_shared`.
+    pub(crate) read_doublings: u8,
     /// The request method is HEAD.
     pub(crate) asks_for_head: bool,
     /// The index of the listener that accepted the connection.
@@ -181,6 +184,7 @@ impl Connection {
             compression: Compression::Auto,
             takes_parts: false,
             receives_large: false,
+            read_doublings: 0,
             closing: None,
             asks_for_head: false,
             readable: false,
@@ -214,20 +218,6 @@ impl Connection {
     /// Whether input waits because reading is paused.
     pub(crate) fn is_kept_waiting(&self) -> bool {
         self.paused && (self.readable || self.left_over)
-    }
-
-    /// Keeps the input that could not be decoded yet. Only if reading is paused, this is more than an incomplete head
-    /// or frame.
-    pub(crate) fn keep_rest(&mut self, rest: &[u8]) {
-        self.left_over = !rest.is_empty() && !self.may_read();
-        if rest.is_empty() {
-            if self.rest.capacity() > 0 {
-                self.rest = Vec::new();
-            }
-        } else {
-            self.rest.clear();
-            self.rest.extend_from_slice(rest);
-        }
     }
 
     /// The client's address: what a trusted proxy says, else the other end of the socket.

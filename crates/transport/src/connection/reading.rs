@@ -11,6 +11,10 @@ use crate::system::Input;
 /// only after it has received 64 KiB.
 const FIRST_READ_BYTES: usize = 72 << 10;
 
+/// The size of a connection's first read. It doubles with each read that fills it, and starts again when reading is
+/// paused. So the input that a connection has to keep during a pause is hardly more than it has handled before.
+const SMALL_READ_BYTES: usize = 16 << 10;
+
 impl ConnectionMut<'_> {
     /// If a large message is arriving, reads its rest directly into its own memory.
     pub(crate) fn read_payload(&mut self) -> Option<io::Result<Input>> {
@@ -29,12 +33,14 @@ impl ConnectionMut<'_> {
     /// that input: a read of no bytes would look like the end of the stream.
     pub(crate) fn read_shared(&mut self, buffer: &mut [u8]) -> io::Result<Input> {
         let connection = &mut *self.connection;
-        let (rest, mut space) = buffer.split_at_mut(connection.rest.len());
+        let (rest, space) = buffer.split_at_mut(connection.rest.len());
         rest.copy_from_slice(&connection.rest);
-        if std::mem::take(&mut connection.receives_large) && space.len() > FIRST_READ_BYTES {
-            space = &mut space[..FIRST_READ_BYTES];
-        }
-        connection.stream.read(space)
+        let allowed = SMALL_READ_BYTES << connection.read_doublings;
+        let most = if std::mem::take(&mut connection.receives_large) { FIRST_READ_BYTES } else { allowed };
+        let most = most.min(space.len());
+        let input = connection.stream.read(&mut space[..most])?;
+        connection.read_doublings += u8::from(input.count == allowed);
+        Ok(input)
     }
 
     /// Records a read.
@@ -49,9 +55,28 @@ impl ConnectionMut<'_> {
 
     /// Keeps the input that cannot be decoded yet.
     pub(crate) fn keep_input(&mut self, rest: &[u8]) {
-        self.connection.keep_rest(rest);
+        self.keep_rest(rest);
         if self.connection.protocol.is_receiving() || self.connection.rare.is_some() {
             self.watch_message();
+        }
+    }
+
+    /// Keeps the input that could not be decoded yet. Only if reading is paused, this is more than an incomplete head
+    /// or frame.
+    pub(crate) fn keep_rest(&mut self, rest: &[u8]) {
+        let connection = &mut *self.connection;
+        connection.left_over = !rest.is_empty() && !connection.may_read();
+        if rest.is_empty() {
+            if connection.rest.capacity() > 0 {
+                connection.rest = Vec::new();
+            }
+            return;
+        }
+        connection.rest.clear();
+        connection.rest.extend_from_slice(rest);
+        if connection.left_over {
+            connection.read_doublings = 0;
+            connection.output.note_kept_input(connection.rest.capacity(), &self.turn.store);
         }
     }
 

@@ -5,9 +5,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use wingbeat_websocket::deflate::Compression;
-use wingbeat_websocket::{CloseCode, Message, Opcode, encode_server_frame, encode_server_header};
+use wingbeat_websocket::{Message, Opcode, encode_server_frame, encode_server_header};
 
-use crate::closed::Cause;
 use crate::connection::{Connection, ConnectionMut, Phase};
 use crate::message::EncodedMessage;
 use crate::output::SHARED_FROM_BYTES;
@@ -151,7 +150,7 @@ impl ConnectionMut<'_> {
             self.connection.output.push_corked(range.clone(), 1);
         } else {
             let policy = sender.policy(self.connection);
-            self.connection.output.push_shared(frame.clone(), policy);
+            self.connection.output.push_shared(frame, policy, &mut self.turn.store);
         }
         if is_blocked && is_droppable {
             self.note_congestion();
@@ -191,7 +190,7 @@ impl ConnectionMut<'_> {
         if self.connection.is_streaming {
             return Err(SendError::MessageNotFinished);
         }
-        let (output, limits) = (&self.connection.output, self.connection.options.output_limits());
+        let (output, limits) = (&self.connection.output, self.connection.output_limits());
         // With a blocked socket, a write only moves the output out of the cork, and notes congestion.
         if !output.is_blocked || !(matches!(sender, Sender::Group(_)) || output.fits(bytes, limits)) {
             self.write();
@@ -201,14 +200,17 @@ impl ConnectionMut<'_> {
             return Ok(());
         }
         let (policy, mut dropped) = (sender.policy(self.connection), Vec::new());
-        let verdict = self.connection.output.make_room(bytes, policy, limits, &mut dropped);
+        let mut verdict = self.connection.output.make_room(bytes, policy, self.output_limits(), &mut dropped);
+        if verdict == Verdict::Full && self.begin_burst() {
+            verdict = self.connection.output.make_room(bytes, policy, self.output_limits(), &mut dropped);
+        }
         dropped.into_iter().for_each(|dropped| self.count_dropped(dropped));
         match verdict {
             Verdict::Taken => Ok(()),
             Verdict::Dropped => Err(SendError::Dropped),
             Verdict::Full => {
                 self.note_drop(1);
-                self.close(Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER, "too slow");
+                self.close_as_too_slow();
                 Err(SendError::Full)
             }
         }
@@ -265,11 +267,12 @@ impl ConnectionMut<'_> {
         let connection = &mut *self.connection;
         if !connection.output.is_empty() {
             frame.extend_from_slice(payload);
-            connection.output.push_owned(frame, 1);
+            connection.output.push_owned(frame, 1, &mut self.turn.store);
             return self.touch();
         }
         let (pieces, length) = ([&frame[..], payload].into_iter(), frame.len() + payload.len());
-        let written = connection.output.write_through(&mut connection.stream, pieces, length, |_| 1);
+        let written =
+            connection.output.write_through((&mut connection.stream, &mut self.turn.store), pieces, length, |_| 1);
         self.note_written(written, length, 1);
         let taken = self.taken_of(length);
         self.turn.watcher.note_written(self.index, [&frame[..], payload], taken);
@@ -282,7 +285,7 @@ impl ConnectionMut<'_> {
         }
         let bytes = payload.len() + 2;
         if self.connection.is_streaming {
-            self.make_room_in_message(|connection| connection.output.fits(bytes, connection.options.output_limits()))?;
+            self.make_room_in_message(|connection| connection.output.fits(bytes, connection.output_limits()))?;
         } else {
             self.make_room(bytes, Sender::Handler)?;
         }

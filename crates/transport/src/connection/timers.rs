@@ -13,6 +13,7 @@ use crate::connection::deadlines::{NEVER, TICK, Tick, ticks};
 use crate::connection::keep_alive::Silence;
 use crate::connection::rate_limit::Rate;
 use crate::connection::{Connection, ConnectionMut, Phase};
+use crate::observer::limits::note_limit;
 
 /// How the worker has to end a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,6 +83,9 @@ impl ConnectionMut<'_> {
             self.ping_if_due();
             self.end_overdue_message();
         }
+        if self.connection.phase == Phase::Open {
+            self.check_burst();
+        }
         let deadline = self.connection.deadline;
         let is_over = deadline <= self.turn.deadlines.now;
         if !is_over && deadline != NEVER {
@@ -91,13 +95,10 @@ impl ConnectionMut<'_> {
     }
 
     pub(crate) fn schedule_timers(&mut self) {
-        if let Some(rare) = &self.connection.rare
-            && self.connection.phase == Phase::Open
-        {
-            let next = rare.next_timer();
-            if next != NEVER {
-                self.schedule(next.max(self.turn.deadlines.now + 1));
-            }
+        let next = self.connection.rare.as_ref().map_or(NEVER, |rare| rare.next_timer());
+        let next = self.connection.output.burst().map_or(next, |burst| burst.check_at.min(next));
+        if next != NEVER && self.connection.phase == Phase::Open {
+            self.schedule(next.max(self.turn.deadlines.now + 1));
         }
     }
 
@@ -168,13 +169,8 @@ impl ConnectionMut<'_> {
     /// peer's system has acknowledged nothing for `within`.
     #[cold]
     fn takes_output(&mut self, within: Tick) -> bool {
-        // Try to write, because the system reports a socket as writable only when it has much room.
-        let before = self.connection.output.len();
-        if std::mem::take(&mut self.connection.output.is_blocked) {
-            self.write();
-            if self.connection.output.len() < before && !self.connection.lost {
-                return true;
-            }
+        if self.writes_more() {
+            return true;
         }
         let connection = &mut *self.connection;
         let Some(delivery) = connection.stream.delivery().filter(|_| !connection.lost) else { return false };
@@ -250,6 +246,7 @@ impl ConnectionMut<'_> {
             *by = self.turn.deadlines.after(timeout);
             return;
         }
+        note_limit("message_timeout", None);
         self.close(Cause::Protocol, CloseCode::POLICY, "a message took too long");
     }
 
@@ -267,12 +264,13 @@ impl ConnectionMut<'_> {
         match meter.judge(now) {
             Rate::Within => Ok(true),
             Rate::Paused => {
+                note_limit("rate", None);
                 self.connection.paused = true;
                 self.schedule_timers();
                 Ok(false)
             }
             Rate::Exceeded => {
-                tracing::debug!(connection = ?self.id(), "closing the connection: it exceeded its rate limit");
+                note_limit("rate", None);
                 self.close(Cause::Protocol, CloseCode::POLICY, "too many messages");
                 Err(End::Finish)
             }

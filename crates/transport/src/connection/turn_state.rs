@@ -14,6 +14,7 @@ use crate::observer::redaction::Redaction;
 use crate::observer::stats::Stats;
 use crate::observer::watch::Watcher;
 use crate::output::answers::Answers;
+use crate::output::store::Store;
 
 pub(crate) struct TurnState {
     pub(crate) worker: WorkerId,
@@ -22,6 +23,9 @@ pub(crate) struct TurnState {
     pub(crate) cork: Vec<u8>,
     /// What the current callback has sent to its own connection.
     pub(crate) answers: Answers,
+    /// The output that sockets have not accepted, and how much memory it may take.
+    pub(crate) store: Store,
+    pub(crate) budget_bytes: usize,
     /// Connections with output that this turn has not written yet.
     pub(crate) touched: VecDeque<u32>,
     /// Connections that may have more input than the last read returned.
@@ -32,7 +36,7 @@ pub(crate) struct TurnState {
     pub(crate) pools: DeflatePools,
     pub(crate) large_buffers: LargeBuffers,
     pub(crate) stats: Stats,
-    /// Connections whose socket has refused data since the queued output was last counted.
+    /// Connections whose socket has refused data. Some are listed twice, or accept data again.
     pub(crate) stalled: Vec<u32>,
     pub(crate) watcher: Watcher,
     /// Masks secrets for the log and the observer.
@@ -55,12 +59,14 @@ impl TurnState {
         worker: WorkerId,
         deadlines: DeadlineQueue,
         observer: Option<Arc<dyn Observer>>,
-        redaction: Redaction,
+        (redaction, budget_bytes): (Redaction, usize),
     ) -> Self {
         Self {
             worker,
             cork: Vec::new(),
             answers: Answers::default(),
+            store: Store::default(),
+            budget_bytes,
             touched: VecDeque::new(),
             unread: Vec::new(),
             events: VecDeque::new(),
@@ -73,5 +79,12 @@ impl TurnState {
             redaction,
             drop_listener: None,
         }
+    }
+
+    /// Call this only when no output refers to the cork.
+    #[inline]
+    pub(crate) fn clear_cork(&mut self) {
+        self.cork.clear();
+        self.store.forget_cork();
     }
 }

@@ -89,7 +89,12 @@ impl ConnectionMut<'_> {
         let (length, messages) = (answers.len(&self.turn.cork), answers.messages() as usize);
         let pieces = answers.pieces(&self.turn.cork, input);
         let kept = |written| answers.messages_after(written);
-        let written = self.connection.output.write_through(&mut self.connection.stream, pieces, length, kept);
+        let written = self.connection.output.write_through(
+            (&mut self.connection.stream, &mut self.turn.store),
+            pieces,
+            length,
+            kept,
+        );
         if written.is_ok() && self.turn.watcher.is_on() {
             let taken = self.taken_of(length);
             self.turn.watcher.note_written(self.index, answers.pieces(&self.turn.cork, input), taken);
@@ -117,12 +122,12 @@ impl ConnectionMut<'_> {
     fn write_now(&mut self) {
         let connection = &mut *self.connection;
         if connection.output.is_blocked {
-            connection.output.copy_from_cork(&self.turn.cork);
+            connection.output.copy_from_cork(&self.turn.cork, &mut self.turn.store);
             return self.note_congestion();
         }
         if !connection.output.is_empty() || connection.stream.has_unsent() {
             let (bytes, messages) = (connection.output.len(), connection.output.messages());
-            let written = connection.output.write(&mut connection.stream, &self.turn.cork);
+            let written = connection.output.write(&mut connection.stream, &self.turn.cork, &mut self.turn.store);
             self.note_written(written, bytes, messages);
         }
         self.after_write();
@@ -143,7 +148,7 @@ impl ConnectionMut<'_> {
         } else {
             // The backlog is freed while it is written, so the observer gets a copy.
             let mut bytes = self.turn.watcher.take_buffer();
-            output.for_each(&self.turn.cork, |slice| bytes.extend_from_slice(slice));
+            output.for_each(&self.turn.cork, &self.turn.store, |slice| bytes.extend_from_slice(slice));
             self.write_now();
             let taken = self.taken_of(offered);
             self.turn.watcher.note_written(self.index, [&bytes[..]], taken);
@@ -163,10 +168,11 @@ impl ConnectionMut<'_> {
         match written {
             Ok(Written::All) => self.turn.stats.count_written(bytes, messages),
             Ok(Written::Blocked) => {
-                let output = &self.connection.output;
+                let output = &mut self.connection.output;
                 let (bytes, messages) =
                     (bytes.saturating_sub(output.len()), messages.saturating_sub(output.messages()));
                 self.turn.stats.count_written(bytes, messages);
+                output.note_blocked(bytes, self.turn.deadlines.now, self.connection.options.output_limits());
                 self.turn.stalled.push(self.index);
                 self.note_congestion();
             }
@@ -206,9 +212,9 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// The socket has failed. The worker ends the connection after the current callback.
+    /// The socket has failed, or the server gives it up. The worker ends the connection after the current callback.
     #[cold]
-    fn mark_lost(&mut self) {
+    pub(crate) fn mark_lost(&mut self) {
         let connection = &mut *self.connection;
         connection.output = Output::default();
         // Tell waiting senders now, before the empty output counts as room.
@@ -247,8 +253,18 @@ impl ConnectionMut<'_> {
         self.read_again();
     }
 
+    /// Whether a socket that was full accepts some output now. The system itself reports that only when the socket has
+    /// much room.
+    pub(crate) fn writes_more(&mut self) -> bool {
+        let before = self.connection.output.len();
+        if std::mem::take(&mut self.connection.output.is_blocked) {
+            self.write();
+        }
+        self.connection.output.len() < before && !self.connection.lost
+    }
+
     /// The socket has accepted some of the queued data, so the peer is alive, even if it is slow.
-    fn note_progress(&mut self) {
+    pub(crate) fn note_progress(&mut self) {
         match self.connection.phase {
             Phase::Open if self.connection.idle_ticks != NEVER => self.connection.note_heard(self.turn.deadlines.now),
             Phase::Closing | Phase::Lingering => drop(self.prolong_closing()),

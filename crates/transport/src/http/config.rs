@@ -7,9 +7,9 @@ pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// The options of HTTP/2, and the limits of one HTTP/2 connection. `Default` suits a public server.
 ///
-/// Other limits are those of the `h2` crate. For example, it closes the connection if a client has more than 20 streams
-/// reset before the server has accepted them (rapid reset, CVE-2023-44487), or violates the protocol on more than 1,024
-/// streams.
+/// The server closes the connection if a client resets more streams than it may have open, before the server has
+/// accepted them (rapid reset, CVE-2023-44487). Other limits are those of the `h2` crate. For example, it closes the
+/// connection if a client violates the protocol on more than 1,024 streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Http2Config {
@@ -29,7 +29,7 @@ pub struct Http2Config {
     /// How often the server sends an HTTP/2 PING. Default: 30 s.
     pub keep_alive_interval: Duration,
     /// How long the client may take to answer the PING. Default: 20 s. Beyond it the server closes the connection with
-    /// all its WebSockets.
+    /// all its WebSockets. The time starts again while the client is still reading earlier output.
     pub keep_alive_timeout: Duration,
     /// If no request or WebSocket is open, and none has started for this time, the server closes the connection
     /// (GOAWAY). Default: 60 s. The server checks this only once in this time, so it may take up to twice as long. A
@@ -65,6 +65,12 @@ impl Http2Config {
         fn with_keep_alive(keep_alive_interval: Duration, keep_alive_timeout: Duration);
         /// Sets the time without requests and WebSockets after which the server closes the connection.
         fn with_idle_timeout(idle_timeout: Duration);
+    }
+
+    /// How many streams a client may reset before the server has accepted them. A page can abort all its requests at
+    /// once. The minimum is the default of `h2`.
+    pub(crate) fn max_early_resets(self) -> usize {
+        (self.max_concurrent_streams as usize).clamp(20, 1024)
     }
 
     /// The sum of all stream windows. HTTP/2 allows at most 2^31 - 1.

@@ -11,25 +11,26 @@ use bytes::Bytes;
 use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio::io::{AsyncRead, AsyncWrite};
+use hyper_util::rt::TokioIo;
 
 use crate::http::config::Http2Config;
+use crate::http::executor::{Executor, StreamWriter};
 use crate::http::permit::HttpPermit;
+use crate::http::rewound::Rewound;
 use crate::http::timer::{Timer, sleep};
 use crate::http::upgrade::{self, Placement};
 use crate::http::{Http, HttpService, log_end, stopped};
 use crate::mount::request::Source;
 use crate::server::descriptors::RESERVE_TIME;
 
+/// How much may wait to be sent in the kernel, and for each stream in hyper. All further output of a WebSocket stays in
+/// its queue, where the limits apply and the worker sees the progress of a slow client.
+pub(super) const MAX_UNSENT_BYTES: u32 = 32 << 10;
+
 impl<S> Http<S> {
     /// Serves a connection that begins with the HTTP/2 preface, until it ends or is idle, or the server stops.
-    pub(crate) async fn serve_http2<B>(
-        self,
-        io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        source: Source,
-        permit: HttpPermit,
-    ) where
+    pub(crate) async fn serve_http2<B>(self, mut io: Rewound, source: Source, permit: HttpPermit)
+    where
         S: HttpService<B>,
         B: http_body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
     {
@@ -55,12 +56,14 @@ impl<S> Http<S> {
                 let quota = server.clone();
                 let place = move |counted_for| {
                     let permit = quota.quota.take_for(counted_for)?;
-                    Ok(Placement { worker, permit, served: None, guard: Some(Box::new(open_stream)) })
+                    let guard = Box::new((open_stream, StreamWriter::of_request()));
+                    Ok(Placement { worker, permit, served: None, guard: Some(guard) })
                 };
                 Ok(upgrade::answer(server, found, request, source, place).await.map(Either::Right))
             }
         });
-        let connection = builder(config, max_head_bytes).serve_connection(TokioIo::new(io), answer);
+        let timer = Timer::waiting_for(io.watch_progress());
+        let connection = builder(config, max_head_bytes, timer).serve_connection(TokioIo::new(io), answer);
         let mut connection = std::pin::pin!(connection);
         tokio::select! {
             result = connection.as_mut() => return log_end(result),
@@ -74,11 +77,13 @@ impl<S> Http<S> {
     }
 }
 
-fn builder(config: Http2Config, max_head_bytes: usize) -> hyper::server::conn::http2::Builder<TokioExecutor> {
-    let mut builder = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+fn builder(config: Http2Config, max_head_bytes: usize, timer: Timer) -> hyper::server::conn::http2::Builder<Executor> {
+    let mut builder = hyper::server::conn::http2::Builder::new(Executor);
     builder
-        .timer(Timer)
+        .timer(timer)
         .max_concurrent_streams(config.max_concurrent_streams)
+        .max_pending_accept_reset_streams(config.max_early_resets())
+        .max_send_buf_size(MAX_UNSENT_BYTES as usize)
         .initial_stream_window_size(config.stream_window_bytes)
         .initial_connection_window_size(config.connection_window_bytes())
         .max_header_list_size(u32::try_from(max_head_bytes).unwrap_or(u32::MAX))

@@ -4,6 +4,7 @@
 //! A later request on such a connection may still open a WebSocket. The connection then goes back to a worker.
 
 pub(crate) mod config;
+mod executor;
 pub(crate) mod http2;
 pub(crate) mod mounted;
 pub(crate) mod permit;
@@ -79,13 +80,17 @@ pub(crate) struct Http<S> {
 
 impl<S> Http<S> {
     /// Serves `stream` until it ends, is upgraded, or the server stops.
-    pub(crate) async fn serve<B>(self, stream: Stream, early: Bytes, source: Source, permit: HttpPermit)
+    pub(crate) async fn serve<B>(self, mut stream: Stream, early: Bytes, source: Source, permit: HttpPermit)
     where
         S: HttpService<B>,
         B: http_body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
     {
+        let is_http2 = early.starts_with(PREFACE);
+        if is_http2 {
+            stream.limit_unsent(http2::MAX_UNSENT_BYTES);
+        }
         let Ok(stream) = AsyncStream::new(stream) else { return };
-        if early.starts_with(PREFACE) {
+        if is_http2 {
             return self.serve_http2(Rewound::new(early, stream), source, permit).await;
         }
         let permit = Arc::new(std::sync::Mutex::new(Some(permit)));
@@ -111,7 +116,7 @@ impl<S> Http<S> {
         });
         let io = TokioIo::new(Rewound::new(early, stream));
         let mut builder = hyper::server::conn::http1::Builder::new();
-        builder.timer(Timer).half_close(half_close).keep_alive(!is_in_reserve);
+        builder.timer(Timer::default()).half_close(half_close).keep_alive(!is_in_reserve);
         let connection = builder.serve_connection(io, answer).with_upgrades();
         let mut connection = std::pin::pin!(connection);
         tokio::select! {

@@ -9,6 +9,7 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::http::timer::Progress;
 use crate::stream::AsyncStream;
 
 /// A stream that first returns the bytes that were already read from it.
@@ -17,11 +18,26 @@ pub(crate) struct Rewound {
     pub(super) stream: AsyncStream,
     /// The end of the stream was seen.
     has_ended: bool,
+    /// The last write was refused.
+    is_blocked: bool,
+    progress: Option<Progress>,
 }
 
 impl Rewound {
     pub(crate) fn new(early: Bytes, stream: AsyncStream) -> Self {
-        Self { early, stream, has_ended: false }
+        Self { early, stream, has_ended: false, is_blocked: false, progress: None }
+    }
+
+    /// Counts from now on how often the stream accepts output again after it was full.
+    pub(super) fn watch_progress(&mut self) -> Progress {
+        self.progress.get_or_insert_default().clone()
+    }
+
+    fn note_write(&mut self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        if std::mem::replace(&mut self.is_blocked, written.is_pending()) && written.is_ready() {
+            self.progress.iter().for_each(Progress::note);
+        }
+        written
     }
 }
 
@@ -49,7 +65,8 @@ impl AsyncRead for Rewound {
 
 impl AsyncWrite for Rewound {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
+        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.note_write(written)
     }
 
     fn poll_write_vectored(
@@ -57,7 +74,8 @@ impl AsyncWrite for Rewound {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
+        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        self.note_write(written)
     }
 
     fn is_write_vectored(&self) -> bool {

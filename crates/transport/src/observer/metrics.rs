@@ -21,6 +21,7 @@ const COUNTERS: &[(&str, Unit, &str)] = &[
     ("wingbeat_sent_bytes_total", Unit::Bytes, "Bytes given to sockets"),
     ("wingbeat_messages_dropped_total", Unit::Count, "Messages dropped because their peer does not read"),
     ("wingbeat_closes_total", Unit::Count, "Connections closed, by cause and code"),
+    ("wingbeat_limits_total", Unit::Count, "Limits that peers have reached, by limit"),
     ("wingbeat_slow_turns_total", Unit::Count, "Turns longer than 100 ms, by callback"),
 ];
 

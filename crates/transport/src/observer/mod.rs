@@ -1,5 +1,6 @@
 //! The observer of a server, which gets all its connections and frames.
 
+pub(crate) mod limits;
 #[cfg(feature = "metrics")]
 pub(crate) mod metrics;
 pub(crate) mod redaction;

@@ -53,6 +53,11 @@ pub struct SocketOptions {
     /// The size of a connection's output queue, in bytes of memory. Default: 1 MiB. Beyond it:
     /// [`when_full`](Self::when_full). While more than 64 KiB wait, the server does not read from the peer; broadcasts
     /// that may be dropped do not count.
+    ///
+    /// If this option, `max_output_messages` and `when_full` are left at their defaults, a burst may add 24 MiB to a
+    /// full queue while the peer is catching up. The server closes the connection if the peer reads nothing for 10 s,
+    /// or if the queue does not become shorter in 30 s. It first compares that a minute after the queue was full.
+    /// [`Config::output_budget_bytes`](crate::Config::output_budget_bytes) limits the memory of all queues together.
     pub max_output_bytes: usize,
     /// The number of messages in a connection's output queue. Default: 1,024. Beyond it:
     /// [`when_full`](Self::when_full).
@@ -85,7 +90,11 @@ pub struct SocketOptions {
     /// Decides how these connections are closed when the server [drains](crate::Running::drain). Default: `None`, as
     /// the call of `drain` says.
     pub drainer: Option<Arc<dyn Drainer>>,
+    /// The application has called `with_max_output`, perhaps with the default values.
+    is_output_limited: bool,
 }
+
+const DEFAULT_OUTPUT: OutputLimits = OutputLimits { max_bytes: 1 << 20, max_messages: 1024 };
 
 /// The default budget for context takeover, shared by all mounts without their own.
 static DEFLATE_BUDGET: LazyLock<Arc<DeflateBudget>> = LazyLock::new(|| Arc::new(DeflateBudget::new(256 << 20)));
@@ -101,8 +110,8 @@ impl Default for SocketOptions {
             rate_limit: None,
             close_timeout: Duration::from_secs(5),
             delivery_timeout: Some(Duration::from_secs(600)),
-            max_output_bytes: 1 << 20,
-            max_output_messages: 1024,
+            max_output_bytes: DEFAULT_OUTPUT.max_bytes,
+            max_output_messages: DEFAULT_OUTPUT.max_messages,
             when_full: WhenFull::Close,
             congested_bytes: 64 << 10,
             deflate: None,
@@ -112,6 +121,7 @@ impl Default for SocketOptions {
             checks_text: true,
             check_origin: CheckOrigin::SameHost,
             drainer: None,
+            is_output_limited: false,
         }
     }
 }
@@ -120,6 +130,17 @@ impl SocketOptions {
     #[inline]
     pub(crate) fn output_limits(&self) -> OutputLimits {
         OutputLimits { max_bytes: self.max_output_bytes, max_messages: self.max_output_messages }
+    }
+
+    /// Whether a burst may exceed the limits of the output queue. Those that an application has chosen are strict.
+    pub(crate) fn allows_bursts(&self) -> bool {
+        self.output_limits() == DEFAULT_OUTPUT && self.when_full == WhenFull::Close && !self.is_output_limited
+    }
+
+    /// Sets the size of the output queue, in bytes and in messages. No burst may exceed it.
+    #[must_use]
+    pub fn with_max_output(self, max_output_bytes: usize, max_output_messages: usize) -> Self {
+        Self { max_output_bytes, max_output_messages, is_output_limited: true, ..self }
     }
 
     setters! {
@@ -139,8 +160,6 @@ impl SocketOptions {
         fn with_close_timeout(close_timeout: Duration);
         /// Sets how long a peer that keeps reading may take to read all data before the Close; `None` for no limit.
         fn with_delivery_timeout(delivery_timeout: Option<Duration>);
-        /// Sets the size of the output queue, in bytes and in messages.
-        fn with_max_output(max_output_bytes: usize, max_output_messages: usize);
         /// Sets what happens to a message that does not fit into the output queue.
         fn with_when_full(when_full: WhenFull);
         /// Sets the number of queued bytes above which a connection counts as congested.

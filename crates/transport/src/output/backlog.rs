@@ -5,22 +5,22 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use bytes::Bytes;
-
-use crate::output::SHARED_FROM_BYTES;
+use crate::output::burst::Burst;
 use crate::output::policy::{Dropped, WhenShed};
-
-/// The maximum size of an owned segment. Its memory is freed, and its messages stop counting as queued, only when all
-/// of it is written.
-pub(super) const OWNED_BYTES: usize = 64 << 10;
+use crate::output::store::{Charge, Piece, Store};
 
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     pub(super) segments: VecDeque<Segment>,
     pub(super) bytes: usize,
     pub(super) messages: usize,
-    /// By how many bytes the limit of the connection is raised until the backlog is written.
-    pub(super) allowance: usize,
+    pub(super) burst: Option<Burst>,
+    /// The last tick in which the socket accepted some output, or else in which it first refused it.
+    pub(super) progressed_at: Option<u32>,
+    /// The input that the connection keeps until this output is written, in bytes.
+    pub(super) input_bytes: usize,
+    /// Counts the memory that is not in chunks: the list of segments, and that input.
+    charge: Option<Charge>,
     /// The number of segments at the front that are known not to refer to the cork.
     kept: usize,
     /// What may be dropped, by group. There are few groups, usually one.
@@ -76,47 +76,34 @@ impl Tag {
 #[derive(Debug)]
 pub(super) enum Data {
     Corked(Range<u32>),
-    Shared { bytes: Bytes, written: usize },
-    Owned { bytes: Vec<u8>, written: usize },
+    Stored(Piece),
 }
 
 impl Data {
-    pub(super) fn as_slice<'a>(&'a self, cork: &'a [u8]) -> &'a [u8] {
+    pub(super) fn as_slice<'a>(&'a self, cork: &'a [u8], store: &'a Store) -> &'a [u8] {
         match self {
             Self::Corked(range) => &cork[range.start as usize..range.end as usize],
-            Self::Shared { bytes, written } => &bytes[*written..],
-            Self::Owned { bytes, written } => &bytes[*written..],
+            Self::Stored(piece) => store.bytes(piece),
         }
     }
 
     fn len(&self) -> usize {
         match self {
             Self::Corked(range) => range.len(),
-            Self::Shared { bytes, written } => bytes.len() - written,
-            Self::Owned { bytes, written } => bytes.len() - written,
-        }
-    }
-
-    /// Memory in addition to the queued bytes: written bytes that are not freed yet, and unused capacity.
-    fn spare(&self) -> usize {
-        match self {
-            Self::Corked(_) => 0,
-            Self::Shared { written, .. } => *written,
-            Self::Owned { bytes, written } => bytes.capacity() - bytes.len() + written,
+            Self::Stored(piece) => piece.range.len(),
         }
     }
 
     fn advance(&mut self, by: usize) {
         match self {
             Self::Corked(range) => range.start += by as u32,
-            Self::Shared { written, .. } | Self::Owned { written, .. } => *written += by,
+            Self::Stored(piece) => piece.range.start += by,
         }
     }
 }
 
 impl Backlog {
     pub(super) fn push(&mut self, data: Data, messages: u32, tag: Option<Tag>) {
-        self.end_last();
         self.bytes += data.len();
         self.messages += messages as usize;
         if let Some(tag) = tag {
@@ -125,14 +112,19 @@ impl Backlog {
         self.segments.push_back(Segment { data, messages, tag });
     }
 
-    /// The memory of the backlog. Only the first segment, which is being written, and the last, which is being filled,
-    /// have spare memory.
+    /// The memory of the backlog, as if it shared no bytes with other connections.
     pub(super) fn held(&self) -> usize {
-        let ends = self.segments.front().map_or(0, |first| first.data.spare())
-            + self.segments.back().filter(|_| self.segments.len() > 1).map_or(0, |last| last.data.spare());
-        let lists =
-            self.segments.capacity() * size_of::<Segment>() + self.droppable.capacity() * size_of::<Droppable>();
-        self.bytes + ends + lists
+        self.bytes + self.list_bytes()
+    }
+
+    fn list_bytes(&self) -> usize {
+        self.segments.capacity() * size_of::<Segment>() + self.droppable.capacity() * size_of::<Droppable>()
+    }
+
+    /// Tells the store how much memory the backlog takes besides its chunks.
+    pub(super) fn update_charge(&mut self, store: &Store) {
+        let bytes = self.list_bytes() + self.input_bytes;
+        self.charge.get_or_insert_with(|| store.charge(0)).set(bytes);
     }
 
     /// How much of `group` may be dropped.
@@ -253,53 +245,35 @@ impl Backlog {
         }
     }
 
-    /// Copies what is still in the cork into memory of the connection, and joins small neighbours.
-    pub(super) fn keep(&mut self, cork: &[u8]) {
+    /// Moves what is still in the cork to the store.
+    pub(super) fn keep(&mut self, cork: &[u8], store: &mut Store) {
         let mut unkept = self.segments.iter().skip(self.kept);
         if let Some(first) = unkept.position(|segment| matches!(segment.data, Data::Corked(_))) {
-            let newer = self.segments.split_off(self.kept + first);
-            for segment in newer {
-                let is_small = segment.data.len() < SHARED_FROM_BYTES && segment.tag.is_none();
-                match segment.data {
-                    Data::Shared { .. } if !is_small => {
-                        self.end_last();
-                        self.segments.push_back(segment);
-                    }
-                    data => self.append(data.as_slice(cork), segment.messages),
+            for segment in self.segments.split_off(self.kept + first) {
+                let Data::Corked(range) = segment.data else {
+                    self.segments.push_back(segment);
+                    continue;
+                };
+                let mut range = range.start as usize..range.end as usize;
+                while !range.is_empty() {
+                    let piece = store.copy(cork, range.clone());
+                    range.start += piece.range.len();
+                    self.append(piece, if range.is_empty() { segment.messages } else { 0 });
                 }
             }
         }
         self.kept = self.segments.len();
+        self.update_charge(store);
     }
 
-    /// Frees the unused capacity of the last segment, because another one follows.
-    fn end_last(&mut self) {
-        if let Some(Segment { data: Data::Owned { bytes, .. }, .. }) = self.segments.back_mut() {
-            bytes.shrink_to_fit();
-        }
-    }
-
-    /// Copies `slice` to the end of the last owned segment, and the rest into new ones. Its size is already counted.
-    /// Segments never have much unused capacity.
-    fn append(&mut self, slice: &[u8], messages: u32) {
-        let mut rest = slice;
-        if let Some(Segment { data: Data::Owned { bytes, .. }, messages: before, .. }) = self.segments.back_mut() {
-            let (fits, over) = slice.split_at(slice.len().min(OWNED_BYTES.saturating_sub(bytes.len())));
-            let needed = bytes.len() + fits.len();
-            if needed > bytes.capacity() {
-                bytes.reserve_exact(needed.max(OWNED_BYTES.min(2 * bytes.len())) - bytes.len());
-            }
-            bytes.extend_from_slice(fits);
-            rest = over;
-            if rest.is_empty() {
-                *before += messages;
-            }
-        }
-        let mut pieces = rest.chunks(OWNED_BYTES).peekable();
-        while let Some(piece) = pieces.next() {
-            let data = Data::Owned { bytes: piece.to_vec(), written: 0 };
-            let messages = if pieces.peek().is_none() { messages } else { 0 };
-            self.segments.push_back(Segment { data, messages, tag: None });
+    /// Adds a piece whose size is already counted, as a part of the last segment if possible.
+    fn append(&mut self, piece: Piece, messages: u32) {
+        if let Some(Segment { data: Data::Stored(last), messages: before, tag: None }) = self.segments.back_mut()
+            && last.join(&piece)
+        {
+            *before += messages;
+        } else {
+            self.segments.push_back(Segment { data: Data::Stored(piece), messages, tag: None });
         }
     }
 }

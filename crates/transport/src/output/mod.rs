@@ -2,13 +2,15 @@
 //!
 //! A worker has one *cork*: a buffer for everything that is sent in a turn, back to back. A connection only remembers
 //! its range of the cork. So a small message costs a copy and two additions, several broadcasts in a row are one range,
-//! and all receivers of a broadcast share the same range. Only when the socket accepts no more data does a connection
-//! copy its output into memory of its own, the *backlog*. Then [`Output::make_room`] decides which messages are
-//! queued and which are dropped.
+//! and all receivers of a broadcast share the same range. Only when the socket accepts no more data does the output
+//! move to the worker's [`Store`], and the connection keeps a list of its parts there, the *backlog*. Then
+//! [`Output::make_room`] decides which messages are queued and which are dropped.
 
 pub(crate) mod answers;
 mod backlog;
+pub(crate) mod burst;
 pub(crate) mod policy;
+pub(crate) mod store;
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::ops::Range;
@@ -16,7 +18,9 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::output::backlog::{Backlog, Data, Tag};
+use crate::output::burst::Burst;
 use crate::output::policy::{Dropped, OutputLimits, Policy, Shedding, Verdict, WhenShed};
+use crate::output::store::Store;
 use crate::stream::Stream;
 
 /// Frames of at least this size can be queued without a copy.
@@ -106,9 +110,48 @@ impl Output {
         if self.is_empty() {
             return (0, 0);
         }
-        let allowance = self.backlog.as_ref().map_or(0, |backlog| backlog.allowance);
-        let bytes = (self.held() + bytes).saturating_sub(allowance).saturating_sub(limits.max_bytes);
+        let bytes = (self.held() + bytes).saturating_sub(limits.max_bytes);
         (bytes, (self.messages() + 1).saturating_sub(limits.max_messages))
+    }
+}
+
+/// A peer that is behind.
+impl Output {
+    pub(crate) fn burst(&self) -> Option<&Burst> {
+        self.backlog.as_ref()?.burst.as_ref()
+    }
+
+    pub(crate) fn burst_mut(&mut self) -> Option<&mut Burst> {
+        self.backlog.as_mut()?.burst.as_mut()
+    }
+
+    pub(crate) fn begin_burst(&mut self, burst: Burst) {
+        self.sealed().burst = Some(burst);
+    }
+
+    /// The last tick in which the socket accepted some of this queue, or else in which it first refused it.
+    pub(crate) fn progressed_at(&self) -> Option<u32> {
+        self.backlog.as_ref()?.progressed_at
+    }
+
+    /// A write in the tick `now` has left something in the queue. A burst ends once at most half of `limits` is left.
+    pub(crate) fn note_blocked(&mut self, written_bytes: usize, now: u32, limits: OutputLimits) {
+        let has_caught_up = self.lasting_bytes() <= limits.max_bytes / 2;
+        let Some(backlog) = &mut self.backlog else { return };
+        backlog.progressed_at.get_or_insert(now);
+        if written_bytes > 0 {
+            backlog.progressed_at = Some(now);
+            backlog.burst.take_if(|_| has_caught_up);
+            backlog.burst.iter_mut().for_each(|burst| burst.has_read = true);
+        }
+    }
+
+    /// The connection keeps `bytes` of input that it cannot handle now. If output is queued, they count as its memory.
+    pub(crate) fn note_kept_input(&mut self, bytes: usize, store: &Store) {
+        if let Some(backlog) = &mut self.backlog {
+            backlog.input_bytes = bytes;
+            backlog.update_charge(store);
+        }
     }
 }
 
@@ -189,14 +232,6 @@ impl Output {
         self.len() <= (most / 2).max(PAUSE_OUTPUT_BYTES.min(most))
     }
 
-    /// Raises the limit by `bytes` until the queue is empty. Of several calls only the largest counts.
-    pub(crate) fn allow(&mut self, bytes: usize) {
-        if !self.is_empty() {
-            let backlog = self.sealed();
-            backlog.allowance = backlog.allowance.max(bytes);
-        }
-    }
-
     /// Adds `range` of the cork, as `messages` messages.
     #[inline]
     pub(crate) fn push_corked(&mut self, range: Range<u32>, messages: u32) {
@@ -210,17 +245,19 @@ impl Output {
     }
 
     /// Adds a frame that is not in the cork, as one message.
-    pub(crate) fn push_shared(&mut self, frame: Bytes, policy: Policy) {
+    pub(crate) fn push_shared(&mut self, frame: &Bytes, policy: Policy, store: &mut Store) {
         let tag = match policy {
             Policy::Drop { group, shedding } => Some(Tag::new(group, shedding.when_shed)),
             Policy::Keep | Policy::Await => None,
         };
-        self.sealed().push(Data::Shared { bytes: frame, written: 0 }, 1, tag);
+        let backlog = self.sealed();
+        backlog.push(Data::Stored(store.share(frame)), 1, tag);
+        backlog.update_charge(store);
     }
 
     /// Adds frames, or the rest of them, as `messages` messages.
-    pub(crate) fn push_owned(&mut self, bytes: Vec<u8>, messages: u32) {
-        self.sealed().push(Data::Owned { bytes, written: 0 }, messages, None);
+    pub(crate) fn push_owned(&mut self, bytes: Vec<u8>, messages: u32, store: &mut Store) {
+        self.sealed().push(Data::Stored(store.adopt(bytes)), messages, None);
     }
 
     /// Moves the current range into the backlog and returns it, because something follows that does not continue the
@@ -247,7 +284,7 @@ impl Output {
     ///
     /// # Errors
     /// The error of the operating system. The connection is then lost.
-    pub(crate) fn write(&mut self, stream: &mut Stream, cork: &[u8]) -> io::Result<Written> {
+    pub(crate) fn write(&mut self, stream: &mut Stream, cork: &[u8], store: &mut Store) -> io::Result<Written> {
         if self.backlog.is_none() {
             let range = self.corked.start as usize..self.corked.end as usize;
             let (length, written) = (range.len(), write(|| stream.write(&cork[range.clone()]))?);
@@ -258,16 +295,16 @@ impl Output {
             self.corked.start += written as u32;
         }
         self.seal();
-        let is_blocked = self.write_backlog(stream, cork)?;
-        self.copy_from_cork(cork);
+        let is_blocked = self.write_backlog(stream, cork, store)?;
+        self.copy_from_cork(cork, store);
         Ok(self.note(is_blocked))
     }
 
     /// Copies everything from the cork into the backlog, without a write.
-    pub(crate) fn copy_from_cork(&mut self, cork: &[u8]) {
+    pub(crate) fn copy_from_cork(&mut self, cork: &[u8], store: &mut Store) {
         self.seal();
         if let Some(backlog) = &mut self.backlog {
-            backlog.keep(cork);
+            backlog.keep(cork, store);
         }
     }
 
@@ -285,7 +322,7 @@ impl Output {
     /// The error of the operating system. The connection is then lost.
     pub(crate) fn write_through<'a>(
         &mut self,
-        stream: &mut Stream,
+        (stream, store): (&mut Stream, &mut Store),
         mut pieces: impl Iterator<Item = &'a [u8]> + 'a,
         length: usize,
         kept: impl FnOnce(usize) -> u32,
@@ -309,7 +346,7 @@ impl Output {
                 let mut bytes = Vec::with_capacity(length - total);
                 rest.iter().for_each(|slice| bytes.extend_from_slice(slice));
                 pieces.for_each(|piece| bytes.extend_from_slice(piece));
-                self.push_owned(bytes, kept(total));
+                self.push_owned(bytes, kept(total), store);
                 return Ok(self.note(true));
             }
         }
@@ -321,21 +358,21 @@ impl Output {
     }
 
     /// Calls `each` with the queued bytes, piece by piece.
-    pub(crate) fn for_each(&self, cork: &[u8], mut each: impl FnMut(&[u8])) {
+    pub(crate) fn for_each(&self, cork: &[u8], store: &Store, mut each: impl FnMut(&[u8])) {
         for segment in self.backlog.iter().flat_map(|backlog| &backlog.segments) {
-            each(segment.data.as_slice(cork));
+            each(segment.data.as_slice(cork, store));
         }
-        each(Data::Corked(self.corked.clone()).as_slice(cork));
+        each(Data::Corked(self.corked.clone()).as_slice(cork, store));
     }
 
     /// Writes the backlog. Returns whether something is left, here or in the stream.
-    fn write_backlog(&mut self, stream: &mut Stream, cork: &[u8]) -> io::Result<bool> {
+    fn write_backlog(&mut self, stream: &mut Stream, cork: &[u8], store: &Store) -> io::Result<bool> {
         let Some(backlog) = &mut self.backlog else { return Ok(stream.has_unsent()) };
         while !backlog.segments.is_empty() {
             let mut slices = [IoSlice::new(&[]); MAX_SLICES];
             let (mut count, mut length) = (0, 0);
             for (slot, segment) in slices.iter_mut().zip(&backlog.segments) {
-                let slice = segment.data.as_slice(cork);
+                let slice = segment.data.as_slice(cork, store);
                 *slot = IoSlice::new(slice);
                 (count, length) = (count + 1, length + slice.len());
             }

@@ -80,7 +80,7 @@ impl From<WhenFull> for Policy {
 }
 
 /// The limits of an output queue.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OutputLimits {
     pub(crate) max_bytes: usize,
     pub(crate) max_messages: usize,

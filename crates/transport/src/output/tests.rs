@@ -7,18 +7,41 @@ use std::net::TcpListener;
 use proptest::prelude::*;
 
 use super::*;
-use crate::output::backlog::{OWNED_BYTES, Segment};
 use crate::output::policy::WhenFull;
+use crate::output::store::CHUNK_BYTES;
 use crate::system::Socket;
 
-impl Output {
+/// An output with a store of its own.
+#[derive(Default)]
+struct Queue(Output, Store);
+
+impl Queue {
     /// Adds `frame` if it gets room, as a connection does whose socket accepts no data.
     fn enqueue(&mut self, frame: Bytes, policy: Policy, limits: OutputLimits, dropped: &mut Vec<Dropped>) -> Verdict {
-        let verdict = self.make_room(frame.len(), policy, limits, dropped);
+        let verdict = self.0.make_room(frame.len(), policy, limits, dropped);
         if verdict == Verdict::Taken {
             self.push_shared(frame, policy);
         }
         verdict
+    }
+
+    fn push_shared(&mut self, frame: Bytes, policy: Policy) {
+        self.0.push_shared(&frame, policy, &mut self.1);
+    }
+
+    /// Writes at the end of a turn.
+    fn write(&mut self, stream: &mut Stream, cork: &[u8]) -> io::Result<Written> {
+        let written = self.0.write(stream, cork, &mut self.1);
+        self.1.forget_cork();
+        written
+    }
+}
+
+impl std::ops::Deref for Queue {
+    type Target = Output;
+
+    fn deref(&self) -> &Output {
+        &self.0
     }
 }
 
@@ -41,26 +64,26 @@ fn received(peer: &mut std::net::TcpStream, length: usize) -> Vec<u8> {
 
 #[test]
 fn neighbours_in_the_cork_are_one_range() {
-    let mut output = Output::default();
-    output.push_corked(0..10, 1);
-    output.push_corked(10..25, 1);
+    let mut output = Queue::default();
+    output.0.push_corked(0..10, 1);
+    output.0.push_corked(10..25, 1);
     assert_eq!((output.len(), output.messages()), (25, 2));
     assert!(output.backlog.is_none(), "no memory of its own");
-    output.push_corked(40..50, 1);
+    output.0.push_corked(40..50, 1);
     assert_eq!((output.len(), output.messages()), (35, 3));
 }
 
 #[test]
 fn a_peer_that_does_not_read_gets_all_of_it_later() {
     let (mut stream, mut peer) = pair();
-    let (mut output, mut sent) = (Output::default(), Vec::new());
+    let (mut output, mut sent) = (Queue::default(), Vec::new());
     let mut blocked = false;
     for turn in 0..200u32 {
         let cork: Vec<u8> = (0..60_000u32).map(|at| (at * 7 + turn) as u8).collect();
-        output.push_corked(0..30_000, 3);
+        output.0.push_corked(0..30_000, 3);
         output.push_shared(Bytes::from(vec![turn as u8; SHARED_FROM_BYTES]), Policy::Keep);
         output.push_shared(Bytes::from_static(b"small"), Policy::Keep);
-        output.push_corked(30_000..60_000, 2);
+        output.0.push_corked(30_000..60_000, 2);
         sent.extend_from_slice(&cork[..30_000]);
         sent.extend(std::iter::repeat_n(turn as u8, SHARED_FROM_BYTES));
         sent.extend_from_slice(b"small");
@@ -82,34 +105,32 @@ fn a_peer_that_does_not_read_gets_all_of_it_later() {
 fn a_peer_that_never_quite_keeps_up_costs_what_waits_and_no_more() {
     let (mut stream, mut peer) = pair();
     let cork = vec![7; 10_000];
-    let mut output = Output::default();
+    let mut output = Queue::default();
     for _ in 0..2_000 {
         output.write(&mut stream, &[]).expect("open");
         while output.len() < 500_000 {
-            output.push_corked(0..10_000, 10);
+            output.0.push_corked(0..10_000, 10);
             output.write(&mut stream, &cork).expect("open");
         }
         received(&mut peer, 10_000);
     }
-    let waiting = output.len() + 2 * OWNED_BYTES;
+    let waiting = output.len() + 2 * CHUNK_BYTES;
     assert!(output.messages() <= waiting / 1000, "{} messages in {} bytes", output.messages(), output.len());
-    let segments = output.backlog.iter().flat_map(|backlog| &backlog.segments);
-    let kept = segments.map(|segment| match &segment.data {
-        Data::Owned { bytes, .. } => bytes.len(),
-        _ => 0,
-    });
-    assert!(kept.sum::<usize>() <= waiting);
+    assert!(output.1.used_bytes() <= waiting + 4096, "{} bytes take {}", output.len(), output.1.used_bytes());
 }
 
-/// The memory of the backlog, counted segment by segment. Frames that are shared with other connections count in full.
-fn memory(output: &Output) -> usize {
-    let Some(backlog) = &output.backlog else { return 0 };
-    let of = |segment: &Segment| match &segment.data {
-        Data::Corked(_) => 0,
-        Data::Shared { bytes, .. } => bytes.len(),
-        Data::Owned { bytes, .. } => bytes.capacity(),
-    };
-    backlog.segments.capacity() * size_of::<Segment>() + backlog.segments.iter().map(of).sum::<usize>()
+#[test]
+fn the_receivers_of_broadcasts_share_them_in_a_few_segments() {
+    let (mut outputs, mut store) = (Vec::from_iter((0..100).map(|_| Output::default())), Store::default());
+    for _turn in 0..4000 {
+        for output in &mut outputs {
+            output.push_corked(0..1000, 1);
+            output.copy_from_cork(&[7; 1000], &mut store);
+        }
+        store.forget_cork();
+    }
+    assert!(outputs.iter().all(|output| (output.len(), output.messages()) == (4_000_000, 4000)));
+    assert!(store.used_bytes() < 5_000_000, "{} bytes", store.used_bytes());
 }
 
 #[test]
@@ -117,7 +138,7 @@ fn ws_sec10_what_is_held_is_what_it_takes() {
     let (mut stream, mut peer) = pair();
     peer.set_read_timeout(Some(std::time::Duration::from_millis(1))).expect("an option");
     let cork = vec![7; 200_000];
-    let mut output = Output::default();
+    let mut output = Queue::default();
     let mut state = 1_u32;
     let mut next = |most: u32| {
         state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
@@ -125,35 +146,37 @@ fn ws_sec10_what_is_held_is_what_it_takes() {
     };
     for round in 0..3000 {
         match next(4) {
-            1 => output.push_corked(0..next(200_000), 3),
+            1 => output.0.push_corked(0..next(200_000), 3),
             2 => {
                 let policy = if round % 2 == 0 { WhenFull::DropOldest } else { WhenFull::Close };
                 output.push_shared(Bytes::from(vec![1; next(40_000) as usize]), policy.into());
             }
-            3 => output.push_owned(vec![2; next(20_000) as usize], 1),
-            _ => output.push_corked(0..next(300), 1),
+            3 => output.0.push_owned(vec![2; next(20_000) as usize], 1, &mut output.1),
+            _ => output.0.push_corked(0..next(300), 1),
         }
         if round % 3 == 0 {
             let _ = peer.read(&mut vec![0; next(30_000) as usize]);
         }
         let _ = output.write(&mut stream, &cork).expect("open");
-        let (held, memory) = (output.held(), memory(&output));
-        assert!(output.len() <= held && memory <= held, "{} bytes take {memory}, {held} are told", output.len());
+        let (held, memory) = (output.held(), output.1.used_bytes());
+        // A part of the first chunk is written, the last chunk is not full, and each has some overhead.
+        let is_near = memory <= held + held / 50 + 3 * CHUNK_BYTES;
+        assert!(output.len() <= held.min(memory) && is_near, "{} bytes take {memory}, {held} are told", output.len());
         if output.len() > 4 << 20 {
-            output = Output::default();
+            output = Queue::default();
         }
     }
 }
 
 /// The first byte of each queued message.
-fn waiting(output: &Output) -> Vec<u8> {
+fn waiting(output: &Queue) -> Vec<u8> {
     let mut first = Vec::new();
-    output.for_each(&[], |piece| first.extend(piece.first()));
+    output.for_each(&[], &output.1, |piece| first.extend(piece.first()));
     first
 }
 
 /// Queues a message of 20,000 equal bytes. Returns what happened to it, and how many messages were dropped.
-fn enqueue(output: &mut Output, byte: u8, policy: Policy, limits: OutputLimits) -> (Verdict, u64) {
+fn enqueue(output: &mut Queue, byte: u8, policy: Policy, limits: OutputLimits) -> (Verdict, u64) {
     let mut dropped = Vec::new();
     let verdict = output.enqueue(Bytes::from(vec![byte; 20_000]), policy, limits, &mut dropped);
     (verdict, dropped.iter().map(|dropped| dropped.messages).sum())
@@ -162,7 +185,7 @@ fn enqueue(output: &mut Output, byte: u8, policy: Policy, limits: OutputLimits) 
 #[test]
 fn ws_sec10_only_whole_droppable_messages_of_which_nothing_is_written_go() {
     let (mut stream, mut peer) = pair();
-    let mut output = Output::default();
+    let mut output = Queue::default();
     let (oldest, newest) = (Policy::from(WhenFull::DropOldest), Policy::from(WhenFull::DropNewest));
     let mut begun = 0_u8;
     // Until the socket accepts no more data and a frame is partly written.
@@ -278,7 +301,7 @@ proptest! {
         messages in prop::collection::vec((policies(), 1..100_usize), 1..60),
         max_messages in 1..12_usize,
     ) {
-        let (mut output, mut queue) = (Output::default(), Vec::new());
+        let (mut output, mut queue) = (Queue::default(), Vec::new());
         for (index, (policy, bytes)) in messages.into_iter().enumerate() {
             let (id, before) = (index as u8, output.messages());
             let mut dropped = Vec::new();
@@ -297,7 +320,7 @@ proptest! {
         messages in prop::collection::vec((policies(), 1..2000_usize), 1..60),
         max_bytes in 0..20_000_usize,
     ) {
-        let mut output = Output::default();
+        let mut output = Queue::default();
         for (policy, bytes) in messages {
             let limits = OutputLimits { max_bytes, ..UNLIMITED };
             let verdict = output.enqueue(Bytes::from(vec![0; bytes]), policy, limits, &mut Vec::new());

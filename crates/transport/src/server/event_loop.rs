@@ -68,7 +68,12 @@ impl EventLoop {
     ) -> io::Result<Self> {
         let server = &handshakes.server;
         let (config, deadlines) = (&server.config, DeadlineQueue::new(clock::now()));
-        let state = TurnState::new(id, deadlines, server.observer.clone(), config.redaction.clone());
+        let state = TurnState::new(
+            id,
+            deadlines,
+            server.observer.clone(),
+            (config.redaction.clone(), config.worker_output_bytes()),
+        );
         let mut turn = Turn::new(state, server.workers.clone(), ends)?;
         Ok(Self {
             // An unfinished request head is kept before the next input, so both must fit.

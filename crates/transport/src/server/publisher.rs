@@ -70,14 +70,7 @@ impl Publisher {
 
 /// Counts the bytes that are queued for peers that do not read.
 fn count_output(turn: &mut Turn) {
-    let mut stalled = std::mem::take(&mut turn.state.stalled);
-    stalled.sort_unstable();
-    stalled.dedup();
-    let blocked = |index: &u32| {
-        let output = &turn.slots.get(*index as usize)?.connection.output;
-        output.is_blocked.then(|| output.len() as u64)
-    };
-    stalled.retain(|index| blocked(index).is_some());
-    turn.state.stats.output_bytes = stalled.iter().filter_map(blocked).sum();
-    turn.state.stalled = stalled;
+    turn.prune_stalled();
+    let queued = |index: &u32| turn.slots[*index as usize].connection.output.len() as u64;
+    turn.state.stats.output_bytes = turn.state.stalled.iter().map(queued).sum();
 }

@@ -127,6 +127,13 @@ impl Stream {
         }
     }
 
+    /// Makes the socket refuse writes while about `bytes` wait to be sent, if the operating system can do that.
+    pub(crate) fn limit_unsent(&mut self, bytes: u32) {
+        if let Some(socket) = self.socket() {
+            socket.limit_unsent(bytes);
+        }
+    }
+
     /// Call this after the PROXY header. `early` is the input after it. If the stream uses TLS, its session starts now
     /// and takes `early`, and this returns `true`.
     pub(crate) fn end_preamble(&mut self, early: &[u8]) -> bool {

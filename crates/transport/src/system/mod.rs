@@ -5,6 +5,7 @@
 //! | finds ready sockets | epoll | kqueue | tokio's driver |
 //! | spreads connections over workers | the kernel | a thread | a thread |
 //! | knows what a peer has received | `sock_diag`, else the send queue | the send queue | no |
+//! | limits the unsent bytes of a socket | yes | no | no |
 
 mod input;
 mod open_files;

@@ -71,7 +71,7 @@ impl Holds {
             return ConnectionMut { connection, turn, index }.touch();
         }
         // The cork is cleared at the end of the turn.
-        connection.output.copy_from_cork(&turn.cork);
+        connection.output.copy_from_cork(&turn.cork, &mut turn.store);
         connection.touched = false;
         self.new.borrow_mut().push((index, count));
     }

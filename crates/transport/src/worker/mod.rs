@@ -1,5 +1,6 @@
 //! A worker: the connections of one thread, and what happens to them during a turn.
 
+mod budget;
 pub(crate) mod callbacks;
 pub(crate) mod held_output;
 pub(crate) mod inbox;

@@ -326,9 +326,11 @@ impl Turn {
                     connection.write();
                 }
             }
+            self.keep_budget();
         }
+        self.keep_budget();
         if self.state.touched.is_empty() {
-            self.state.cork.clear();
+            self.state.clear_cork();
             self.state.cork.shrink_to(2 * MAX_CORK_BYTES);
         }
     }
@@ -338,11 +340,14 @@ impl Turn {
         let Some(mut connection) = self.connection(index) else { return };
         if std::mem::take(&mut connection.touched) {
             connection.write();
+            if connection.output.is_blocked {
+                self.keep_budget();
+            }
             if self.state.touched.back() == Some(&index) {
                 self.state.touched.pop_back();
             }
             if self.state.touched.is_empty() {
-                self.state.cork.clear();
+                self.state.clear_cork();
             }
         }
     }

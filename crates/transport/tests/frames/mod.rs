@@ -46,6 +46,7 @@ pub(crate) struct Raw {
     input: Vec<u8>,
     /// All received frames, in order.
     pub(crate) seen: Vec<Frame>,
+    pub(crate) answers_pings: bool,
 }
 
 impl Raw {
@@ -58,7 +59,7 @@ impl Raw {
         let stream = TcpStream::connect(addr).expect("someone listens");
         stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
         stream.set_nodelay(true).expect("an option");
-        let mut client = Self { stream, input: Vec::new(), seen: Vec::new() };
+        let mut client = Self { stream, input: Vec::new(), seen: Vec::new(), answers_pings: true };
         client.stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").expect("taken");
         let setting = |(id, value): &(u16, u32)| [&id.to_be_bytes()[..], &value.to_be_bytes()].concat();
         client.send(SETTINGS, 0, 0, &settings.iter().flat_map(setting).collect::<Vec<_>>());
@@ -93,7 +94,7 @@ impl Raw {
     pub(crate) fn next(&mut self) -> Option<Frame> {
         loop {
             if let Some(frame) = self.take() {
-                if frame.flags & ACK == 0 && [SETTINGS, PING].contains(&frame.kind) {
+                if frame.flags & ACK == 0 && (frame.kind == SETTINGS || frame.kind == PING && self.answers_pings) {
                     self.send(frame.kind, ACK, 0, if frame.kind == PING { &frame.payload } else { &[] });
                 }
                 self.seen.push(frame.clone());

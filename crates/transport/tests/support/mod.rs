@@ -293,6 +293,12 @@ pub(crate) fn probe<A: Act>(act: A) -> (impl Fn(&Request) -> Result<Probe<A>, ht
     (move |_: &Request| Ok(Probe { events: events.clone(), act: act.clone() }), Events { receiver })
 }
 
+/// Makes one probe, and the receiver of its events.
+pub(crate) fn one_probe<A: Act>(act: A) -> (Probe<A>, Events) {
+    let (events, receiver) = channel();
+    (Probe { events, act }, Events { receiver })
+}
+
 /// A server with one probe at `/`.
 pub(crate) fn probe_server(options: SocketOptions, act: impl Act) -> (TestServer, Events) {
     let (open, events) = probe(act);

@@ -75,6 +75,14 @@ impl Socket {
         let _ = SockRef::from(self).shutdown(Shutdown::Write);
     }
 
+    /// Refuses writes while about `bytes` wait to be sent. Only TCP on Linux has this.
+    pub(crate) fn limit_unsent(&self, bytes: u32) {
+        #[cfg(target_os = "linux")]
+        let _ = SockRef::from(self).set_tcp_notsent_lowat(bytes);
+        #[cfg(not(target_os = "linux"))]
+        let _ = (self, bytes);
+    }
+
     /// The number of the file descriptor.
     pub(crate) fn descriptor(&self) -> Option<u64> {
         std::os::fd::AsRawFd::as_raw_fd(&self.fd).try_into().ok()

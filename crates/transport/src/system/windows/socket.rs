@@ -51,6 +51,9 @@ impl Socket {
         if let State::Free(stream) = self.0 { Ok(stream) } else { Err(self) }
     }
 
+    /// Windows has no such limit, but its send buffers are small.
+    pub(crate) fn limit_unsent(&self, _bytes: u32) {}
+
     pub(crate) fn recv(&self, buffer: &mut [u8]) -> io::Result<Input> {
         let (socket, mut count) = (self.socket()?, 0);
         while count < buffer.len() {

@@ -1,0 +1,54 @@
+//! Lets the output of a connection exceed its limits for a burst, and closes the connection if its peer does not catch
+//! up.
+
+use wingbeat_websocket::CloseCode;
+
+use crate::closed::Cause;
+use crate::connection::{Connection, ConnectionMut};
+use crate::observer::limits::note_limit;
+use crate::output::burst::{Burst, CHECK_INTERVAL};
+use crate::output::policy::OutputLimits;
+
+impl Connection {
+    /// The limits of the output queue now.
+    pub(crate) fn output_limits(&self) -> OutputLimits {
+        self.output.burst().map_or(self.options.output_limits(), |burst| burst.limits)
+    }
+}
+
+impl ConnectionMut<'_> {
+    /// Raises the limits of a full queue. Returns `false` if they are raised already, or the options do not allow it.
+    pub(crate) fn begin_burst(&mut self) -> bool {
+        let output = &mut self.connection.output;
+        if output.burst().is_some() || !self.connection.options.allows_bursts() {
+            return false;
+        }
+        output.begin_burst(Burst::new(output.held(), self.turn.deadlines.after(CHECK_INTERVAL)));
+        self.schedule_timers();
+        true
+    }
+
+    /// If a check of the burst is due, closes the connection unless its peer is catching up.
+    pub(crate) fn check_burst(&mut self) {
+        if self.connection.output.burst().is_none_or(|burst| burst.check_at > self.turn.deadlines.now) {
+            return;
+        }
+        if self.writes_more() {
+            self.note_progress();
+            self.read_again();
+        }
+        let queued_bytes = self.connection.output.lasting_bytes();
+        let Some(burst) = self.connection.output.burst_mut() else { return };
+        burst.check_at = self.turn.deadlines.after(CHECK_INTERVAL);
+        if !burst.check(queued_bytes) {
+            self.close_as_too_slow();
+        }
+    }
+
+    /// Closes the connection, because its peer does not read enough of the output.
+    #[cold]
+    pub(crate) fn close_as_too_slow(&mut self) {
+        note_limit("output", None);
+        self.close(Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER, "too slow");
+    }
+}

@@ -1,0 +1,30 @@
+//! Logs and counts the limits that peers reach.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+use crate::observer::throttle::LogThrottle;
+
+/// Each limit has its own throttle, so that a frequent one does not hide the others.
+static THROTTLES: Mutex<BTreeMap<&str, LogThrottle>> = Mutex::new(BTreeMap::new());
+
+/// For the crates of Wingbeat: counts that a peer has reached `limit`, and logs it at most once a second.
+/// `docs/guide/limits.md` lists the names.
+#[doc(hidden)]
+#[cold]
+pub fn note_limit(limit: &'static str, topic: Option<&str>) {
+    if let Some(unsaid) = count_limit(limit) {
+        tracing::warn!(limit, topic, unsaid, "a client exceeded a limit");
+    }
+}
+
+/// As [`note_limit`], for a caller with a log line of its own. Returns the number of lines that were left out since the
+/// last one, or `None` if this one must be left out, too.
+#[doc(hidden)]
+#[cold]
+#[must_use]
+pub fn count_limit(limit: &'static str) -> Option<u64> {
+    #[cfg(feature = "metrics")]
+    metrics::counter!("wingbeat_limits_total", "limit" => limit).increment(1);
+    THROTTLES.lock().unwrap_or_else(PoisonError::into_inner).entry(limit).or_default().admit()
+}

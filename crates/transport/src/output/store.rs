@@ -1,0 +1,230 @@
+//! The memory of all output that waits in one worker. Bytes that several connections wait for are stored and counted
+//! once.
+//!
+//! Output that a socket has not accepted is copied from the cork into *chunks*. The receivers of a broadcast have the
+//! same range of the cork, so they get the same part of a chunk. A large frame is not copied: it becomes a chunk of its
+//! own. A chunk is freed when no connection refers to it any more.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::HashMap;
+use std::ops::Range;
+use std::rc::{Rc, Weak};
+
+use bytes::Bytes;
+
+/// The size of the chunks for copies. The messages that a connection has in one chunk count as queued until all of them
+/// are written.
+pub(super) const CHUNK_BYTES: usize = 64 << 10;
+
+/// The memory of a chunk besides its bytes, roughly.
+const CHUNK_OVERHEAD_BYTES: usize = 128;
+
+#[derive(Debug, Default)]
+pub(crate) struct Store {
+    ledger: Rc<Ledger>,
+    /// The chunk that takes the next copies, and its bytes so far.
+    open: Option<Rc<Chunk>>,
+    open_bytes: Vec<u8>,
+    /// The parts of the present cork that have a copy, by their start in the cork. They do not overlap.
+    copies: Vec<(usize, Piece)>,
+}
+
+#[derive(Debug, Default)]
+struct Ledger {
+    /// The sum of all charges.
+    bytes: Cell<usize>,
+    /// The chunks of shared frames, by the address of their bytes.
+    frames: RefCell<HashMap<*const u8, Weak<Chunk>>>,
+}
+
+/// Memory that counts as used until this is dropped.
+#[derive(Debug)]
+pub(super) struct Charge {
+    ledger: Rc<Ledger>,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+struct Chunk {
+    /// Unset while this is the open chunk, whose bytes the store has.
+    bytes: OnceCell<Bytes>,
+    charge: Charge,
+    is_frame: bool,
+}
+
+/// A part of a chunk.
+#[derive(Clone, Debug)]
+pub(super) struct Piece {
+    chunk: Rc<Chunk>,
+    pub(super) range: Range<usize>,
+}
+
+impl Store {
+    /// The memory in use, in bytes.
+    #[inline]
+    pub(crate) fn used_bytes(&self) -> usize {
+        self.ledger.bytes.get()
+    }
+
+    /// Call this when the cork is cleared. At any other time it only costs further copies.
+    #[inline]
+    pub(crate) fn forget_cork(&mut self) {
+        if !self.copies.is_empty() {
+            self.copies.clear();
+        }
+    }
+
+    pub(super) fn charge(&self, bytes: usize) -> Charge {
+        let mut charge = Charge { ledger: self.ledger.clone(), bytes: 0 };
+        charge.set(bytes);
+        charge
+    }
+
+    pub(super) fn bytes<'a>(&'a self, piece: &'a Piece) -> &'a [u8] {
+        &piece.chunk.bytes.get().map_or(&self.open_bytes[..], |bytes| bytes)[piece.range.clone()]
+    }
+
+    /// Stores a frame that other connections may wait for, too.
+    pub(super) fn share(&mut self, frame: &Bytes) -> Piece {
+        let mut frames = self.ledger.frames.borrow_mut();
+        let known = frames.entry(frame.as_ptr()).or_default();
+        let chunk = known.upgrade().unwrap_or_else(|| {
+            let chunk = self.chunk(frame.clone().into(), frame.len(), true);
+            *known = Rc::downgrade(&chunk);
+            chunk
+        });
+        Piece { chunk, range: 0..frame.len() }
+    }
+
+    /// Stores bytes of one connection.
+    pub(super) fn adopt(&mut self, bytes: Vec<u8>) -> Piece {
+        let (range, capacity) = (0..bytes.len(), bytes.capacity());
+        Piece { chunk: self.chunk(Bytes::from(bytes).into(), capacity, false), range }
+    }
+
+    /// Stores the beginning of `range` of the cork, at least one byte. Copies it, unless it has a copy already.
+    pub(super) fn copy(&mut self, cork: &[u8], range: Range<usize>) -> Piece {
+        let place = self.copies.partition_point(|(start, copy)| start + copy.range.len() <= range.start);
+        let end = match self.copies.get(place) {
+            Some((start, copy)) if *start <= range.start => {
+                let from = copy.range.start + (range.start - start);
+                return Piece { chunk: copy.chunk.clone(), range: from..copy.range.end.min(from + range.len()) };
+            }
+            Some((start, _)) => range.end.min(*start),
+            None => range.end,
+        };
+        let piece = self.append(&cork[range.start..end]);
+        self.copies.insert(place, (range.start, piece.clone()));
+        piece
+    }
+
+    /// Copies as much of `bytes` as the open chunk has room for.
+    fn append(&mut self, bytes: &[u8]) -> Piece {
+        let chunk = match self.open.take() {
+            Some(unused) if Rc::strong_count(&unused) == 1 => {
+                self.open_bytes.clear();
+                unused
+            }
+            Some(open) if self.open_bytes.len() < CHUNK_BYTES => open,
+            full => {
+                let filled = std::mem::replace(&mut self.open_bytes, Vec::with_capacity(CHUNK_BYTES));
+                if let Some(full) = full {
+                    full.bytes.get_or_init(|| filled.into());
+                }
+                self.chunk(OnceCell::new(), CHUNK_BYTES, false)
+            }
+        };
+        let start = self.open_bytes.len();
+        self.open_bytes.extend_from_slice(&bytes[..bytes.len().min(CHUNK_BYTES - start)]);
+        self.open = Some(chunk.clone());
+        Piece { chunk, range: start..self.open_bytes.len() }
+    }
+
+    fn chunk(&self, bytes: OnceCell<Bytes>, capacity: usize, is_frame: bool) -> Rc<Chunk> {
+        Rc::new(Chunk { bytes, charge: self.charge(capacity + CHUNK_OVERHEAD_BYTES), is_frame })
+    }
+}
+
+impl Piece {
+    /// Extends this piece by `next` if that follows it in the same chunk. Returns whether it does.
+    pub(super) fn join(&mut self, next: &Self) -> bool {
+        let follows = Rc::ptr_eq(&self.chunk, &next.chunk) && self.range.end == next.range.start;
+        if follows {
+            self.range.end = next.range.end;
+        }
+        follows
+    }
+}
+
+impl Charge {
+    pub(super) fn set(&mut self, bytes: usize) {
+        let sum = &self.ledger.bytes;
+        sum.set(sum.get() - std::mem::replace(&mut self.bytes, bytes) + bytes);
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+impl Drop for Chunk {
+    fn drop(&mut self) {
+        if let Some(frame) = self.bytes.get().filter(|_| self.is_frame) {
+            self.charge.ledger.frames.borrow_mut().remove(&frame.as_ptr());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn copy_all(store: &mut Store, cork: &[u8], mut range: Range<usize>) -> Vec<Piece> {
+        let mut pieces = Vec::new();
+        while !range.is_empty() {
+            pieces.push(store.copy(cork, range.clone()));
+            range.start += pieces[pieces.len() - 1].range.len();
+        }
+        pieces
+    }
+
+    #[test]
+    fn a_frame_counts_once_and_until_its_last_receiver_has_it() {
+        let (mut store, frame) = (Store::default(), Bytes::from(vec![1; 100_000]));
+        let mut pieces: Vec<_> = (0..10).map(|_| store.share(&frame.clone())).collect();
+        pieces.truncate(1);
+        assert_eq!(store.used_bytes(), 100_000 + CHUNK_OVERHEAD_BYTES);
+        pieces.clear();
+        assert_eq!((store.used_bytes(), store.ledger.frames.borrow().len()), (0, 0));
+    }
+
+    proptest! {
+        #[test]
+        fn ranges_of_corks_keep_their_bytes_and_are_copied_once(
+            turns in prop::collection::vec(prop::collection::vec((0..150_000_usize, 1..50_000_usize), 1..12), 1..4),
+        ) {
+            let (mut store, mut kept, mut distinct) = (Store::default(), Vec::new(), 0);
+            for (turn, ranges) in turns.into_iter().enumerate() {
+                let cork: Vec<u8> = (0..200_000).map(|at| (at % 251 + turn) as u8).collect();
+                let mut is_wanted = vec![false; cork.len()];
+                for (start, length) in ranges {
+                    let range = start..start + length;
+                    is_wanted[range.clone()].fill(true);
+                    kept.push((copy_all(&mut store, &cork, range.clone()), cork[range].to_vec()));
+                }
+                distinct += is_wanted.iter().filter(|is_wanted| **is_wanted).count();
+                store.forget_cork();
+            }
+            for (pieces, expected) in &kept {
+                prop_assert!(pieces.iter().map(|piece| store.bytes(piece)).collect::<Vec<_>>().concat() == *expected);
+            }
+            prop_assert_eq!(store.used_bytes(), distinct.div_ceil(CHUNK_BYTES) * (CHUNK_BYTES + CHUNK_OVERHEAD_BYTES));
+            kept.clear();
+            prop_assert_eq!(store.used_bytes(), CHUNK_BYTES + CHUNK_OVERHEAD_BYTES, "the open chunk");
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Keeps the output that waits in a worker within its budget, by dropping the connections that are furthest behind.
+
+use std::cmp::Reverse;
+
+use wingbeat_websocket::CloseCode;
+
+use crate::closed::Cause;
+use crate::observer::limits::note_limit;
+use crate::worker::turn::Turn;
+
+impl Turn {
+    /// Call this after writes, because they store the output that sockets have not accepted.
+    #[inline]
+    pub(crate) fn keep_budget(&mut self) {
+        if self.state.store.used_bytes() > self.state.budget_bytes {
+            self.drop_furthest_behind();
+        }
+    }
+
+    /// Removes duplicates from the list of stalled connections, and those whose socket accepts data again.
+    pub(crate) fn prune_stalled(&mut self) {
+        let (stalled, slots) = (&mut self.state.stalled, &self.slots);
+        stalled.sort_unstable();
+        stalled.dedup();
+        stalled.retain(|index| slots.get(*index as usize).is_some_and(|slot| slot.connection.output.is_blocked));
+    }
+
+    /// Drops first the connections whose peers have read nothing for the longest time, and among equals those with the
+    /// most output. A Close would have to wait behind that output, so they get none.
+    ///
+    /// The last connection stays: its own limits allow one message of any size.
+    #[cold]
+    fn drop_furthest_behind(&mut self) {
+        self.prune_stalled();
+        let rank = |index: &u32| {
+            let output = &self.slots[*index as usize].connection.output;
+            Some((output.progressed_at()?, Reverse(output.held()), *index))
+        };
+        let mut ranking: Vec<_> = self.state.stalled.iter().filter_map(rank).collect();
+        ranking.sort_unstable();
+        ranking.pop();
+        self.state.store.forget_cork();
+        // Free more than is needed, so that the next write does not have to rank the connections again.
+        let goal_bytes = self.state.budget_bytes / 8 * 7;
+        for (.., index) in ranking {
+            if self.state.store.used_bytes() <= goal_bytes {
+                break;
+            }
+            let Some(mut connection) = self.connection(index) else { continue };
+            note_limit("output_budget", None);
+            connection.closing.get_or_insert((Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER));
+            connection.mark_lost();
+        }
+    }
+}

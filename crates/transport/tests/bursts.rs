@@ -1,0 +1,201 @@
+//! Bursts of output with the default limits, and the budget of a worker. The connections are in memory and the clock is
+//! paused, so that no buffer of the system hides what the server does.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use wingbeat_transport::{
+    Cause, CloseCode, Config, ConnectionId, EncodedMessage, MemoryClient, MemoryLimits, Message, Server, SocketOptions,
+    Upgrade, WhenFull, memory,
+};
+
+use crate::support::clock::Clock;
+use crate::support::{Event, Events, TestServer, config, echo, eventually, in_turn, one_probe, options, wait_for};
+
+const MIB: usize = 1 << 20;
+const SECOND: Duration = Duration::from_secs(1);
+
+struct Peer {
+    client: MemoryClient,
+    id: ConnectionId,
+    events: Events,
+}
+
+fn start(config: Config) -> (TestServer, Clock) {
+    let server = TestServer::start(Server::new(config));
+    let clock = server.pause_clock();
+    (server, clock)
+}
+
+fn open(server: &TestServer, options: SocketOptions) -> Peer {
+    let (workers, (handler, events)) = (server.running().workers(), one_probe(echo));
+    let (stream, client) = memory(MemoryLimits::default().with_max_unread_bytes(usize::MAX));
+    let upgrade = Upgrade::without_handshake(Box::new(handler), Arc::new(options));
+    workers.open(workers.ids().next().expect("one"), upgrade, stream).expect("room");
+    Peer { client, id: events.opened().id(), events }
+}
+
+/// Broadcasts `count` messages of `bytes`, which begin with their number. Returns how many were accepted.
+fn broadcast(server: &TestServer, peers: &[&Peer], count: usize, bytes: usize) -> usize {
+    let ids: Vec<_> = peers.iter().map(|peer| peer.id).collect();
+    in_turn(server, move |turn| {
+        let message = |n: usize| EncodedMessage::binary(&[&n.to_be_bytes()[..], &vec![0; bytes - 8]].concat());
+        (0..count).map(|n| turn.send_many(ids.iter().copied(), &message(n))).sum()
+    })
+}
+
+impl Peer {
+    #[track_caller]
+    fn expect(&self, numbers: std::ops::Range<usize>, bytes: usize) {
+        wait_for(async {
+            for n in numbers {
+                let message = self.client.recv().await.expect("the connection is open");
+                let payload = message.as_message().as_bytes();
+                assert_eq!((&payload[..8], payload.len()), (&n.to_be_bytes()[..], bytes));
+            }
+        });
+    }
+
+    fn is_open(&self, server: &TestServer) -> bool {
+        let id = self.id;
+        in_turn(server, move |turn| turn.ping(id, b"").is_ok())
+    }
+
+    #[track_caller]
+    fn expect_too_slow(&self) {
+        let closed = self.events.until_closed();
+        assert_eq!((closed.cause, closed.sent), (Cause::SlowConsumer, Some(CloseCode::TRY_AGAIN_LATER)));
+    }
+}
+
+#[test]
+fn a_peer_that_reads_gets_16_mib_in_one_message_or_in_many() {
+    let (server, _clock) = start(config());
+    for (count, bytes) in [(1, 16 * MIB), (8, 2 * MIB), (16_384, 1024), (100_000, 8)] {
+        let peer = open(&server, options());
+        assert_eq!(broadcast(&server, &[&peer], count, bytes) + broadcast(&server, &[&peer], 1, 9), count + 1);
+        peer.expect(0..count, bytes);
+        peer.expect(0..1, 9);
+    }
+}
+
+#[test]
+fn a_slow_peer_may_take_minutes_for_a_burst() {
+    let (server, clock) = start(config());
+    let peer = open(&server, SocketOptions::default());
+    broadcast(&server, &[&peer], 4000, 1024);
+    for step in 0..20 {
+        clock.advance(8 * SECOND);
+        peer.expect(step * 200..(step + 1) * 200, 1024);
+    }
+    assert!(peer.is_open(&server));
+}
+
+#[test]
+fn a_peer_that_reads_nothing_of_a_burst_is_closed_after_ten_seconds() {
+    let (server, clock) = start(config());
+    let peer = open(&server, options());
+    broadcast(&server, &[&peer], 2000, 1024);
+    clock.advance(9 * SECOND);
+    assert!(peer.is_open(&server));
+    clock.advance(2 * SECOND);
+    assert!(!peer.is_open(&server));
+    clock.advance(10 * SECOND);
+    peer.expect_too_slow();
+}
+
+#[test]
+fn a_peer_that_reads_but_stays_behind_is_closed_after_a_minute() {
+    let (server, clock) = start(config());
+    let peer = open(&server, options());
+    broadcast(&server, &[&peer], 2000, 1024);
+    let is_open_after_five_seconds = || {
+        wait_for(async {
+            for _ in 0..200 {
+                peer.client.recv().await.expect("a message");
+            }
+        });
+        broadcast(&server, &[&peer], 250, 1024);
+        clock.advance(5 * SECOND);
+        peer.is_open(&server)
+    };
+    assert_eq!(std::iter::repeat_with(is_open_after_five_seconds).take(20).position(|is_open| !is_open), Some(12));
+}
+
+#[test]
+fn a_peer_that_has_caught_up_may_get_the_next_burst() {
+    let (server, clock) = start(config());
+    let peer = open(&server, options());
+    for _ in 0..12 {
+        broadcast(&server, &[&peer], 3, MIB);
+        clock.advance(7 * SECOND);
+        peer.expect(0..3, MIB);
+    }
+    assert!(peer.is_open(&server));
+}
+
+#[test]
+fn a_burst_has_a_limit_and_limits_of_the_application_allow_none() {
+    let (server, _clock) = start(config());
+    let mut assigned = options();
+    assigned.max_output_bytes = 2 * MIB;
+    for (options, accepted_mib) in [
+        (options(), 25),
+        (options().with_max_output(MIB, 1024), 1),
+        (options().with_when_full(WhenFull::DropNewest), 1),
+        (assigned, 2),
+    ] {
+        let accepted = broadcast(&server, &[&open(&server, options)], 600, 64 << 10);
+        assert_eq!((accepted + 8) / 16, accepted_mib);
+    }
+}
+
+#[test]
+fn a_burst_for_many_peers_counts_once_towards_the_budget() {
+    let (server, _clock) = start(config().with_output_budget_bytes(6 * MIB));
+    let peers: Vec<_> = (0..10).map(|_| open(&server, options())).collect();
+    for (count, bytes) in [(4000, 1024), (100, 40_000), (2, 2 * MIB)] {
+        assert_eq!(broadcast(&server, &Vec::from_iter(&peers), count, bytes), count * peers.len());
+        peers.iter().for_each(|peer| peer.expect(0..count, bytes));
+    }
+}
+
+#[test]
+fn beyond_the_budget_the_peer_that_has_not_read_for_longest_is_dropped() {
+    let (server, clock) = start(config().with_output_budget_bytes(10 * MIB));
+    let [reader, stuck, later, latest] = [(); 4].map(|()| open(&server, options()));
+    for (peer, count) in [(&reader, 4000), (&stuck, 3000), (&later, 2000)] {
+        broadcast(&server, &[peer], count, 1024);
+        clock.advance(SECOND);
+    }
+    reader.expect(0..200, 1024);
+    clock.advance(SECOND);
+    broadcast(&server, &[&latest], 2500, 1024);
+    stuck.expect_too_slow();
+    reader.expect(200..4000, 1024);
+    later.expect(0..2000, 1024);
+    latest.expect(0..2500, 1024);
+}
+
+#[test]
+fn the_only_peer_with_waiting_output_may_exceed_the_budget() {
+    let (server, _clock) = start(config().with_output_budget_bytes(MIB));
+    let peer = open(&server, options());
+    broadcast(&server, &[&peer], 2, 3 * MIB);
+    peer.expect(0..2, 3 * MIB);
+}
+
+/// The server stops reading from such a peer, and keeps what it has read and not handled.
+#[test]
+fn peers_that_send_and_never_read_count_towards_the_budget() {
+    let (server, clock) = start(config().with_output_budget_bytes(MIB));
+    let peers: Vec<_> = (0..40).map(|_| open(&server, options())).collect();
+    for peer in &peers {
+        let sent = (0..400).try_for_each(|_| peer.client.send(Message::Binary(&[0; 1000])));
+        assert!(matches!(sent, Ok(()) | Err(wingbeat_transport::SendError::Closed)));
+    }
+    clock.advance(SECOND);
+    eventually("most are dropped", || server.running().connections() < 16);
+    let has_ended = |peer: &&Peer| peer.events.rest().iter().any(|event| matches!(event, Event::Closed(_)));
+    assert!(peers.iter().filter(has_ended).count() < 40);
+}
