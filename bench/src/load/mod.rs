@@ -3,6 +3,7 @@
 //! each measurement.
 
 pub mod channels;
+pub mod crowd;
 pub mod echo;
 pub mod fanout;
 pub mod flood;

@@ -7,6 +7,7 @@ mod cells;
 mod channels;
 mod client;
 mod comparison;
+mod crowd;
 mod flood;
 mod history;
 mod inspector;
@@ -151,6 +152,7 @@ impl Suite {
         for &name in names {
             if name == Name::Flood {
                 has_succeeded &= flood::run(self, placement)?;
+                crowd::run(self, crowd::PUSHES, placement)?;
             }
             if name == Name::Client {
                 has_succeeded &= client::run(self, placement.with_one_thread())?;
@@ -161,6 +163,7 @@ impl Suite {
             if name == Name::Slow {
                 // The number of dropped messages is counted per worker.
                 slow::run(self, placement.with_one_thread())?;
+                crowd::run(self, crowd::BROADCASTS, placement)?;
             }
             if name == Name::History {
                 history::run(self, placement)?;

@@ -24,10 +24,10 @@ pub(super) async fn after_task(payload: Payload) -> Outcome {
     Outcome::ok(answer.await.expect("the task answers every question"))
 }
 
-/// Waits for about as long as a query to a database takes.
-pub(super) async fn after_timer(payload: Payload) -> Outcome {
+/// Waits, as for a query to a database.
+pub(super) async fn after_timer(payload: Payload, time: Duration) -> Outcome {
     // The box keeps the timer out of the future of `handle_in`, which all other events allocate, too.
-    Box::pin(tokio::time::sleep(Duration::from_millis(1))).await;
+    Box::pin(tokio::time::sleep(time)).await;
     Outcome::ok(payload)
 }
 
