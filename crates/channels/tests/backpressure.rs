@@ -69,7 +69,7 @@ fn start() -> TestEndpoint {
 }
 
 async fn join(endpoint: &TestEndpoint, topic: &str) -> TestChannel {
-    endpoint.connect::<Anyone>(json!({})).await.unwrap().join(topic, json!({})).await.unwrap().1
+    endpoint.connecting::<Anyone>().heartbeats().await.unwrap().join(topic, json!({})).await.unwrap().1
 }
 
 fn push_all(channel: &TestChannel, count: u32, ms: u64, bytes: usize) {

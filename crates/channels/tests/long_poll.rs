@@ -615,8 +615,8 @@ fn messages_that_nobody_polls_for_are_limited() {
     for _ in 0..50 {
         server.handle.broadcast("room:a", "news", json!({ "x": payload })).expect("JSON");
     }
-    // The close timeout.
-    clock.advance(Duration::from_secs(5) + PRECISION);
+    // The time in which a client must read some of a burst, and the close timeout.
+    clock.advance(Duration::from_secs(10 + 5) + 2 * PRECISION);
     assert_eq!(server.logged(), "room:a closed", "a slow consumer");
     assert_eq!(poller.post(HEARTBEAT), 410);
 }

@@ -157,12 +157,17 @@ fn ws_cb19_how_much_is_read_at_once_is_an_option() {
         let (open, events) = probe(support::silent);
         let server = TestServer::start(Server::new(config).handler("/", options(), open));
         let (mut talker, mut other) = (server.open("/"), server.open("/"));
+        events.opened();
+        events.opened();
+        // The reads of a connection grow up to the option while its peer sends much.
+        let held = support::hold(server.running().workers());
+        talker.write(&masked(FIN | TEXT, b"more").repeat(6000));
+        drop(held);
+        (0..6000).for_each(|_| drop(events.text()));
         let held = support::hold(server.running().workers());
         talker.write(&masked(FIN | TEXT, b"more").repeat(6000));
         other.write(&masked(FIN | TEXT, b"me, too"));
         drop(held);
-        events.opened();
-        events.opened();
         let texts: Vec<_> = (0..6001).map(|_| events.text()).collect();
         let at = texts.iter().position(|text| text == "me, too").expect("it comes");
         assert_eq!(at == 6000, comes_last, "{read_buffer_bytes} bytes: after {at} messages");

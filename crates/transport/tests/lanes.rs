@@ -165,7 +165,8 @@ fn large_messages_reach_a_slow_reader_whole() {
 fn who_does_not_read_is_bounded_and_delays_nobody() {
     let lanes = Lanes::new("slow");
     let (handler, events) = probe(|_, cx: &mut wingbeat_transport::Context<'_>| {
-        for _ in 0..2_000 {
+        // More than the kernel and a burst may have.
+        for _ in 0..4_000 {
             if cx.send(Message::Binary(&[7; 10_000])).is_err() {
                 break;
             }

@@ -80,7 +80,7 @@ fn a_close_of_the_server_needs_nobody_who_waits() {
 #[test]
 fn who_does_not_take_messages_is_a_slow_consumer() {
     let running = start(config());
-    let options = options().with_close_timeout(Duration::from_millis(10));
+    let options = options().with_close_timeout(Duration::from_millis(10)).with_max_output(1 << 20, 1024);
     let (client, end) = open(&running, options).expect("room");
     client.send(Message::Text("flood")).expect("room");
     assert_eq!(end.recv_timeout(PATIENCE).expect("it ends").cause, Cause::SlowConsumer);

@@ -81,7 +81,7 @@ fn a_batch_keeps_its_order_on_one_node_and_on_two() {
 }
 
 #[test]
-fn a_long_poll_client_that_falls_behind_gets_the_first_messages_and_then_the_end() {
+fn a_long_poll_client_that_falls_behind_gets_all_batches() {
     let options = MountOptions::default().with_longpoll(LongPollOptions::new());
     let node = Node::start(endpoint(config()).socket_with::<RoomSocket>("/polled", options));
     let poller = Poller::open(node.address, "/polled/longpoll?vsn=2.0.0");
@@ -91,19 +91,15 @@ fn a_long_poll_client_that_falls_behind_gets_the_first_messages_and_then_the_end
         assert_eq!(outcome(&node.post("/api/batch", &batch(&["room:a"], 1_000))), ok());
         expect_batch(&mut stays, &["room:a"], 1_000);
     }
-    // The session is on the other worker, which answers this after the batches.
-    block_on(node.handle.list_sockets());
-    // A poll that waits when the session ends gets 204, and the next one 410.
-    let poll = || Some(poller.poll()).filter(|answer| answer.status() != 204).unwrap_or_else(|| poller.poll());
     let mut count = 0;
-    for answer in std::iter::repeat_with(poll).take_while(|answer| answer.status() != 410) {
-        assert_eq!(answer.status(), 200, "the session must end after {count} messages");
+    while count < 3_000 {
+        let answer = poller.poll();
+        assert_eq!(answer.status(), 200, "after {count} messages");
         for message in answer.messages() {
             assert_eq!(message, format!(r#"[null,null,"room:a","said",{{"n":{}}}]"#, count % 1_000));
             count += 1;
         }
     }
-    assert!((1_000..3_000).contains(&count), "{count}");
 }
 
 #[test]

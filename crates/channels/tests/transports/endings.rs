@@ -83,7 +83,8 @@ pub(crate) fn cases() -> Vec<Case> {
                 setup.config.transport.send_buffer_bytes = Some(4096);
             },
             |site, _, clock| {
-                site.flood(300);
+                // More than a burst may have.
+                site.flood(2800);
                 // The close timeout of 5 s starts again whenever the kernel, on its own clock, has taken more.
                 clock.advance(Duration::from_secs(30));
             },
