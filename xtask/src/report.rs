@@ -84,7 +84,10 @@ impl Report {
         let mut findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
         let verdict = Verdict::of(tally);
         println!("{}", line(name, verdict.word(), start, tally));
-        let lines: Vec<&str> = output.lines().filter(|line| !line.trim_start().starts_with("PASS [")).collect();
+        // Passed tests, as nextest and cargo print them, would push the failures out of the shown lines.
+        let has_passed =
+            |line: &str| line.starts_with("PASS [") || line.ends_with("... ok") || line.starts_with("test result: ok");
+        let lines: Vec<&str> = output.lines().filter(|line| !has_passed(line.trim_start())).collect();
         lines[lines.len().saturating_sub(SHOWN_LINES)..].iter().for_each(|line| println!("    {line}"));
         findings.tally += tally;
         findings.verdicts.push((name, verdict));
