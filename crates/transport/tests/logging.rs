@@ -90,7 +90,7 @@ fn count(words: &[&str]) -> usize {
 }
 
 /// Warnings that other tests of this file cause.
-const IN_OTHER_TESTS: [&str; 2] = ["refused a page of another origin", "but the handler has no"];
+const IN_OTHER_TESTS: [&str; 3] = ["exceeded a limit", "refused a page of another origin", "but the handler has no"];
 
 /// Runs a session with `secret` in all places where a secret may be. A worker or hyper reads the requests.
 fn say(secret: &str, through_hyper: bool) {
@@ -207,4 +207,21 @@ fn moments_are_logged_with_what_one_looks_for() {
             && !IN_OTHER_TESTS.iter().any(|words| line.contains(words))
     };
     assert_eq!(lines().into_iter().filter(loud).collect::<Vec<_>>(), []);
+}
+
+#[test]
+fn a_limit_is_logged_at_most_once_a_second() {
+    LazyLock::force(&SERVER);
+    let limits = wingbeat_transport::Limits::DEFAULT.with_max_message_bytes(4);
+    let (server, _events) = support::probe_server(options().with_limits(limits), support::silent);
+    let clock = server.pause_clock();
+    let exceed = || {
+        let mut peer = server.open("/");
+        peer.send_text("too long");
+        peer.expect_close(1009);
+        count(&["a client exceeded a limit", "message_size"])
+    };
+    assert_eq!([exceed(), exceed(), exceed()], [1, 1, 1]);
+    clock.advance(std::time::Duration::from_secs(1));
+    assert_eq!((exceed(), count(&["message_size", "unsaid=2"])), (2, 1));
 }

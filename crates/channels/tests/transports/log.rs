@@ -17,7 +17,8 @@ struct Log;
 
 impl Subscriber for Log {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        *metadata.level() <= Level::INFO
+        // These lines have one throttle for the whole process, so they depend on how long earlier rows took.
+        *metadata.level() <= Level::INFO && metadata.target() != "wingbeat_transport::observer::limits"
     }
 
     fn event(&self, event: &Event<'_>) {
