@@ -121,6 +121,7 @@ export class Socket {
     this.connectTimeoutMs = options.connectTimeoutMs || 20_000;
     this.heartbeatIntervalMs = options.heartbeatIntervalMs || 30_000;
     this.heartbeatTimeoutMs = options.heartbeatTimeoutMs || this.heartbeatIntervalMs;
+    /** @type {(tries: number) => number} */
     this.reconnectAfterMs = options.reconnectAfterMs ?? reconnectDelay;
     this.rejoinAfterMs = options.rejoinAfterMs ?? backoff(REJOIN_DELAYS);
     this._staysAwayAfter = options.reconnectAfterNormalClose === false ? 1000 : undefined;

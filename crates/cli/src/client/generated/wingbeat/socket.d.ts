@@ -1,4 +1,3 @@
-import { reconnectDelay } from "./backoff.js";
 import { Channel } from "./channel.js";
 import { LongPoll } from "./longpoll.js";
 import type { ChannelArguments, Messages, Route, Topics } from "./channel.js";
@@ -128,7 +127,8 @@ export declare class Socket<R extends Route[] = any> {
     connectTimeoutMs: number;
     heartbeatIntervalMs: number;
     heartbeatTimeoutMs: number;
-    reconnectAfterMs: typeof reconnectDelay;
+    /** @type {(tries: number) => number} */
+    reconnectAfterMs: (tries: number) => number;
     rejoinAfterMs: (tries: number) => number;
     reconnectWhenHidden: boolean;
     maxBufferedPushes: number;
