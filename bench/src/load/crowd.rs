@@ -25,7 +25,7 @@ const ROUNDS: usize = 32;
 /// How many pushes each client of the crowd tries to send in a round.
 const PUSHES_PER_ROUND: usize = 32;
 
-/// What the crowd does.
+/// The activity of the clients that never read.
 #[derive(Clone, Copy, Debug)]
 pub enum Crowd {
     /// It is in the topic of the readers.

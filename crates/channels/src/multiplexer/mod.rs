@@ -11,8 +11,9 @@
 //! ```
 //!
 //! While a callback waits, further messages for its topic go into a mailbox, and are handled by the same rules
-//! afterwards. Other topics and heartbeats do not wait, unless so much waits that `backpressure` stops reading. Tasks report their results through `Handler::handle_info`, so
-//! only one thread at a time uses the state of a client.
+//! afterwards. Other topics and heartbeats do not wait, unless the mailboxes are full and `backpressure` stops reading
+//! from the client. Tasks report their results through `Handler::handle_info`, so only one thread at a time uses the
+//! state of a client.
 
 mod admission;
 pub(crate) mod backpressure;

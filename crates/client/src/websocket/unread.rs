@@ -1,4 +1,4 @@
-//! What a WebSocket has read while its owner was sending. The client must read then to find the server's Pings, and the
+//! The messages that arrive while the application sends. The client must read then to find the server's Pings, and the
 //! messages between them wait here for the owner.
 
 use std::collections::VecDeque;
