@@ -38,6 +38,8 @@ pub(crate) enum Suite {
     Peers,
     /// Tests our server behind nginx and haproxy, and our clients through tinyproxy and microsocks.
     Proxies,
+    /// Crosses each of our clients with each of our servers, all with default options.
+    Defaults,
     /// Tests the browser client, and its npm package.
     Client,
     /// Tests the chat and two examples in a real browser.
@@ -76,6 +78,7 @@ impl Suite {
             Self::Autobahn(_) => &["autobahn"],
             Self::Peers => &["peers"],
             Self::Proxies => &["proxies"],
+            Self::Defaults => &["defaults"],
             Self::Client => &["client"],
             Self::Browser => &["chat", "browser"],
             Self::Wasm => &["wasm"],
@@ -196,6 +199,14 @@ fn together(outcomes: [(bool, String); 2]) -> Result<Tally, Failure> {
     let succeeded = outcomes.iter().all(|(succeeded, _)| *succeeded);
     let output = outcomes.map(|(_, output)| output).concat();
     if succeeded { Ok(Tally::of(&output)) } else { Err(Failure(output)) }
+}
+
+/// Crosses our clients, in Rust and in Chromium, with a raw handler, a channel, and a room on another node.
+pub(crate) fn defaults(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut node = workspace.command("node");
+    node.arg("--test").current_dir(workspace.root.join("conformance/defaults"));
+    node.env("WINGBEAT_DEFAULTS", workspace.build("defaults")?).envs(install::browser_for_pages());
+    Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// Tests the browser client: its types, its modules in Node, and its npm package.

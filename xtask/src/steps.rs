@@ -175,6 +175,8 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[CHROMIUM, NPM_PHOENIX, &[Tool::Npm("conformance/supabase"), Tool::Python("conformance/supabase")]]),
     Step::new("browser", MeasuresTime, conformance::browser,
         "the examples hello and board in a real browser").needs(&[PAGES, NPM_PHOENIX, BROKERS]),
+    Step::new("defaults", MeasuresTime, conformance::defaults,
+        "each of our clients with each of our servers, all with default options").needs(&[PAGES, BROKERS]),
     Step::new("wasm", MeasuresTime, wasm::check,
         "the Rust client for channels, and its example, in a real browser").needs(&[CHROMIUM, WEB_TOOLS, NPM_PHOENIX]),
 

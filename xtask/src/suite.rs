@@ -29,6 +29,8 @@ const REST: &[Stage] = &[
         &["erlang", "client", "api", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
     &[&["nodes"], &["phoenix", "supabase", "browser", "wasm"]],
+    // This keeps the cores busy, and its clients have their default timeouts.
+    &[&["defaults"]],
     // These compile and then measure time, or are slow in an emulator, so each has the machine to itself.
     &[&["brokers", "wine", "windows", "qemu", "miri"]],
 ];

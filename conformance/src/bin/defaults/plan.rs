@@ -1,0 +1,87 @@
+//! What a client has to do, and the messages for it. They are the same for raw handlers, channels and rooms.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+/// A client first sends a series of texts, then reads one, and at last asks what the server has taken.
+#[derive(Deserialize)]
+pub(crate) struct Plan {
+    /// Clients of channels join this topic.
+    pub(crate) topic: String,
+    /// `None`: as many texts as the client buffers while it is offline.
+    pub(crate) send: Option<Series>,
+    pub(crate) read: Series,
+}
+
+/// Texts with the numbers from 0 on.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Series {
+    pub(crate) count: usize,
+    /// The length of each text.
+    pub(crate) bytes: usize,
+    pub(crate) pause_ms: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Text {
+    n: usize,
+    text: String,
+}
+
+/// The number and the length of a text.
+pub(crate) type Receipt = (usize, usize);
+
+/// A message to the server.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "event", content = "payload", rename_all = "snake_case")]
+pub(crate) enum Order {
+    Take(Text),
+    Give(Series),
+    Report {},
+    /// A room sends this text to its members.
+    Broadcast(Text),
+}
+
+/// The answer to [`Order::Report`].
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub(crate) taken: Vec<Receipt>,
+    /// The version of HTTP for a raw handler; the node on which a channel or a room runs.
+    pub(crate) place: String,
+}
+
+#[derive(Serialize)]
+pub(crate) struct PlanResult {
+    pub(crate) sent: Series,
+    pub(crate) received: Vec<Receipt>,
+    pub(crate) report: Report,
+}
+
+impl Series {
+    /// Fills a buffer that holds `count` messages, and about `bytes` in all.
+    pub(crate) const fn filling(count: usize, bytes: usize) -> Self {
+        const ENVELOPE_BYTES: usize = 200;
+        Self { count, bytes: bytes / count - ENVELOPE_BYTES, pause_ms: 0 }
+    }
+
+    /// The text with the number `n`, after its pause.
+    pub(crate) async fn text(self, n: usize) -> Text {
+        if self.pause_ms > 0 {
+            sleep(Duration::from_millis(self.pause_ms)).await;
+        }
+        Text { n, text: "x".repeat(self.bytes) }
+    }
+}
+
+impl Text {
+    pub(crate) const fn receipt(&self) -> Receipt {
+        (self.n, self.text.len())
+    }
+}
+
+pub(crate) fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("these types have only strings as keys")
+}
