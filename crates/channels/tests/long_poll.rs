@@ -616,7 +616,7 @@ fn messages_that_nobody_polls_for_are_limited() {
         server.handle.broadcast("room:a", "news", json!({ "x": payload })).expect("JSON");
     }
     // The time in which a client must read some of a burst, and the close timeout.
-    clock.advance(Duration::from_secs(10 + 5) + 2 * PRECISION);
+    clock.advance(Duration::from_secs(30 + 5) + 2 * PRECISION);
     assert_eq!(server.logged(), "room:a closed", "a slow consumer");
     assert_eq!(poller.post(HEARTBEAT), 410);
 }
@@ -768,5 +768,20 @@ fn many_clients_poll_at_once_and_get_their_own_replies() {
     }
     for _ in 0..8 {
         all_done.recv_timeout(Duration::from_secs(20)).expect("all are answered");
+    }
+}
+
+#[test]
+fn a_client_can_push_while_it_catches_up_with_a_burst() {
+    let (server, _clock) = serve_paused(LONG);
+    let poller = Poller::open(server.running.local_addr(), SOCKET);
+    poller.join("room:burst");
+    for _ in 0..20 {
+        server.handle.broadcast("room:burst", "news", json!({ "x": "x".repeat(100_000) })).expect("room");
+    }
+    let mut messages = poller.poll().messages().len();
+    assert_eq!(poller.post(r#"["1","2","room:burst","echo",{}]"#), 200);
+    while messages < 21 {
+        messages += poller.poll().messages().len();
     }
 }

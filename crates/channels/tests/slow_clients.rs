@@ -335,8 +335,8 @@ fn slow_clients_are_disconnected_by_default() {
     let server = serve();
     let clock = Clock::pause(server.running.workers());
     let stuck = ["plain:1", "strict:1"].map(|topic| flood(&server, topic));
-    // A client that reads nothing has twice the close timeout, which is 10 s.
-    clock.advance(Duration::from_secs(30));
+    // A client has 30 s to read some of a burst, and then twice the close timeout, which is 10 s.
+    clock.advance(Duration::from_secs(50));
     let next = |_: &Client| server.closed.try_recv().unwrap();
     assert_eq!(stuck.iter().flatten().map(next).collect::<Vec<_>>(), [1013; 20]);
     assert!(server.closed.try_recv().is_err(), "nobody else");

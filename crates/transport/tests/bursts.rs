@@ -1,16 +1,19 @@
-//! Bursts of output with the default limits, and the budget of a worker. The connections are in memory and the clock is
-//! paused, so that no buffer of the system hides what the server does.
+//! Bursts of output with the default limits, and the budget of a worker. The clock is paused, and most
+//! connections are in memory, so that no buffer of the system hides what the server does.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use wingbeat_transport::{
-    Cause, CloseCode, Config, ConnectionId, EncodedMessage, MemoryClient, MemoryLimits, Message, Server, SocketOptions,
-    Upgrade, WhenFull, memory,
+    Cause, CloseCode, Config, ConnectionId, EncodedMessage, Listener, MemoryClient, MemoryLimits, Message, Server,
+    SocketOptions, Upgrade, WhenFull, memory,
 };
 
 use crate::support::clock::Clock;
-use crate::support::{Event, Events, TestServer, config, echo, eventually, in_turn, one_probe, options, wait_for};
+use crate::support::wire::{self, Identity};
+use crate::support::{
+    Event, Events, TestServer, config, echo, eventually, in_turn, one_probe, options, probe, silent, wait_for,
+};
 
 const MIB: usize = 1 << 20;
 const SECOND: Duration = Duration::from_secs(1);
@@ -92,11 +95,11 @@ fn a_slow_peer_may_take_minutes_for_a_burst() {
 }
 
 #[test]
-fn a_peer_that_reads_nothing_of_a_burst_is_closed_after_ten_seconds() {
+fn a_peer_that_reads_nothing_of_a_burst_is_closed_after_30_seconds() {
     let (server, clock) = start(config());
     let peer = open(&server, options());
     broadcast(&server, &[&peer], 2000, 1024);
-    clock.advance(9 * SECOND);
+    clock.advance(29 * SECOND);
     assert!(peer.is_open(&server));
     clock.advance(2 * SECOND);
     assert!(!peer.is_open(&server));
@@ -175,6 +178,49 @@ fn beyond_the_budget_the_peer_that_has_not_read_for_longest_is_dropped() {
     reader.expect(200..4000, 1024);
     later.expect(0..2000, 1024);
     latest.expect(0..2500, 1024);
+}
+
+/// A server with a budget of 10 MiB, whose peers have real sockets.
+fn start_with_sockets(listener: Listener) -> (TestServer, Clock, Events) {
+    let (open, events) = probe(silent);
+    let config = config().with_listener(listener).with_output_budget_bytes(10 * MIB);
+    let server = TestServer::start(Server::new(config).handler("/", options(), open));
+    let clock = server.pause_clock();
+    (server, clock, events)
+}
+
+/// Sends `count` messages of 10,000 bytes, each in a turn of its own.
+fn send_apart(server: &TestServer, id: ConnectionId, count: usize) {
+    for _ in 0..count {
+        in_turn(server, move |turn| turn.send_many([id], &EncodedMessage::binary(&[0; 10_000])));
+    }
+}
+
+/// TLS takes a whole write even if the socket is full.
+#[test]
+fn peers_with_tls_count_towards_the_budget() {
+    let identity = Identity::new();
+    let (server, _clock, events) = start_with_sockets(Listener::tcp(config().listen).with_tls(identity.tls()));
+    let open = || (wire::open(identity.encrypt(wire::tcp(server.addr())), "/", ""), events.opened().id());
+    let peers = [open(), open(), open()];
+    for (_, id) in &peers {
+        send_apart(&server, *id, 1500);
+    }
+    eventually("two are dropped", || server.running().connections() == 1);
+}
+
+/// Linux reports a socket as writable only when a third of its buffer is free.
+#[test]
+#[cfg(target_os = "linux")]
+fn the_budget_spares_a_slow_reader_that_the_system_has_not_reported() {
+    let (server, clock, events) = start_with_sockets(Listener::tcp(config().listen));
+    let [(mut reader, reader_id), (_stuck, stuck_id)] = [(); 2].map(|()| (server.open("/"), events.opened().id()));
+    send_apart(&server, reader_id, 1000);
+    (0..60).for_each(|_| drop(reader.recv_binary()));
+    clock.advance(SECOND);
+    send_apart(&server, stuck_id, 2000);
+    assert_eq!(events.until_closed().cause, Cause::SlowConsumer);
+    (60..1000).for_each(|_| drop(reader.recv_binary()));
 }
 
 #[test]

@@ -194,6 +194,10 @@ impl<O: Opener> Polling<O> {
                     note_limit("long_poll_lines", None);
                     Status::Timeout
                 }
+                Status::Timeout => {
+                    note_limit("long_poll_timeout", None);
+                    Status::Timeout
+                }
                 status => status,
             }),
             Err(FrameError::Base64) => answer::not_base64(),

@@ -100,7 +100,7 @@ impl LongPollOptions {
         options.idle_timeout = Some(self.idle_timeout());
         // The stream in memory would answer Pings even if the client is gone.
         options.keep_alive = None;
-        options
+        options.with_reading_during_bursts()
     }
 
     /// How often a client that polls is told its positions in histories. With the default window this is as often as

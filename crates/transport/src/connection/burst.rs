@@ -33,16 +33,23 @@ impl ConnectionMut<'_> {
         if self.connection.output.burst().is_none_or(|burst| burst.check_at > self.turn.deadlines.now) {
             return;
         }
-        if self.writes_more() {
-            self.note_progress();
-            self.read_again();
-        }
+        self.probe_progress();
         let queued_bytes = self.connection.output.lasting_bytes();
         let Some(burst) = self.connection.output.burst_mut() else { return };
         burst.check_at = self.turn.deadlines.after(CHECK_INTERVAL);
         if !burst.check(queued_bytes) {
             self.close_as_too_slow();
         }
+    }
+
+    /// Tries to write to a socket that was full. Returns whether its peer has read something.
+    pub(crate) fn probe_progress(&mut self) -> bool {
+        let has_progressed = self.writes_more();
+        if has_progressed {
+            self.note_progress();
+            self.read_again();
+        }
+        has_progressed
     }
 
     /// Closes the connection, because its peer does not read enough of the output.

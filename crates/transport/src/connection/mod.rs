@@ -212,7 +212,9 @@ impl Connection {
     /// Whether the connection receives messages now.
     #[inline]
     pub(crate) fn receives_messages(&self) -> bool {
-        matches!(self.phase, Phase::Open | Phase::Closing) && !self.paused && self.has_room()
+        matches!(self.phase, Phase::Open | Phase::Closing)
+            && !self.paused
+            && (self.has_room() || self.options.reads_during_bursts && self.output.burst().is_some())
     }
 
     /// Whether input waits because reading is paused.

@@ -123,6 +123,8 @@ impl ConnectionMut<'_> {
         let connection = &mut *self.connection;
         if connection.output.is_blocked {
             connection.output.copy_from_cork(&self.turn.cork, &mut self.turn.store);
+            // TLS can take a whole write and then block, so the queue may begin only here.
+            connection.output.note_blocked(0, self.turn.deadlines.now, connection.options.output_limits());
             return self.note_congestion();
         }
         if !connection.output.is_empty() || connection.stream.has_unsent() {

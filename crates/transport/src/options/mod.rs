@@ -55,8 +55,8 @@ pub struct SocketOptions {
     /// that may be dropped do not count.
     ///
     /// If this option, `max_output_messages` and `when_full` are left at their defaults, a burst may add 24 MiB to a
-    /// full queue while the peer is catching up. The server closes the connection if the peer reads nothing for 10 s,
-    /// or if the queue does not become shorter in 30 s. It first compares that a minute after the queue was full.
+    /// full queue while the peer is catching up. The server closes the connection if the peer reads nothing for 30 s,
+    /// or if, after the first 30 s, the queue does not become shorter in 30 s.
     /// [`Config::output_budget_bytes`](crate::Config::output_budget_bytes) limits the memory of all queues together.
     pub max_output_bytes: usize,
     /// The number of messages in a connection's output queue. Default: 1,024. Beyond it:
@@ -92,6 +92,7 @@ pub struct SocketOptions {
     pub drainer: Option<Arc<dyn Drainer>>,
     /// The application has called `with_max_output`, perhaps with the default values.
     is_output_limited: bool,
+    pub(crate) reads_during_bursts: bool,
 }
 
 const DEFAULT_OUTPUT: OutputLimits = OutputLimits { max_bytes: 1 << 20, max_messages: 1024 };
@@ -122,6 +123,7 @@ impl Default for SocketOptions {
             check_origin: CheckOrigin::SameHost,
             drainer: None,
             is_output_limited: false,
+            reads_during_bursts: false,
         }
     }
 }
@@ -135,6 +137,13 @@ impl SocketOptions {
     /// Whether a burst may exceed the limits of the output queue. Those that an application has chosen are strict.
     pub(crate) fn allows_bursts(&self) -> bool {
         self.output_limits() == DEFAULT_OUTPUT && self.when_full == WhenFull::Close && !self.is_output_limited
+    }
+
+    /// For long polling: reads from the peer while it catches up with a burst, because a POST cannot wait that long.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_reading_during_bursts(self) -> Self {
+        Self { reads_during_bursts: true, ..self }
     }
 
     /// Sets the size of the output queue, in bytes and in messages. No burst may exceed it.

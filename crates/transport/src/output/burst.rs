@@ -7,12 +7,8 @@ use crate::output::policy::OutputLimits;
 /// How much a burst may add to the queue: 16 MiB of payloads, their envelopes, and other messages meanwhile.
 const MAX_BURST_BYTES: usize = 24 << 20;
 
-/// The time between two checks. The peer must have read something in it.
-pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-
-/// From one such number of checks to the next, the queue must become shorter. It may grow before the first, because the
-/// burst may still be arriving.
-const CHECKS_TO_GAIN: u32 = 3;
+/// The time between two checks. A proxy in front of a slow client reads in large steps, which can be over 10 s apart.
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(crate) struct Burst {
@@ -22,23 +18,21 @@ pub(crate) struct Burst {
     pub(crate) check_at: u32,
     /// The socket has accepted some output since the last check.
     pub(crate) has_read: bool,
-    checks: u32,
-    /// The size of the queue when it was last compared, in bytes.
-    compared_bytes: usize,
+    /// The size of the queue at the last check, in bytes.
+    checked_bytes: usize,
 }
 
 impl Burst {
     /// Begins a burst on top of `queued_bytes`, which may be one message of any size.
     pub(crate) fn new(queued_bytes: usize, check_at: u32) -> Self {
         let limits = OutputLimits { max_bytes: queued_bytes + MAX_BURST_BYTES, max_messages: usize::MAX };
-        Self { limits, check_at, has_read: false, checks: 0, compared_bytes: usize::MAX }
+        Self { limits, check_at, has_read: false, checked_bytes: usize::MAX }
     }
 
-    /// Makes a check. Returns whether the peer is catching up.
+    /// Makes a check. Returns whether the peer is catching up: it has read something, and the queue has become shorter.
+    /// Before the first check the queue may grow, because the burst may still be arriving.
     pub(crate) fn check(&mut self, queued_bytes: usize) -> bool {
-        self.checks += 1;
-        let has_gained = !self.checks.is_multiple_of(CHECKS_TO_GAIN)
-            || queued_bytes < std::mem::replace(&mut self.compared_bytes, queued_bytes);
+        let has_gained = queued_bytes < std::mem::replace(&mut self.checked_bytes, queued_bytes);
         std::mem::take(&mut self.has_read) && has_gained
     }
 }

@@ -1,6 +1,7 @@
 //! Keeps the output that waits in a worker within its budget, by dropping the connections that are furthest behind.
 
 use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
 use wingbeat_websocket::CloseCode;
 
@@ -32,24 +33,29 @@ impl Turn {
     #[cold]
     fn drop_furthest_behind(&mut self) {
         self.prune_stalled();
-        let rank = |index: &u32| {
-            let output = &self.slots[*index as usize].connection.output;
-            Some((output.progressed_at()?, Reverse(output.held()), *index))
-        };
-        let mut ranking: Vec<_> = self.state.stalled.iter().filter_map(rank).collect();
-        ranking.sort_unstable();
-        ranking.pop();
+        let mut ranking: BinaryHeap<_> = self.state.stalled.iter().filter_map(|index| self.rank(*index)).collect();
         self.state.store.forget_cork();
         // Free more than is needed, so that the next write does not have to rank the connections again.
-        let goal_bytes = self.state.budget_bytes / 8 * 7;
-        for (.., index) in ranking {
-            if self.state.store.used_bytes() <= goal_bytes {
-                break;
-            }
+        let (goal_bytes, now) = (self.state.budget_bytes / 8 * 7, self.state.deadlines.now);
+        while ranking.len() > 1
+            && self.state.store.used_bytes() > goal_bytes
+            && let Some((Reverse(progressed_at), _, index)) = ranking.pop()
+        {
             let Some(mut connection) = self.connection(index) else { continue };
+            // The system reports a slow reader only after many seconds.
+            if progressed_at < now && connection.probe_progress() {
+                ranking.extend(self.rank(index));
+                continue;
+            }
             note_limit("output_budget", None);
             connection.closing.get_or_insert((Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER));
             connection.mark_lost();
         }
+    }
+
+    /// The greatest rank is furthest behind. `None` if no output of the connection is stored.
+    fn rank(&self, index: u32) -> Option<(Reverse<u32>, usize, u32)> {
+        let output = &self.slots[index as usize].connection.output;
+        Some((Reverse(output.progressed_at()?), output.held(), index))
     }
 }
