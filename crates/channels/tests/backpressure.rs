@@ -10,6 +10,7 @@ use wingbeat_channels::testing::{TestChannel, TestEndpoint, assert_push, assert_
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, Refusal, Routes, Socket, Topic,
 };
+use wingbeat_transport::{CloseCode, Drain};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MB: usize = 1_000_000;
@@ -88,6 +89,22 @@ async fn expect_all(channel: &TestChannel, count: u32) {
     assert_eq!(reply.parse::<serde_json::Value>().unwrap()["numbers"], json!(numbers));
 }
 
+fn handled_until_end(channel: &TestChannel) -> Option<Vec<u32>> {
+    ENDED.lock().unwrap().iter().find(|(topic, _)| topic == channel.topic()).map(|(_, all)| all.clone())
+}
+
+/// Clients whose waiting pushes take all shared memory of the mount for 10 s.
+async fn crowd(endpoint: &TestEndpoint) -> Vec<TestChannel> {
+    let mut crowd = Vec::new();
+    for _ in 0..9 {
+        let channel = join(endpoint, "work:crowd").await;
+        push_all(&channel, 2, 10_000, 7_400_000);
+        channel.socket().heartbeat().await;
+        crowd.push(channel);
+    }
+    crowd
+}
+
 /// How long the server takes to read what the client has sent so far.
 async fn time_to_read(channel: &TestChannel) -> Duration {
     let (begun, other) = (Instant::now(), channel.push("work", json!({ "n": LAST, "ms": 0 })));
@@ -123,8 +140,7 @@ async fn a_channel_that_is_too_slow_ends_before_the_heartbeat_times_out() {
     push_all(&slow, 40, 4000, MB);
     assert_eq!(time_to_read(&other).await.as_secs_f32().round(), 35.0);
     assert_push!(slow, "phx_error", within = 10 * SECOND);
-    let ended = ENDED.lock().unwrap().iter().find(|(topic, _)| topic == slow.topic()).map(|(_, all)| all.clone());
-    assert_eq!(ended, Some(Vec::from_iter(0..9)));
+    assert_eq!(handled_until_end(&slow), Some(Vec::from_iter(0..9)));
     let (_, again) = slow.socket().join("work:too_slow", json!({})).await.unwrap();
     expect_all(&again, 0).await;
 }
@@ -142,13 +158,7 @@ async fn one_large_push_may_take_any_time() {
 #[tokio::test(start_paused = true)]
 async fn the_clients_of_a_mount_share_128_mib_and_give_them_back() {
     let endpoint = start();
-    let mut crowd = Vec::new();
-    for _ in 0..9 {
-        let channel = join(&endpoint, "work:crowd").await;
-        push_all(&channel, 2, 10_000, 7_400_000);
-        channel.socket().heartbeat().await;
-        crowd.push(channel);
-    }
+    let crowd = crowd(&endpoint).await;
     let slow = join(&endpoint, "work:slow").await;
     let (_, other) = slow.socket().join("work:other", json!({})).await.unwrap();
     push_all(&slow, 2, 1000, MB);
@@ -156,4 +166,41 @@ async fn the_clients_of_a_mount_share_128_mib_and_give_them_back() {
     expect_all(&crowd[8], 2).await;
     push_all(&slow, 2, 1000, MB);
     assert!(time_to_read(&other).await < SECOND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn pushes_that_outlive_their_connection_still_count() {
+    let endpoint = start();
+    for channel in crowd(&endpoint).await {
+        channel.socket().__memory_client().close(CloseCode::NORMAL, "");
+        channel.socket().closed().await;
+    }
+    let slow = join(&endpoint, "work:slow").await;
+    let (_, other) = slow.socket().join("work:other", json!({})).await.unwrap();
+    push_all(&slow, 2, 1000, MB);
+    assert!(time_to_read(&other).await >= SECOND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_its_close_the_server_keeps_no_more_pushes_than_before() {
+    let endpoint = start();
+    let slow = join(&endpoint, "work:closing").await;
+    push_all(&slow, 40, 100, MB);
+    endpoint.run(sleep(SECOND / 20)).await;
+    endpoint.drain(Drain::default()).await;
+    endpoint.run(sleep(10 * SECOND)).await;
+    assert_eq!(handled_until_end(&slow), Some(Vec::from_iter(0..17)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_without_heartbeats_is_not_read_for_5_s_at_a_time() {
+    let socket = start().connect::<Anyone>(json!({})).await.unwrap();
+    let (_, slow) = socket.join("work:silent", json!({})).await.unwrap();
+    let (_, other) = socket.join("work:other", json!({})).await.unwrap();
+    refute_push!(slow, "phx_error", within = 46 * SECOND);
+    push_all(&slow, 24, 300, MB);
+    expect_all(&slow, 24).await;
+    push_all(&slow, 24, 4000, MB);
+    assert_eq!(time_to_read(&other).await.as_secs_f32().round(), 5.0);
+    assert_push!(slow, "phx_error", within = 10 * SECOND);
 }

@@ -673,6 +673,21 @@ async fn metrics_go_to_the_installed_recorder() {
 
 #[cfg(feature = "metrics")]
 #[tokio::test(start_paused = true)]
+async fn limits_are_counted_by_name() {
+    let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
+    let _installed = metrics::set_default_local_recorder(&recorder);
+    let endpoint = TestEndpoint::start(endpoint());
+    let (_, room) = connect(&endpoint).await.join("room:1", json!({})).await.expect("admitted");
+    let pushes = [(); 2].map(|()| room.push("wait", Payload::Binary(vec![0; 9_000_000].into())));
+    for push in pushes {
+        assert_reply!(room, push, "ok", within = Duration::from_secs(4));
+    }
+    let text = recorder.handle().render();
+    assert!(text.lines().any(|line| line == r#"wingbeat_limits_total{limit="waiting_pushes"} 1"#), "{text}");
+}
+
+#[cfg(feature = "metrics")]
+#[tokio::test(start_paused = true)]
 async fn durations_are_recorded_by_route() {
     let endpoint = TestEndpoint::start(endpoint());
     connect(&endpoint).await;

@@ -1,7 +1,7 @@
 //! The reasons with which the server itself refuses a join or a call. Clients compare their texts, so these must stay.
 
 use wingbeat_channels::{Outcome, Refusal, hooks};
-use wingbeat_transport::note_limit;
+use wingbeat_transport::{count_limit, note_limit};
 
 use crate::metrics;
 
@@ -46,6 +46,8 @@ impl From<Refused> for Refusal {
         match refused {
             Refused::TooManyRooms => note_limit("rooms", None),
             Refused::Busy => note_limit("waiting_calls", None),
+            // The owner logs it, with the size.
+            Refused::SnapshotTooLarge => _ = count_limit("snapshot_size"),
             _ => {}
         }
         Self::reason(refused.reason())

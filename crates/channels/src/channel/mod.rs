@@ -29,7 +29,7 @@ pub use joined::Joined;
 pub use outcome::{Outcome, Reply};
 pub(crate) use raw::{Panicked, Raw, RawJoin};
 pub use raw::{RawChannel, RawContext};
-pub(crate) use task::{Finished, SpareTask, Task, TimeLimit};
+pub(crate) use task::{Finished, SpareTask, Task, TimeLimit, Units};
 use tracing::Level;
 use wingbeat_phoenix::{FromEvent, Payload, Topic};
 

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use wingbeat_transport::{ConnectionHandle, timeout};
 
 use super::actor::{Activation, Done};
@@ -50,10 +50,14 @@ pub(crate) struct Finished {
 struct Cancel {
     reason: Reason,
     queued: VecDeque<QueuedWork>,
+    units: Units,
 }
 
+/// What the waiting pushes of one client have borrowed of their mount's memory.
+pub(crate) type Units = Option<Arc<OwnedSemaphorePermit>>;
+
 impl Cancel {
-    const CLOSED: Self = Self { reason: Reason::Closed, queued: VecDeque::new() };
+    const CLOSED: Self = Self { reason: Reason::Closed, queued: VecDeque::new(), units: None };
 }
 
 impl Finished {
@@ -137,13 +141,14 @@ impl Task {
     /// Tells the callback to end within its grace period, then terminates the channel with `reason`. The task then
     /// reports `Terminated`.
     pub(crate) fn cancel(&mut self, reason: Reason) {
-        self.cancel_after(VecDeque::new(), reason);
+        self.cancel_after(VecDeque::new(), None, reason);
     }
 
-    /// As [`cancel`](Self::cancel), but the channel also handles `queued` within its grace period.
-    pub(crate) fn cancel_after(&mut self, queued: VecDeque<QueuedWork>, reason: Reason) {
+    /// As [`cancel`](Self::cancel), but the channel also handles `queued` within its grace period, and holds
+    /// `units` until it has ended.
+    pub(crate) fn cancel_after(&mut self, queued: VecDeque<QueuedWork>, units: Units, reason: Reason) {
         if let Some(cancel) = self.cancel.take() {
-            let _ = cancel.send(Cancel { reason, queued });
+            let _ = cancel.send(Cancel { reason, queued, units });
         }
     }
 }
@@ -220,7 +225,7 @@ async fn run(
 }
 
 /// Lets the channel finish its work, and terminates it.
-async fn end(activation: Activation, Cancel { reason, queued }: Cancel, grace: &Grace) {
+async fn end(activation: Activation, Cancel { reason, queued, units: _units }: Cancel, grace: &Grace) {
     if let Some(actor) = grace.run_with(activation, queued).await.and_then(Done::into_actor) {
         // `terminate` knows the reason, so it may push its last words.
         IS_DISMISSED.scope(Arc::default(), grace.terminate(actor.terminate(reason))).await;

@@ -5,6 +5,7 @@
 //! stops reading, and TCP stops the client. Its next heartbeat then waits behind its pushes. Before the client would
 //! give up on that heartbeat, the server ends the channel with the most pushes, and reads on.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::OwnedSemaphorePermit;
@@ -14,7 +15,7 @@ use wingbeat_websocket::CloseCode;
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
 use super::slots::{Activity, Slot, Stage};
-use crate::channel::{Alarm, AlarmKind, FiredAlarm};
+use crate::channel::{Alarm, AlarmKind, FiredAlarm, Units};
 use crate::pubsub::SOCKET;
 use crate::reason::Reason;
 use crate::socket::{DEFAULT_TIMEOUT, Socket, Transport};
@@ -35,7 +36,11 @@ const PAUSE_WITHOUT_HEARTBEATS: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(super) struct Backpressure {
     borrowed: Option<OwnedSemaphorePermit>,
+    /// The mount had too few units for what waits.
+    lacks_units: bool,
     pause: Option<Pause>,
+    /// The next heartbeat may be among the input that the server has not read.
+    awaits_heartbeat: bool,
 }
 
 /// The server does not read from the client.
@@ -56,20 +61,37 @@ impl<S: Socket> OpenSocket<S> {
         self.rare.as_ref().is_some_and(|rare| rare.backpressure.is_some())
     }
 
+    /// Whether the server has to ignore the client's messages, because it cannot stop reading after its own Close. This
+    /// lasts until the connection ends, so it leaves no hole.
+    #[inline]
+    pub(super) fn ignores_messages(&self, cx: &transport::Context<'_>) -> bool {
+        let state = self.rare.as_ref().and_then(|rare| rare.backpressure.as_ref());
+        state.is_some_and(|state| state.pause.is_some()) && !cx.is_open()
+    }
+
+    /// The connection has ended. Returns the units of its waiting pushes, which channels must hold while they still
+    /// handle them, or `None` if the mount has no memory for that.
+    pub(super) fn take_units(&mut self) -> Option<Units> {
+        let state = self.rare.as_mut().and_then(|rare| rare.backpressure.take()).unwrap_or_default();
+        (!state.lacks_units).then(|| state.borrowed.map(Arc::new))
+    }
+
     /// Stops or continues reading. Call this when more waits than before, or less while there is backpressure.
     pub(super) fn regulate(&mut self, cx: &mut transport::Context<'_>) {
-        let bytes = self.slots.queued_bytes();
-        let is_limited_by_application = self.client.mounted.options.max_waiting_bytes != usize::MAX;
-        if (bytes <= UNIT_BYTES && !self.has_backpressure()) || is_limited_by_application {
+        // A limit of the application comes first. It counts only payloads, so many small pushes can still need more.
+        let allowed = Some(self.client.mounted.options.max_waiting_bytes).filter(|bytes| *bytes != usize::MAX);
+        let bytes = self.slots.queued_bytes().saturating_sub(allowed.unwrap_or(0));
+        if (bytes <= UNIT_BYTES && !self.has_backpressure()) || self.ignores_messages(cx) {
             return;
         }
         let mut state = self.rare().backpressure.take().unwrap_or_default();
-        let has_room = self.borrow(&mut state, bytes) && bytes <= MAX_CLIENT_BYTES;
+        state.lacks_units = !self.borrow(&mut state, bytes);
         match &state.pause {
-            None if !has_room => {
+            None if state.lacks_units || bytes > MAX_CLIENT_BYTES => {
                 note_limit("waiting_pushes", None);
                 cx.pause();
-                let end = Alarm::set(self.client.connection.clone(), SOCKET, AlarmKind::Silence, self.max_pause());
+                let max_pause = self.max_pause(&mut state);
+                let end = Alarm::set(self.client.connection.clone(), SOCKET, AlarmKind::Silence, max_pause);
                 // Resuming for each single push would cost more than the push.
                 state.pause = Some(Pause { resume_bytes: bytes / 8 * 7, _end: end });
             }
@@ -79,7 +101,8 @@ impl<S: Socket> OpenSocket<S> {
             }
             _ => {}
         }
-        self.rare().backpressure = (state.pause.is_some() || state.units() > 0).then_some(state);
+        let is_needed = state.pause.is_some() || state.units() > 0 || state.awaits_heartbeat && self.is_overdue();
+        self.rare().backpressure = is_needed.then_some(state);
     }
 
     /// Borrows or returns units, so that they suffice for `bytes`. Returns `false` if the mount has too few.
@@ -100,13 +123,23 @@ impl<S: Socket> OpenSocket<S> {
 
     /// How long the server may stop reading from now on. A client sends a heartbeat after half of the mount's timeout,
     /// and gives up when the next one is due.
-    fn max_pause(&self) -> Duration {
-        let timeout = self.client.mounted.options.timeout.unwrap_or(DEFAULT_TIMEOUT);
-        let since = self.client.since_heartbeat();
-        if self.client.transport == Transport::LongPoll || since > timeout {
+    fn max_pause(&self, state: &mut Backpressure) -> Duration {
+        let (timeout, since) = (self.idle_timeout(), self.client.since_heartbeat());
+        // If the heartbeat is overdue although the server has been reading, the client sends none.
+        state.awaits_heartbeat = !self.is_overdue() || state.awaits_heartbeat && since < timeout;
+        if self.client.transport == Transport::LongPoll || !state.awaits_heartbeat {
             return PAUSE_WITHOUT_HEARTBEATS;
         }
         (timeout / 4 * 3).saturating_sub(since)
+    }
+
+    /// Whether the client's next heartbeat should have come by now.
+    fn is_overdue(&self) -> bool {
+        self.client.since_heartbeat() > self.idle_timeout() / 3 * 2
+    }
+
+    fn idle_timeout(&self) -> Duration {
+        self.client.mounted.options.timeout.unwrap_or(DEFAULT_TIMEOUT)
     }
 
     /// A pause has lasted too long: ends the channel with the most waiting pushes. Returns a close code if that is not
@@ -119,7 +152,7 @@ impl<S: Socket> OpenSocket<S> {
             _ => None,
         };
         let fullest = self.slots.iter().enumerate().filter_map(|(index, slot)| Some((can_free(slot)?, index))).max();
-        let Some((_, index)) = fullest.filter(|_| alarm.is_current()) else { return Ok(()) };
+        let Some((_, index)) = fullest.filter(|_| alarm.is_current() && cx.is_open()) else { return Ok(()) };
         note_limit("pause_timeout", Some(wingbeat_phoenix::shorten(&self.slots[index].topic)));
         let Stage::Busy(mut busy) = self.slots.take(index) else { return Ok(()) };
         busy.mailbox = Mailbox::default();

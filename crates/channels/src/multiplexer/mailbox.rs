@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use wingbeat_phoenix::{Message, MessageBuf, Ref, Topic, events};
+use wingbeat_transport::count_limit;
 
 use crate::channel::{FiredAlarm, Info, QueuedWork};
 use crate::pubsub::Intercepted;
@@ -65,6 +66,8 @@ pub(super) struct Mailbox {
     broadcast_bytes: usize,
     /// The number of infos and broadcasts that were dropped since the callback began to wait.
     dropped: u64,
+    /// The log has a line about the first of them.
+    is_logged: bool,
 }
 
 impl Mailbox {
@@ -90,8 +93,11 @@ impl Mailbox {
             self.put(MailboxItem::Notification(instance, notification));
             return true;
         }
-        if self.dropped == 0 {
-            tracing::error!(%topic, "a channel's mailbox is full; infos or broadcasts are dropped");
+        if self.dropped == 0
+            && let Some(unsaid) = count_limit("mailbox_infos")
+        {
+            self.is_logged = true;
+            tracing::error!(%topic, unsaid, "a channel's mailbox is full; infos or broadcasts are dropped");
         }
         self.dropped += 1;
         false
@@ -100,7 +106,7 @@ impl Mailbox {
     /// Logs how many infos and broadcasts were dropped.
     pub(super) fn report_dropped(&mut self, topic: &Topic) {
         let dropped = std::mem::take(&mut self.dropped);
-        if dropped > 1 {
+        if std::mem::take(&mut self.is_logged) && dropped > 1 {
             tracing::error!(%topic, dropped, "a channel's mailbox was full; so many infos or broadcasts were dropped");
         }
     }
@@ -157,6 +163,10 @@ impl Mailbox {
 
     pub(super) fn pop(&mut self) -> Option<MailboxItem> {
         let item = self.items.pop_front()?;
+        // No limit counts unused capacity.
+        if self.items.capacity() > 4 * self.items.len().max(8) {
+            self.items.shrink_to(2 * self.items.len());
+        }
         match &item {
             MailboxItem::Message(message) => {
                 let (bytes, leaves) = counts(message);
@@ -182,6 +192,7 @@ impl Mailbox {
         earlier.infos += self.infos;
         earlier.broadcast_bytes += self.broadcast_bytes;
         earlier.dropped += self.dropped;
+        earlier.is_logged |= self.is_logged;
         *self = earlier;
     }
 
@@ -255,6 +266,14 @@ mod tests {
         assert_eq!((mailbox.infos, mailbox.broadcast_bytes), (0, 0));
         let half = MAX_BROADCAST_BYTES / 2;
         assert!(push(&mut mailbox, half) && push(&mut mailbox, half) && !push(&mut mailbox, 1));
+    }
+
+    #[test]
+    fn a_mailbox_that_was_long_gives_its_memory_back() {
+        let (mut mailbox, topic) = (Mailbox::default(), Topic::from("t"));
+        while mailbox.push_notification(1, Notification::Info(Info::new(())), &topic) {}
+        (100..MAX_INFOS).for_each(|_| drop(mailbox.pop()));
+        assert!(mailbox.items.len() == 100 && mailbox.items.capacity() <= 400, "{}", mailbox.items.capacity());
     }
 
     #[test]

@@ -119,6 +119,9 @@ impl<S: Socket> Handler for Multiplexer<S> {
         if open.has_expired() {
             return self.expire(cx);
         }
+        if open.ignores_messages(cx) {
+            return;
+        }
         let handled = with_scratch(|scratch| {
             let message = match message {
                 transport::Message::Text(text) => open.client.serializer().decode_text(text, scratch)?,

@@ -203,6 +203,7 @@ impl<S: Socket> OpenSocket<S> {
         if let (Some(id), Some(member_index)) = (id, self.member_index.take()) {
             registry.unsubscribe(&id, member_index);
         }
+        let units = self.take_units().filter(|_| queued == Queued::Handle);
         for slot in self.slots.drain() {
             match slot.stage {
                 Stage::Raw(join, raw) => {
@@ -221,8 +222,8 @@ impl<S: Socket> OpenSocket<S> {
                         self.leave_topic(&slot.topic, join, cx);
                     }
                     self.hide_if_dismissed(&slot.topic, busy.instance, reason);
-                    let work = if queued == Queued::Handle { busy.take_work() } else { VecDeque::new() };
-                    busy.task.cancel_after(work, reason.clone());
+                    let work = if units.is_some() { busy.take_work() } else { VecDeque::new() };
+                    busy.task.cancel_after(work, units.clone().flatten(), reason.clone());
                 }
                 Stage::Vacant => {}
             }
