@@ -21,7 +21,7 @@ use crate::dispatcher::{ChannelEntry, Dispatcher, MAX_KEPT_BYTES};
 use crate::error::{PushError, SocketError};
 use crate::inbox::{Command, Inbox, Responder};
 use crate::listeners::{ChannelListeners, SocketListener};
-use crate::options::{ClientSocketOptions, Transport};
+use crate::options::{ClientSocketOptions, DEFAULT_BUFFERED_BYTES, Transport};
 use crate::param_source::ParamSource;
 use crate::retry_after;
 use crate::session::{Action, ChannelId, Fallback, MIN_GRACE, OutgoingMessage, Policy, Session};
@@ -86,6 +86,7 @@ impl Driver {
             reconnects_after_normal_close: options.reconnects_after_normal_close,
             rejoin: options.rejoin.clone(),
             max_buffered_pushes: options.max_buffered_pushes,
+            rejoins_after_overflow: options.max_buffered_bytes == DEFAULT_BUFFERED_BYTES,
             min_grace: MIN_GRACE,
         };
         let by_long_poll = options.transport == Transport::LongPoll;
@@ -353,6 +354,7 @@ impl Driver {
                 session.join(channel, answer, timeout.unwrap_or(self.options.timeout), now);
             }
             Command::Push { channel, message, answer } => session.push(channel, message, answer, now),
+            Command::Overflow(channel) => session.handle_overflow(channel, now),
             Command::Leave { channel, timeout, answer } => {
                 session.leave(channel, answer, timeout.unwrap_or(self.options.timeout), now);
             }

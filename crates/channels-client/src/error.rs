@@ -101,6 +101,10 @@ pub enum ChannelError {
     /// The attempt to connect failed.
     #[error("the connection failed")]
     ConnectionFailed,
+    /// A push failed with [`PushError::BufferFull`], and later ones must not reach the channel without it. This happens
+    /// only with the default of [`max_buffered_bytes`](crate::ClientSocketOptions::max_buffered_bytes).
+    #[error("a push was refused: too much output waits for the server")]
+    BufferFull,
 }
 
 /// An error that concerns no single push or channel, for [`Socket::on_error`](crate::Socket::on_error). The socket

@@ -42,6 +42,8 @@ pub(crate) enum Command {
         message: PushMessage,
         answer: Responder,
     },
+    /// The inbox had no room for a push of this channel.
+    Overflow(ChannelId),
     Leave {
         channel: ChannelId,
         timeout: Option<Duration>,
@@ -65,6 +67,12 @@ pub(crate) enum Command {
         reason: String,
         done: oneshot::Sender<()>,
     },
+}
+
+impl Command {
+    const fn overflowed(&self) -> Option<ChannelId> {
+        if let Self::Overflow(channel) = self { Some(*channel) } else { None }
+    }
 }
 
 /// Where to send the reply to a push, a join or a ping.
@@ -111,9 +119,14 @@ impl Inbox {
             if waiting.is_closed {
                 return Some((command, PushError::Closed));
             }
-            if let Command::Push { message, .. } = &command {
+            if let Command::Push { channel, message, .. } = &command {
                 let bytes = message.payload.borrow().len() + message.event.len() + OVERHEAD_BYTES;
                 if waiting.bytes > 0 && waiting.bytes + bytes > self.max_bytes {
+                    // The commands that wait have woken the task already.
+                    let mut latest = waiting.commands.iter().rev().map_while(Command::overflowed);
+                    if !latest.any(|other| other == *channel) {
+                        waiting.commands.push(Command::Overflow(*channel));
+                    }
                     return Some((command, PushError::BufferFull));
                 }
                 waiting.bytes += bytes;

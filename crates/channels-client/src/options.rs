@@ -13,6 +13,8 @@ use crate::param_source::ParamSource;
 use crate::session::FallbackMemory;
 use crate::system::{MaybeSend, MaybeSync};
 
+pub(crate) const DEFAULT_BUFFERED_BYTES: usize = 16 << 20;
+
 /// The options of a [`Socket`](crate::Socket). The timeouts are by default those of phoenix.js.
 ///
 /// ```
@@ -57,7 +59,8 @@ pub struct ClientSocketOptions {
     /// [`BufferFull`](crate::PushError::BufferFull). Default: 100.
     pub max_buffered_pushes: usize,
     /// How many bytes may wait to be written. Further messages fail with [`BufferFull`](crate::PushError::BufferFull);
-    /// a single message may be larger. Default: 16 MiB.
+    /// a single message may be larger. Default: 16 MiB. With the default, the channel of such a push also joins again,
+    /// so that it does not go on with a push missing.
     pub max_buffered_bytes: usize,
     /// The transport. Default: WebSocket.
     pub transport: Transport,
@@ -104,7 +107,7 @@ impl Default for ClientSocketOptions {
             reconnects_after_normal_close: true,
             rejoin: Delays::rejoin(),
             max_buffered_pushes: 100,
-            max_buffered_bytes: 16 << 20,
+            max_buffered_bytes: DEFAULT_BUFFERED_BYTES,
             transport: Transport::WebSocket,
             long_poll_fallback: None,
             fallback_memory: FallbackMemory::default(),

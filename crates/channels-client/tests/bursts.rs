@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc;
@@ -151,6 +152,25 @@ async fn a_full_buffer_is_sent_in_order_with_the_largest_push_in_it() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn after_a_push_without_room_its_channel_joins_again_before_it_sends_another() {
+    // Without a pause the socket's inbox is full first, otherwise the output of the connection.
+    for pause in [None, Some(SECOND / 100)] {
+        let (mut client, _socket, room, _) = joined().await;
+        let mut pushes = Vec::new();
+        for _ in 0..3 {
+            pushes.push(room.push("large", "x".repeat(6_000_000)));
+            OptionFuture::from(pause.map(sleep)).await;
+        }
+        room.push("later", json!({}));
+        assert!(matches!(pushes.pop().unwrap().await, Err(PushError::BufferFull)));
+        client.expect("large").await;
+        client.expect("large").await;
+        client.accept_join().await;
+        client.expect("later").await;
+    }
+}
+
 /// The seconds until the client gives up a server that `serves` so each five seconds, with 9 MB of backlog.
 async fn patience_with(mut serve: impl AsyncFnMut(&mut Client)) -> u64 {
     let (mut server, options) = Server::start();
@@ -175,7 +195,7 @@ async fn patience_with(mut serve: impl AsyncFnMut(&mut Client)) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn a_heartbeat_may_wait_behind_pushes_while_the_server_sends_or_reads() {
-    let sends = async |client: &mut Client| client.send(json!([null, null, "phoenix", "busy", {}])).await;
+    let sends = async |client: &mut Client| client.send(json!([null, null, "room:1", "news", {}])).await;
     let reads = async |client: &mut Client| _ = client.0.stream.read(&mut [0; 1000]).await;
     assert_eq!(
         [patience_with(sends).await, patience_with(reads).await, patience_with(async |_| {}).await],

@@ -49,6 +49,8 @@ pub(crate) struct Policy {
     pub(crate) reconnects_after_normal_close: bool,
     pub(crate) rejoin: Delays,
     pub(crate) max_buffered_pushes: usize,
+    /// Whether a channel joins again after the output had no room for one of its pushes.
+    pub(crate) rejoins_after_overflow: bool,
     /// The shortest grace period after a timeout; see `timers`.
     pub(crate) min_grace: Duration,
 }

@@ -4,8 +4,11 @@
 
 use wingbeat_phoenix::{Incoming, Payload};
 
-use super::{Action, ChannelId, Deadline, OutgoingMessage, PendingMessage, Purpose, PushMessage, Session, parse_ref};
-use crate::error::PushError;
+use super::{
+    Action, ChannelId, ChannelRecord, Deadline, OutgoingMessage, PendingMessage, Purpose, PushMessage, Session,
+    parse_ref,
+};
+use crate::error::{ChannelError, PushError};
 use crate::state::ChannelState;
 use crate::system::Instant;
 
@@ -56,9 +59,22 @@ impl<A> Session<A> {
     /// Call this when the driver could not send a message. An unsent heartbeat is ignored here: its deadline ends the
     /// connection if the output stays full.
     pub(crate) fn handle_unsent(&mut self, message_ref: u64, error: PushError, now: Instant) {
-        let pending = self.messages.get(&message_ref);
-        if pending.is_some_and(|pending| !matches!(pending.purpose, Purpose::Heartbeat | Purpose::Trial)) {
+        let Some(pending) = self.messages.get(&message_ref) else { return };
+        let overflowed = pending.channel.filter(|_| matches!(error, PushError::BufferFull));
+        if !matches!(pending.purpose, Purpose::Heartbeat | Purpose::Trial) {
             self.settle(message_ref, Err(error), now);
+        }
+        if let Some(channel) = overflowed {
+            self.handle_overflow(channel, now);
+        }
+    }
+
+    /// Call this when the output had no room for a push of `channel`.
+    pub(crate) fn handle_overflow(&mut self, channel: ChannelId, now: Instant) {
+        let Some(&ChannelRecord { state, join_ref, .. }) = self.channels.get(&channel) else { return };
+        if state == ChannelState::Joined && self.policy.rejoins_after_overflow {
+            self.actions.retain(|action| !matches!(action, Action::Send(later) if later.join_ref == join_ref));
+            self.fail(channel, ChannelError::BufferFull, now);
         }
     }
 

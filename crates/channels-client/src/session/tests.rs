@@ -135,6 +135,7 @@ fn policy() -> Policy {
         reconnects_after_normal_close: true,
         rejoin: Delays::rejoin().with_jitter(0.0),
         max_buffered_pushes: 2,
+        rejoins_after_overflow: false,
         min_grace: Duration::ZERO,
     }
 }

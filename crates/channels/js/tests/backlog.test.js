@@ -33,6 +33,21 @@ test("a full buffer is sent in order, with the largest push in it", () => {
   );
 });
 
+test("after a push without room, its channel joins again before it sends another", () => {
+  const channel = joined(connected());
+  const connection = latest();
+  const reasons = [];
+  channel.onError(({ reason }) => reasons.push(reason));
+  connection.bufferedAmount = (16 << 20) + 1;
+  channel.push("refused").receive("error", ({ reason }) => reasons.push(reason));
+  assert.deepEqual(reasons, ["buffer_full", "buffer_full"]);
+  connection.bufferedAmount = 0;
+  channel.push("later");
+  mock.timers.tick(1000);
+  connection.reply();
+  assert.deepEqual(connection.events, ["phx_join", "phx_join", "later"]);
+});
+
 test("a heartbeat may wait behind pushes while the server sends or reads", () => {
   for (const { backlog, reads, sends, seconds } of [
     { backlog: 1e6, reads: 0, sends: true, seconds: 300 },
@@ -49,7 +64,7 @@ test("a heartbeat may wait behind pushes while the server sends or reads", () =>
     for (; passed < 300 && socket.isConnected(); passed++) {
       channel.push("say", {});
       connection.bufferedAmount = Math.max(0, connection.bufferedAmount - reads);
-      if (sends) connection.say(null, null, "phoenix", "busy", {});
+      if (sends) connection.say(null, null, "room:1", "news", {});
       mock.timers.tick(1000);
     }
     assert.equal(passed, seconds, JSON.stringify({ backlog, reads, sends }));

@@ -313,7 +313,7 @@ export class Channel {
 
   /**
    * @internal
-   * @param {{source: string, reason: string}} reason why the connection was lost
+   * @param {{source: string, reason: string}} reason why the connection was lost, or a push
    */
   handleDown(reason) {
     if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);

@@ -86,7 +86,10 @@ export class Push {
       // For a join, both refs are the same.
       const message = { join_ref: channel.joinRef(), ref, topic, event, payload };
       // An application may have wrapped `socket.push` in a function that returns nothing.
-      if (socket.push(message, channel) === false) this.fail("buffer_full");
+      if (socket.push(message, channel) !== false) return;
+      // Later pushes must not reach the channel without this one.
+      if (socket._rejoinsAfterOverflow && channel.isJoined()) channel.handleDown({ source: "client", reason: "buffer_full" });
+      this.fail("buffer_full");
     } catch (error) {
       this.fail("cannot_encode", { error });
     }

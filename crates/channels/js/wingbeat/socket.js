@@ -53,7 +53,8 @@ import { BEARER, CLOSED, CONNECTING, OPEN } from "./transport.js";
  *   each connection; default: `REJOIN_DELAYS` with jitter
  * @property {number} [maxBufferedPushes] how many pushes each channel buffers while it is not joined; default 100
  * @property {number} [maxBufferedMessages] how many messages `socket.push` buffers while not connected; default 100
- * @property {number} [maxBufferedBytes] how many bytes the browser may buffer before pushes are refused; default 16 MiB
+ * @property {number} [maxBufferedBytes] how many bytes the browser may buffer before pushes are refused; default 16 MiB,
+ *   with which the channel of a refused push also joins again
  * @property {string} [vsn] the protocol version: "2.0.0" by default, or "1.0.0"; others need `encode` and `decode`
  * @property {BinaryType} [binaryType] default "arraybuffer"
  * @property {Encode} [encode] replaces that of the serializer; ignored if the transport is `LongPoll`, as in phoenix.js
@@ -129,6 +130,8 @@ export class Socket {
     this.maxBufferedPushes = options.maxBufferedPushes ?? 100;
     this.maxBufferedMessages = options.maxBufferedMessages ?? 100;
     this.maxBufferedBytes = options.maxBufferedBytes ?? 16 * 1024 * 1024;
+    /** @internal */
+    this._rejoinsAfterOverflow = options.maxBufferedBytes === undefined;
     this.vsn = options.vsn ?? "2.0.0";
     this.binaryType = options.binaryType ?? "arraybuffer";
     const serializer = this.vsn.startsWith("1.") ? SerializerV1 : Serializer;
