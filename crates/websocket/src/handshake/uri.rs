@@ -1,4 +1,4 @@
-//! WebSocket URIs (§3), and the check of Host headers. Host, path and query are written into the request unchanged, so
+//! WebSocket URIs (§3), and the check of Host headers. Host, path and query are written into the request, so
 //! a space or line break must be an error here: it could add a header.
 
 use alloc::string::{String, ToString};
@@ -26,7 +26,8 @@ pub struct WebSocketUri {
 }
 
 impl WebSocketUri {
-    /// Parses a URI.
+    /// Parses a URI. In path and query it percent-encodes the printable characters that RFC 3986 does not allow there,
+    /// such as `[`, `|` and `ü`. A space, a control character and a `%` without two hex digits are errors.
     ///
     /// # Errors
     ///
@@ -47,9 +48,7 @@ impl WebSocketUri {
         }
         let (host, port) = split_authority(authority)?;
         let port = port.unwrap_or(if is_secure { 443 } else { 80 });
-        check_resource(resource)?;
-        let slash = if resource.starts_with('/') { "" } else { "/" };
-        Ok(Self { is_secure, host: host.to_ascii_lowercase(), port, resource: [slash, resource].concat() })
+        Ok(Self { is_secure, host: host.to_ascii_lowercase(), port, resource: encode_resource(resource)? })
     }
 
     /// Whether the scheme is `wss`. The client must then start TLS before the handshake, with [`host`](Self::host) as
@@ -108,21 +107,26 @@ fn check_host(host: &str) -> Result<(), InvalidUri> {
     if is_valid { Ok(()) } else { Err(InvalidUri::Host) }
 }
 
-/// Checks that path and query contain only characters of RFC 3986 §3.3 and §3.4, and complete percent-encodings.
-fn check_resource(resource: &str) -> Result<(), InvalidUri> {
-    let mut bytes = resource.bytes();
-    while let Some(byte) = bytes.next() {
-        let is_valid = match byte {
-            b'%' => (0..2).all(|_| bytes.next().is_some_and(|digit| digit.is_ascii_hexdigit())),
-            b'-' | b'.' | b'_' | b'~' | b'/' | b'?' | b':' | b'@' => true,
-            b'!' | b'$' | b'&' | b'\'' | b'(' | b')' | b'*' | b'+' | b',' | b';' | b'=' => true,
-            byte => byte.is_ascii_alphanumeric(),
-        };
-        if !is_valid {
-            return Err(InvalidUri::Resource);
+/// Returns path and query with a leading slash, and with only the characters of RFC 3986 §3.3 and §3.4.
+fn encode_resource(resource: &str) -> Result<String, InvalidUri> {
+    let mut encoded = String::from(if resource.starts_with('/') { "" } else { "/" });
+    let mut rest = resource.as_bytes();
+    while let [byte, after @ ..] = rest {
+        rest = after;
+        let is_escape = matches!(after, [high, low, ..] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit());
+        match byte {
+            b'%' if !is_escape => return Err(InvalidUri::Resource),
+            ..=b' ' | 0x7f => return Err(InvalidUri::Resource),
+            b'"' | b'<' | b'>' | b'[' | b'\\' | b']' | b'^' | b'`' | b'{' | b'|' | b'}' | 0x80.. => {
+                let digit = |value: u8| b"0123456789ABCDEF"[usize::from(value & 15)];
+                for byte in [b'%', digit(byte >> 4), digit(*byte)] {
+                    encoded.push(char::from(byte));
+                }
+            }
+            _ => encoded.push(char::from(*byte)),
         }
     }
-    Ok(())
+    Ok(encoded)
 }
 
 /// Leaves out the values of the query, which may be secrets.
@@ -148,6 +152,8 @@ mod tests {
             ("ws://h:81?x=/", false, "h", 81, "/?x=/"),
             ("ws://h:/x", false, "h", 80, "/x"),
             ("ws://127.0.0.1:8080/a%20b", false, "127.0.0.1", 8080, "/a%20b"),
+            ("ws://h/ü?ids[]=a|b&c=%5B", false, "h", 80, "/%C3%BC?ids%5B%5D=a%7Cb&c=%5B"),
+            ("ws://h?q={\"a\":<^`\\>}", false, "h", 80, "/?q=%7B%22a%22:%3C%5E%60%5C%3E%7D"),
             ("wSs://h:65535/a//b/../c;d=e,f", true, "h", 65535, "/a//b/../c;d=e,f"),
         ] {
             let uri = WebSocketUri::parse(text).unwrap();
@@ -210,7 +216,8 @@ mod tests {
             ("ws://h:80:80", InvalidUri::Port),
             ("ws://h/a b", InvalidUri::Resource),
             ("ws://h/\r\nX: y", InvalidUri::Resource),
-            ("ws://h/ü", InvalidUri::Resource),
+            ("ws://h/\x7f", InvalidUri::Resource),
+            ("ws://h/%", InvalidUri::Resource),
             ("ws://h/%2", InvalidUri::Resource),
             ("ws://h/%zz", InvalidUri::Resource),
         ] {
