@@ -90,7 +90,7 @@ impl Channel {
     }
 
     /// Joins the topic. Await the result to get the server's response. While the socket is connecting, the join waits
-    /// for the connection.
+    /// for the connection. The timeout starts now, and includes that wait.
     ///
     /// Further calls do not join again: they return the response to the current join, or to the next one if the channel
     /// is not joined.

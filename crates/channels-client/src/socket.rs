@@ -111,8 +111,8 @@ impl Socket {
     /// and rejoin after the next connect.
     ///
     /// Waits until the connection is closed. If the server stops reading or answering, `write_timeout` and
-    /// `close_timeout` of the connection's options limit the wait; a browser gives up after 5 s in which it could send
-    /// nothing. Once polled, the socket disconnects even if you drop the future.
+    /// `close_timeout` of the connection's options limit the wait, and with long poll `long_poll_timeout`; a browser
+    /// gives up after 5 s in which it could send nothing. Once polled, the socket disconnects even if you drop the future.
     pub async fn disconnect(&self) {
         self.disconnect_with(CloseCode::NORMAL, "").await;
     }

@@ -10,4 +10,5 @@ mod renewal;
 mod rows;
 mod secrets;
 mod support;
+mod timeouts;
 mod transcripts;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use wingbeat_phoenix::{Payload, Topic, events};
 
+use super::timers::Timer;
 use super::{Action, ChannelId, ChannelRecord, Deadline, OutgoingMessage, PendingMessage, Purpose, Retry, Session};
 use crate::error::{ChannelError, PushError};
 use crate::state::ChannelState;
@@ -34,7 +35,8 @@ impl<A> Session<A> {
     }
 
     /// Joins a channel. From now on it rejoins automatically, also after a refusal, until [`leave`](Self::leave). A
-    /// further call gets the response to the current join, or waits for the next one.
+    /// further call gets the response to the current join, or waits for the next one. Each call waits for at most
+    /// its `timeout`, also while there is no connection.
     pub(crate) fn join(&mut self, channel: ChannelId, answer: A, timeout: Duration, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else {
             return self.actions.push_back(Action::Answer(answer, Err(PushError::Closed)));
@@ -48,10 +50,13 @@ impl<A> Session<A> {
         if let Some(known) = known {
             return self.actions.push_back(Action::Answer(answer, known));
         }
-        record.joiners.push(answer);
         if !std::mem::replace(&mut record.has_begun, true) {
             record.timeout = timeout;
             self.begin_join(channel, now);
+        }
+        // Set after the timeout of the join itself, so that the caller sees the state that follows that timeout.
+        if let Some(record) = self.channels.get_mut(&channel) {
+            record.joiners.push((answer, self.timers.set_timeout(now, timeout, Deadline::JoinerOverdue(channel))));
         }
     }
 
@@ -141,7 +146,7 @@ impl<A> Session<A> {
                 self.schedule_rejoin(channel, now);
             }
         }
-        self.actions.extend(joiners.into_iter().map(|joiner| Action::Answer(joiner, answer.clone())));
+        self.answer_joiners(joiners, &answer);
         self.actions.push_back(Action::Joined(channel, answer));
     }
 
@@ -158,6 +163,14 @@ impl<A> Session<A> {
             self.messages.remove(&join_ref);
         }
         self.handle_join_answer(channel, Err(PushError::Timeout), now);
+    }
+
+    /// Ends the wait of one caller. The channel goes on joining.
+    pub(super) fn handle_joiner_overdue(&mut self, channel: ChannelId) {
+        let Some(record) = self.channels.get_mut(&channel) else { return };
+        if let Some(index) = record.joiners.iter().position(|(_, timeout)| self.timers.has_fired(*timeout)) {
+            self.actions.push_back(Action::Answer(record.joiners.remove(index).0, Err(PushError::Timeout)));
+        }
     }
 
     pub(super) fn handle_rejoin(&mut self, channel: ChannelId, now: Instant) {
@@ -210,18 +223,25 @@ impl<A> Session<A> {
             self.topics.remove(&record.topic);
         }
         self.fail_all(channel, &PushError::Closed);
-        let joiners = record.joiners.into_iter().map(|joiner| Action::Answer(joiner, Err(PushError::Closed)));
-        self.actions.extend(joiners);
+        self.answer_joiners(record.joiners, &Err(PushError::Closed));
         self.actions.push_back(Action::StateChanged(channel, ChannelState::Closed));
         self.actions.push_back(Action::Closed(channel));
         self.actions.extend(record.leavers.into_iter().map(|leaver| Action::Answer(leaver, Ok(Payload::empty()))));
     }
 
-    /// Fails the calls that wait for a join. Without a connection they would wait forever.
+    /// Fails the calls that wait for a join, because no connection will follow.
     pub(super) fn fail_joiners(&mut self) {
+        let mut joiners = Vec::new();
         for record in self.channels.values_mut().filter(|record| record.state == ChannelState::Errored) {
-            let joiners = record.joiners.drain(..);
-            self.actions.extend(joiners.map(|joiner| Action::Answer(joiner, Err(PushError::Disconnected))));
+            joiners.append(&mut record.joiners);
+        }
+        self.answer_joiners(joiners, &Err(PushError::Disconnected));
+    }
+
+    fn answer_joiners(&mut self, joiners: Vec<(A, Option<Timer>)>, answer: &Result<Payload, PushError>) {
+        for (joiner, mut timeout) in joiners {
+            self.timers.cancel(&mut timeout);
+            self.actions.push_back(Action::Answer(joiner, answer.clone()));
         }
     }
 

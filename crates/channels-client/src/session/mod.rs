@@ -186,8 +186,9 @@ struct ChannelRecord<A> {
     join_ref: Option<u64>,
     /// The response to the current join.
     response: Option<Payload>,
-    /// The receivers of the next reply to a join.
-    joiners: Vec<A>,
+    /// The receivers of the next reply to a join. Each has its own timeout, because a lost connection cancels a join
+    /// together with `overdue`.
+    joiners: Vec<(A, Option<Timer>)>,
     /// The receivers that wait until the channel is closed.
     leavers: Vec<A>,
     overdue: Option<Timer>,
@@ -227,6 +228,7 @@ enum Deadline {
     TrialOverdue,
     Rejoin(ChannelId),
     JoinOverdue(ChannelId),
+    JoinerOverdue(ChannelId),
     Overdue(u64),
 }
 
@@ -280,6 +282,7 @@ impl<A> Session<A> {
                 Deadline::TrialOverdue => self.handle_trial_overdue(now),
                 Deadline::Rejoin(channel) => self.handle_rejoin(channel, now),
                 Deadline::JoinOverdue(channel) => self.handle_join_overdue(channel, now),
+                Deadline::JoinerOverdue(channel) => self.handle_joiner_overdue(channel),
                 Deadline::Overdue(message_ref) => self.settle(message_ref, Err(PushError::Timeout), now),
             }
         }

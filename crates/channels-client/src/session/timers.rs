@@ -78,6 +78,11 @@ impl<T> Timers<T> {
         }
     }
 
+    /// Whether this timeout has passed and was returned by [`take_due`](Self::take_due).
+    pub(super) fn has_fired(&self, timeout: Option<Timer>) -> bool {
+        timeout.is_some_and(|timeout| !self.timeouts.contains_key(&timeout))
+    }
+
     pub(super) fn next(&self) -> Option<Instant> {
         let delay = self.delays.keys().next().copied();
         delay.into_iter().chain(self.next_timeout()).min().map(|(at, _)| at)

@@ -1,0 +1,122 @@
+//! The timeouts of joins and pushes, and `disconnect`, hold in every state of the connection.
+
+use std::future::pending;
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::time::{Instant, sleep, timeout};
+use wingbeat_channels_client::{Channel, PushError, Socket};
+
+use crate::support::{Server, connect, respond};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug)]
+enum State {
+    Handshaking,
+    /// Every attempt gets a 403.
+    Refused,
+    /// The server has asked for a delay of one minute.
+    WaitingToReconnect,
+    /// The server sends nothing.
+    Silent,
+    /// The server drops each connection when it has read the join.
+    Flapping,
+    /// The server has sent a Close, and keeps its side open.
+    ServerCloses,
+}
+
+/// Each state, and how many seconds `disconnect` takes in it if the call comes after 0.7 s, between two attempts.
+const STATES: [(State, u64); 6] = [
+    (State::Handshaking, 0),
+    (State::Refused, 0),
+    (State::WaitingToReconnect, 0),
+    (State::Silent, 5),
+    (State::Flapping, 0),
+    (State::ServerCloses, 4),
+];
+
+async fn serve(state: State, server: &mut Server) {
+    loop {
+        match state {
+            State::Handshaking => {
+                let _stream = server.next_stream().await;
+                pending().await
+            }
+            State::Refused => respond(&mut server.next_stream().await, "403 Forbidden", "").await,
+            State::WaitingToReconnect => {
+                respond(&mut server.next_stream().await, "503 No\r\nRetry-After: 60", "").await
+            }
+            State::Flapping => _ = server.accept().await.0.recv().await,
+            State::Silent | State::ServerCloses => {
+                let mut client = server.accept().await;
+                if matches!(state, State::ServerCloses) {
+                    client.0.close(1012, "").await;
+                }
+                pending().await
+            }
+        }
+    }
+}
+
+/// Runs `calls` on a socket in `state`. Then returns the server.
+async fn run(state: State, calls: impl AsyncFnOnce(&Socket, &Channel)) -> (Server, Socket) {
+    let (mut server, options) = Server::start();
+    let socket = connect(options);
+    let room = socket.channel("room:1", json!({}));
+    tokio::select! {
+        () = serve(state, &mut server) => {}
+        done = timeout(100 * SECOND, calls(&socket, &room)) => assert!(done.is_ok(), "{state:?}: it hangs"),
+    }
+    (server, socket)
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_join_and_push_ends_at_its_own_timeout() {
+    for (state, _) in STATES {
+        run(state, async |_, room| {
+            let begin = Instant::now();
+            // The second join is a further call with a shorter timeout.
+            let (first, second) = (room.join_within(3 * SECOND), room.join_within(SECOND));
+            let push = room.push_within("say", json!({}), 2 * SECOND);
+            let late = async { room.join_within(SECOND / 2).await };
+            let results = [
+                (second.await, begin.elapsed()),
+                (push.await, begin.elapsed()),
+                (first.await, begin.elapsed()),
+                (late.await, begin.elapsed()),
+            ];
+            for (half_seconds, (result, elapsed)) in [2, 4, 6, 7].into_iter().zip(results) {
+                let is_right = matches!(result, Err(PushError::Timeout)) && elapsed.as_millis() / 500 == half_seconds;
+                assert!(is_right, "{state:?}: {result:?} after {elapsed:?}, not {half_seconds} half seconds");
+            }
+        })
+        .await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn disconnect_ends_in_time_and_no_attempt_follows() {
+    for (state, seconds) in STATES {
+        let (mut server, _socket) = run(state, async |socket, room| {
+            let join = room.join();
+            sleep(SECOND * 7 / 10).await;
+            let begin = Instant::now();
+            socket.disconnect().await;
+            assert!(matches!(join.await, Err(PushError::Disconnected)), "{state:?}");
+            assert_eq!(begin.elapsed().as_secs(), seconds, "{state:?}");
+        })
+        .await;
+        assert!(timeout(200 * SECOND, server.next_stream()).await.is_err(), "{state:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_channel_still_joins_after_its_caller_has_timed_out() {
+    let (mut server, options) = Server::start();
+    let room = connect(options).channel("room:1", json!({}));
+    let refuse = async { respond(&mut server.next_stream().await, "503 No\r\nRetry-After: 60", "").await };
+    assert!(matches!(tokio::join!(room.join(), refuse).0, Err(PushError::Timeout)));
+    let mut client = server.accept().await;
+    assert!(tokio::join!(room.join(), client.accept_join()).0.is_ok());
+}
