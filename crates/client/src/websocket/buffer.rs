@@ -63,13 +63,15 @@ impl Input {
 pub(super) struct Output {
     pub(super) bytes: Vec<u8>,
     written: usize,
-    /// The number of bytes that were written before the first one in `bytes`.
+    /// The number of bytes that were written or discarded before the first one in `bytes`.
     pub(super) written_before: u64,
     /// The end of the application's last message, counted from the first byte ever written.
     pub(super) messages_until: u64,
     /// How many of the waiting bytes are Pongs and answers to a Close, which the server caused.
     pub(super) answer_bytes: usize,
-    must_flush: bool,
+    /// The position up to which the operating system has the output. A stream with a buffer, such as TLS or HTTP/2,
+    /// accepts bytes earlier.
+    flushed_until: u64,
     /// The error that ended writing.
     write_error: Option<ErrorKind>,
 }
@@ -80,21 +82,30 @@ impl Output {
     }
 
     /// Whether all bytes up to this position are written and flushed. It is counted from the first byte ever written.
-    pub(super) fn has_written(&self, until: u64) -> bool {
-        self.written_before + self.written as u64 >= until && !self.must_flush
+    pub(super) const fn has_written(&self, until: u64) -> bool {
+        self.flushed_until >= until
     }
 
-    /// Whether all messages of the application are written.
+    /// Whether all messages of the application are written and flushed.
     pub(super) const fn has_written_messages(&self) -> bool {
-        self.written_before + self.written as u64 >= self.messages_until
+        self.has_written(self.messages_until)
+    }
+
+    /// Whether a part of a message has not reached the stream yet.
+    pub(super) const fn has_waiting_messages(&self) -> bool {
+        self.written_before + (self.written as u64) < self.messages_until
     }
 
     /// Call this when writing has failed. Discards the waiting output; `poll_write` discards later output.
     pub(super) fn handle_write_error(&mut self, kind: ErrorKind) {
-        self.written_before += self.written as u64;
         self.write_error = Some(kind);
-        (self.must_flush, self.answer_bytes) = (true, 0);
-        (self.bytes, self.written) = (Vec::new(), 0);
+        self.discard();
+    }
+
+    /// Discarded bytes keep their positions, which therefore never count as written.
+    fn discard(&mut self) {
+        self.written_before += self.bytes.len() as u64;
+        (self.bytes, self.written, self.answer_bytes) = (Vec::new(), 0, 0);
     }
 
     /// The error that ended writing, if there was one.
@@ -105,7 +116,7 @@ impl Output {
     /// Writes as much as the stream accepts now. Returns whether nothing is left.
     pub(super) fn poll_write(&mut self, stream: &mut Box<dyn Io>, cx: &mut Context<'_>) -> io::Result<bool> {
         if self.write_error.is_some() {
-            (self.bytes, self.answer_bytes) = (Vec::new(), 0);
+            self.discard();
             return Ok(true);
         }
         while self.waiting_bytes() > 0 {
@@ -118,7 +129,6 @@ impl Output {
                 Poll::Ready(Ok(count)) => self.written += count,
                 Poll::Ready(Err(error)) => return Err(error),
             }
-            self.must_flush = true;
         }
         if self.written > 0 {
             self.written_before += self.written as u64;
@@ -126,14 +136,19 @@ impl Output {
             self.bytes.shrink_to(KEPT_OUTPUT_BYTES);
             (self.written, self.answer_bytes) = (0, 0);
         }
-        if self.must_flush {
+        if self.flushed_until < self.written_before {
             match Pin::new(stream).poll_flush(cx) {
                 Poll::Pending => return Ok(false),
                 Poll::Ready(flushed) => flushed?,
             }
-            self.must_flush = false;
+            self.handle_flushed();
         }
         Ok(true)
+    }
+
+    /// Call this when the stream has flushed, and no output waits.
+    pub(super) const fn handle_flushed(&mut self) {
+        self.flushed_until = self.written_before;
     }
 
     /// Frees the memory of written bytes if they are more than half of the buffer.

@@ -88,6 +88,8 @@ impl Stream for WebSocket {
 /// Sends messages like [`WebSocket::feed`] and [`WebSocket::flush`], but if 64 KiB of output are waiting, it writes all
 /// of it before it accepts the next message. Closing the sink starts the closing handshake with code 1000, after all
 /// earlier messages, and waits until everything is written. The stream continues until the connection ends.
+///
+/// Flushing and closing fail with [`ClientSendError::Lost`] if the connection has ended before a message was written.
 impl Sink<OwnedMessage> for WebSocket {
     type Error = ClientSendError;
 
@@ -103,14 +105,19 @@ impl Sink<OwnedMessage> for WebSocket {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), ClientSendError>> {
+        // The other half may have written the messages before the connection ended, or it may not.
+        if self.outcome().is_some() && self.state.output.has_written_messages() {
+            return Poll::Ready(Ok(()));
+        }
         self.poll_written(cx)
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), ClientSendError>> {
-        if self.outcome().is_some() {
-            return Poll::Ready(Ok(()));
+        if !self.state.is_close_requested() {
+            self.close(CloseCode::NORMAL, "");
+            // The other half sleeps until a deadline from before the Close, and must start the close timeout.
+            self.split_waker.get_or_insert_default().tasks.receiving.wake();
         }
-        self.close(CloseCode::NORMAL, "");
         let written = ready!(self.as_mut().poll_written(cx));
         // The server may already have answered and closed the connection.
         let is_clean = self.outcome().is_some_and(|closed| closed.is_clean);
@@ -121,11 +128,11 @@ impl Sink<OwnedMessage> for WebSocket {
 impl WebSocket {
     fn poll_written(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), ClientSendError>> {
         let this = self.get_mut();
-        if this.waiting_bytes() == 0 && this.outcome().is_some() {
+        let until = this.state.fed_until();
+        if this.outcome().is_some() && this.state.has_written(until) {
             return Poll::Ready(Ok(()));
         }
         let waker = this.waker(|tasks| tasks.sending.register(cx.waker()));
-        let until = this.state.fed_until();
         this.poll_flush(&mut Context::from_waker(&waker), until)
     }
 }

@@ -13,12 +13,10 @@ mod unread;
 
 use std::fmt;
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
 use http::{HeaderValue, Response};
-use tokio::io::AsyncWrite as _;
 use tokio::time::Instant;
 use wingbeat_websocket::deflate::{Compression, DeflateParams, DeflatePool};
 use wingbeat_websocket::handshake::{Accepted, ClientHandshake, WebSocketUri, redact};
@@ -83,6 +81,9 @@ pub struct WebSocket {
     unread: Unread,
     /// Whether the owner has asked for input since the last flush. Then it finds the server's Pings by itself.
     is_reading: bool,
+    /// Whether the server has closed its side after the closing handshake.
+    has_input_ended: bool,
+    is_shut_down: bool,
     pub(crate) state: ProtocolState,
     closed: Option<WebSocketEnd>,
     subprotocol: Option<String>,
@@ -229,6 +230,8 @@ impl WebSocket {
             input: Input::new(early),
             unread: Unread::default(),
             is_reading: false,
+            has_input_ended: false,
+            is_shut_down: false,
             state,
             closed: None,
             subprotocol: accepted.subprotocol,
@@ -352,7 +355,8 @@ impl WebSocket {
         self.state.output.waiting_bytes()
     }
 
-    /// Waits until all output is written to the socket. Cancel-safe.
+    /// Waits until all output is written to the socket: after `Ok` the operating system has it, also over TLS and
+    /// HTTP/2. Only an answer proves that the server has read it. Cancel-safe.
     ///
     /// Meanwhile the client answers the Pings that have arrived, and keeps received messages for [`recv`](Self::recv).
     /// If 16 MiB of them wait, it reads no more, and so answers no more Pings, until you receive some.
@@ -417,8 +421,8 @@ impl Drop for WebSocket {
             let code = if std::thread::panicking() { CloseCode::INTERNAL_ERROR } else { CloseCode::GOING_AWAY };
             self.close(code, "");
             let cx = &mut Context::from_waker(Waker::noop());
-            if matches!(self.state.output.poll_write(&mut self.stream, cx), Ok(true)) {
-                let _ = Pin::new(&mut self.stream).poll_shutdown(cx);
+            if self.state.output.poll_write(&mut self.stream, cx).is_ok() {
+                let _ = self.poll_shutdown(cx);
             }
         }
     }

@@ -1,8 +1,11 @@
 //! Moves the bytes of a [`WebSocket`] while its owner awaits one of its methods: writes, reads, and acts on deadlines.
 
 use std::io::ErrorKind;
-use std::task::{Context, Poll, ready};
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker, ready};
 
+use http::StatusCode;
+use tokio::io::AsyncWrite as _;
 use wingbeat_websocket::{CloseCode, OwnedMessage, Received};
 
 use super::deadlines::Due;
@@ -50,7 +53,11 @@ impl WebSocket {
             if !self.input.needs_more {
                 return Poll::Ready(Progress::Received);
             }
-            if self.read(cx) {
+            if self.is_shutdown_due() && self.poll_shutdown(cx).is_ready() && self.has_input_ended {
+                self.end(EndCause::Lost);
+                continue;
+            }
+            if !self.has_input_ended && self.read(cx) {
                 continue;
             }
             if let Some(shared_connection) = &mut self.shared_connection
@@ -116,7 +123,7 @@ impl WebSocket {
         }
         let Poll::Ready(read) = self.input.poll_read(&mut self.stream, cx) else { return false };
         match read {
-            Ok(0) => self.end(EndCause::Lost),
+            Ok(0) => self.handle_end_of_input(),
             // If the server sends without a pause, the timer is never polled. So check the deadlines here, too.
             Ok(_) => {
                 if let Some(due) = self.state.deadlines.handle_input() {
@@ -125,10 +132,42 @@ impl WebSocket {
             }
             // Some servers close the TCP connection without a TLS close_notify. Handle this like an ordinary end of the
             // stream.
-            Err(error) if error.kind() == ErrorKind::UnexpectedEof => self.end(EndCause::Lost),
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => self.handle_end_of_input(),
             Err(error) => self.end(EndCause::Io(error.kind())),
         }
         true
+    }
+
+    /// After a closing handshake, the connection ends only when this side is shut down, too.
+    fn handle_end_of_input(&mut self) {
+        if self.state.close_state.is_clean {
+            self.has_input_ended = true;
+        } else {
+            self.end(EndCause::Lost);
+        }
+    }
+
+    /// A shutdown follows the closing handshake: a close_notify over TLS, END_STREAM over HTTP/2 (RFC 8441 §5). The
+    /// server closes a TCP connection first (RFC 6455 §7.1.1), but a stream of HTTP/2 need not wait for that.
+    fn is_shutdown_due(&self) -> bool {
+        self.state.close_state.is_clean
+            && (self.has_input_ended || self.response.status() != StatusCode::SWITCHING_PROTOCOLS)
+    }
+
+    /// Shuts the stream down once it has accepted all output. An error means that the server has already gone.
+    pub(super) fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.is_shut_down || self.state.output.write_error().is_some() {
+            return Poll::Ready(());
+        }
+        if self.waiting_bytes() > 0 {
+            return Poll::Pending;
+        }
+        // A shutdown includes a flush.
+        if ready!(Pin::new(&mut self.stream).poll_shutdown(cx)).is_ok() {
+            self.state.output.handle_flushed();
+        }
+        self.is_shut_down = true;
+        Poll::Ready(())
     }
 
     fn poll_deadlines(&mut self, cx: &mut Context<'_>) -> Poll<()> {
@@ -164,6 +203,10 @@ impl WebSocket {
 
     /// Ends the connection: records how, and drops the stream.
     fn end(&mut self, cause: EndCause) {
+        // After a closing handshake, the server may have kept its side open until the timeout.
+        if self.state.close_state.is_clean {
+            let _ = self.poll_shutdown(&mut Context::from_waker(Waker::noop()));
+        }
         let closed = self.state.end(cause);
         tracing::debug!(code = closed.code.value(), cause = ?closed.cause, "a WebSocket has ended");
         self.input.needs_more = true;

@@ -32,8 +32,11 @@ pub(super) struct CloseState {
     received: Option<Option<CloseFrame>>,
     /// The code in the Close frame that this side sent first.
     sent: Option<CloseCode>,
-    /// Whether all messages were written when the server's Close frame arrived.
-    is_clean: bool,
+    /// Whether the stream had accepted all messages when the server's Close frame arrived.
+    pub(super) is_clean: bool,
+    /// Whether the application has called `close`, even if the connection was already ending.
+    is_requested: bool,
+    has_ended: bool,
 }
 
 impl ProtocolState {
@@ -66,7 +69,7 @@ impl ProtocolState {
                         self.close_state.cause.get_or_insert(EndCause::Peer);
                         if self.close_state.received.is_none() {
                             self.close_state.received = Some(frame.clone());
-                            self.close_state.is_clean = self.output.has_written_messages();
+                            self.close_state.is_clean = !self.output.has_waiting_messages();
                         }
                         self.deadlines.handle_final_input();
                     }
@@ -137,7 +140,8 @@ impl ProtocolState {
     }
 
     pub(crate) fn close(&mut self, code: CloseCode, reason: &str) {
-        if self.protocol.can_send() {
+        self.close_state.is_requested = true;
+        if self.protocol.can_send() && !self.close_state.has_ended {
             self.protocol.close(Some(CloseFrame::new(code, reason)), &mut self.output.bytes);
             self.close_state.cause.get_or_insert(EndCause::Local);
             self.close_state.sent = Some(code);
@@ -145,9 +149,15 @@ impl ProtocolState {
         }
     }
 
+    /// Whether the application has called [`close`](Self::close). The cause of the end does not tell, because it names
+    /// what happened first.
+    pub(crate) const fn is_close_requested(&self) -> bool {
+        self.close_state.is_requested
+    }
+
     /// Whether messages can still be sent.
     pub(crate) fn can_send(&self) -> bool {
-        self.protocol.can_send() && self.output.write_error().is_none()
+        self.protocol.can_send() && self.output.write_error().is_none() && !self.close_state.has_ended
     }
 
     /// Call this when writing has failed. The client still reads what the server has sent: it may contain a Close
@@ -189,7 +199,10 @@ impl ProtocolState {
 
     /// How the connection ended. `cause` is why the stream ended; an earlier cause takes precedence.
     pub(super) fn end(&mut self, cause: EndCause) -> WebSocketEnd {
-        let CloseState { cause: first, received, sent, is_clean } = std::mem::take(&mut self.close_state);
+        self.close_state.has_ended = true;
+        let CloseState { cause: first, sent, is_clean, .. } = self.close_state;
+        let received = self.close_state.received.take();
+        let is_clean = is_clean && self.output.has_written_messages();
         let code = match (&received, first) {
             (Some(_), _) => CloseCode::NO_STATUS,
             // The connection failed, and `sent` is the code for the reason.
