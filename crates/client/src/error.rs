@@ -16,7 +16,7 @@ use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
 use crate::connection::RequestError;
 use crate::debug_as_sentence;
-use crate::dial::is_tls_transient;
+use crate::dial::{is_certificate_error, is_tls_transient};
 
 debug_as_sentence!(ConnectError, ProxyRefusal, ClientSendError);
 
@@ -64,6 +64,9 @@ pub enum ConnectError {
     /// The request could not be sent on a [`Connection`](crate::connection::Connection), or got no response.
     #[error(transparent)]
     Stream(#[from] RequestError),
+    /// The function of a [`PersistentWebSocket`](crate::PersistentWebSocket) failed or timed out. Nothing was sent.
+    #[error("the function for the target failed: {0}")]
+    Target(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 
 impl ConnectError {
@@ -105,7 +108,16 @@ impl ConnectError {
                 false
             }
             Self::Io { step: Step::Tls, source } => is_tls_transient(source),
-            Self::TimedOut { .. } | Self::Io { .. } | Self::Response(_) => true,
+            Self::TimedOut { .. } | Self::Io { .. } | Self::Response(_) | Self::Target(_) => true,
+        }
+    }
+
+    /// Whether this is a 404 or a wrong certificate. A load balancer answers so while it has no route to a server that
+    /// is being deployed.
+    pub(crate) fn is_common_in_deploys(&self) -> bool {
+        match self {
+            Self::Io { step: Step::Tls, source } => is_certificate_error(source),
+            _ => self.status() == Some(StatusCode::NOT_FOUND),
         }
     }
 
@@ -303,7 +315,8 @@ pub enum ClientSendError {
     /// The connection ended before the whole message was written. The server may have received it.
     #[error("the connection ended while the message was being sent")]
     Lost,
-    /// A [callback client](crate::callback) is connecting or reconnecting. Nothing was sent.
+    /// A [callback client](crate::callback) or a [`PersistentWebSocket`](crate::PersistentWebSocket) is connecting or
+    /// reconnecting. Nothing was sent.
     #[error("there is no connection yet")]
     Opening,
     /// A callback waited for its own client to send. The client can only send after the callback has returned.

@@ -93,21 +93,21 @@ impl<C: Client> Driver<C> {
     async fn run_connections(&mut self) -> Reason {
         let (mut attempt, mut attempts) = (0, Attempts::default());
         loop {
-            let reason = match self.connect().await {
-                Ok(socket) => {
+            let (reason, is_close_requested) = match self.connect().await {
+                Ok(mut socket) => {
                     attempt = 0;
                     attempts.handle_open();
                     self.may_retry = true;
-                    Reason::Closed(self.run_connection(socket).await)
+                    (Reason::Closed(self.run_connection(&mut socket).await), socket.state.is_close_requested())
                 }
-                Err(reason) => reason,
+                Err(reason) => (reason, false),
             };
             if self.is_stopped || !self.may_retry {
                 return reason;
             }
             attempt += 1;
             let delay = attempts.handle_end(self.options.backoff, reason.connect_error());
-            let disconnected = Disconnected { reason, attempt, delay };
+            let disconnected = Disconnected { reason, attempt, delay, is_close_requested };
             tracing::debug!(reason = %disconnected.reason, attempt, "no connection");
             let decision = self.client.handle_disconnect(&disconnected, &mut self.target);
             let next = tokio::select! {
@@ -150,29 +150,30 @@ impl<C: Client> Driver<C> {
     }
 
     /// Delivers input and carries out commands until the connection has ended.
-    async fn run_connection(&mut self, mut socket: WebSocket) -> WebSocketEnd {
+    async fn run_connection(&mut self, socket: &mut WebSocket) -> WebSocketEnd {
         let mut pending = PendingSends::new();
-        self.call(&mut socket, |client, socket| {
+        self.call(socket, |client, socket| {
             client.handle_connect(&socket.response, &mut ClientContext { state: &mut socket.state });
         });
         if let Some(connected) = self.connected.take() {
             let _ = connected.send(());
         }
         loop {
-            self.call(&mut socket, deliver_input);
+            self.call(socket, deliver_input);
             let until = pending.front().map(|(until, _)| *until);
             tokio::select! {
                 progress = socket.progress_until(until) => match progress {
                     Progress::Received => {}
-                    Progress::Written => answer_pending(&mut pending, &socket),
+                    Progress::Written => answer_pending(&mut pending, socket),
                     Progress::Closed => break,
                 },
-                Some(command) = self.commands.recv() => self.handle_command(command, &mut socket, &mut pending),
+                Some(command) = self.commands.recv() => self.handle_command(command, socket, &mut pending),
                 Some(info) = self.infos.recv(), if socket.state.can_send() => {
-                    self.deliver_infos(Some(info), MAX_INFOS_AT_ONCE, &mut socket);
+                    self.deliver_infos(Some(info), MAX_INFOS_AT_ONCE, socket);
                 }
             }
         }
+        answer_pending(&mut pending, socket);
         for (_, answer) in pending {
             let _ = answer.send(Err(ClientSendError::Lost));
         }

@@ -54,21 +54,24 @@ pub struct Disconnected {
     /// [`Backoff`](crate::Backoff). After a response with [`Retry-After`](ConnectError::retry_after) it includes that
     /// time.
     pub delay: Duration,
+    /// Whether the application has called `close`, even if the connection was already ending for another reason.
+    pub(super) is_close_requested: bool,
 }
 
 impl Disconnected {
     /// The recommended reaction: reconnect after [`delay`](Self::delay). The client stops instead if the application
     /// closed the connection, if the server closed it with 1000, or if the error is
-    /// [permanent](ConnectError::is_transient).
+    /// [permanent](ConnectError::is_transient). It does not stop at a 404 or a wrong certificate, because both are
+    /// common while a server is being deployed.
     #[must_use]
     pub fn advice(&self) -> Next {
         let stops = match &self.reason {
             Reason::Closed(closed) => {
                 closed.cause == EndCause::Local || (closed.cause == EndCause::Peer && closed.code == CloseCode::NORMAL)
             }
-            Reason::Failed(error) => !error.is_transient(),
+            Reason::Failed(error) => !error.is_transient() && !error.is_common_in_deploys(),
         };
-        if stops { Next::Stop } else { self.retry() }
+        if stops || self.is_close_requested { Next::Stop } else { self.retry() }
     }
 
     /// Reconnect after [`delay`](Self::delay), whatever the reason.
@@ -150,12 +153,14 @@ mod tests {
             (closed(1000, EndCause::Silent), true),
             (refused(StatusCode::SERVICE_UNAVAILABLE), true),
             (refused(StatusCode::TOO_MANY_REQUESTS), true),
+            (refused(StatusCode::NOT_FOUND), true),
             (refused(StatusCode::FORBIDDEN), false),
             (Reason::Failed(Arc::new(InvalidUri::Host.into())), false),
         ] {
             let told = reason.to_string();
             let expected = if comes_back { Next::Reconnect(delay) } else { Next::Stop };
-            assert_eq!(Disconnected { reason, attempt: 1, delay }.advice(), expected, "{told}");
+            let disconnected = Disconnected { reason, attempt: 1, delay, is_close_requested: false };
+            assert_eq!(disconnected.advice(), expected, "{told}");
         }
     }
 

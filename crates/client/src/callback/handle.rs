@@ -91,7 +91,7 @@ impl<I> Handle<I> {
 
     /// Closes the connection, or cancels the attempt to connect. Then
     /// [`handle_disconnect`](super::Client::handle_disconnect) decides whether the client reconnects; by default it
-    /// ends.
+    /// ends, also if the server had already begun to close. A client that waits to reconnect ends at once.
     pub fn close(&self, code: CloseCode, reason: &str) {
         self.post_command(Command::Close(code, reason.to_owned()));
     }

@@ -10,6 +10,7 @@ mod proxy;
 mod stream;
 mod system;
 mod tls;
+mod tls_failure;
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,8 +24,8 @@ pub(crate) use self::address_lock::AddressLock;
 pub use self::connector::Connector;
 pub use self::proxy::{InvalidProxy, Proxy};
 pub use self::stream::Io;
-pub(crate) use self::tls::is_transient as is_tls_transient;
 pub use self::tls::{TlsOptions, TlsOptionsError};
+pub(crate) use self::tls_failure::{is_certificate_error, is_transient as is_tls_transient};
 use crate::error::{ConnectError, Step};
 use crate::grace::timeout;
 use crate::uri::parse_uri;
@@ -45,13 +46,14 @@ pub struct DialOptions {
     /// Whether to use the proxy in environment variables if [`proxies`](Self::proxies) is empty; see
     /// [`Proxy::from_environment`]. Default: no.
     pub proxy_from_environment: bool,
-    /// The path of a Unix socket to connect to. Host and port of the URL then only appear in the request. Default:
-    /// none.
+    /// The path of a Unix socket to connect to. Host and port of the URL then only appear in the request. With
+    /// [`proxies`](Self::proxies), it is the socket of the first proxy. Default: none.
     pub unix_socket: Option<PathBuf>,
-    /// Connects to these addresses instead of looking up the name. Default: empty, the name is looked up.
+    /// The addresses of the server, instead of a lookup of its name. They never replace the address of a proxy: a
+    /// proxy is asked to connect to the first of them. Default: empty, the name is looked up.
     pub addresses: Vec<SocketAddr>,
     /// Opens the stream to the server instead of this crate, for tunnels or tests. Name, addresses and Unix socket are
-    /// then ignored. Default: none.
+    /// then ignored. With [`proxies`](Self::proxies), the stream must lead to the first proxy. Default: none.
     pub connector: Option<Connector>,
     /// The timeout of the DNS lookup. Default: 5 s.
     pub lookup_timeout: Duration,
@@ -63,8 +65,8 @@ pub struct DialOptions {
     pub tls_timeout: Duration,
     /// Whether this process opens only one WebSocket at a time to an address and port, as RFC 6455 §4.1 requires. An
     /// attempt waits while the server answers the handshakes before it, and fails after a period of
-    /// [`connect_timeout`](Self::connect_timeout) without an answer. Default: yes. Turn it off for load tests of your
-    /// own server.
+    /// [`connect_timeout`](Self::connect_timeout) without an answer. Default: no. The rule protects servers from
+    /// scripts in browsers; with it, 200 handshakes of 100 ms take 20 s, and one that hangs delays all others.
     pub takes_turns: bool,
 }
 
@@ -94,7 +96,7 @@ impl DialOptions {
         Self { unix_socket: Some(path.into()), ..self }
     }
 
-    /// Connects to these addresses and skips the DNS lookup.
+    /// Sets the [addresses](Self::addresses) of the server, and skips the DNS lookup.
     #[must_use]
     pub fn with_addresses(self, addresses: impl IntoIterator<Item = SocketAddr>) -> Self {
         Self { addresses: addresses.into_iter().collect(), ..self }
@@ -176,7 +178,7 @@ impl Default for DialOptions {
             connect_timeout: Duration::from_secs(10),
             proxy_timeout: Duration::from_secs(10),
             tls_timeout: Duration::from_secs(10),
-            takes_turns: true,
+            takes_turns: false,
         }
     }
 }
@@ -209,10 +211,13 @@ pub(crate) async fn dial(
             let tls = options.tls.clone().without_server_name();
             stream = Box::new(secure(stream, proxy.host(), (&tls, options.tls_timeout), &[HTTP_11], on_step).await?);
         }
-        let next = proxies.get(index + 1);
-        let (host, port) = next.map_or((uri.host(), uri.port()), |next| (next.host(), next.port()));
+        let (host, port) = match (proxies.get(index + 1), options.addresses.first()) {
+            (Some(next), _) => (next.host().to_owned(), next.port()),
+            (None, Some(address)) if options.connector.is_none() => (address.ip().to_string(), address.port()),
+            (None, _) => (uri.host().to_owned(), uri.port()),
+        };
         on_step(Step::Proxy);
-        stream = within(Step::Proxy, options.proxy_timeout, proxy.connect_to(stream, host, port)).await?;
+        stream = within(Step::Proxy, options.proxy_timeout, proxy.connect_to(stream, &host, port)).await?;
     }
     if !uri.is_secure() {
         return Ok(Dialed { stream, peer_addr, protocol: None, address_lock });
@@ -252,7 +257,7 @@ async fn first_hop(
         return Ok((Box::new(stream), None, None));
     }
     let (host, port) = proxy.map_or((uri.host(), uri.port()), |proxy| (proxy.host(), proxy.port()));
-    let addresses = if options.addresses.is_empty() {
+    let addresses = if proxy.is_some() || options.addresses.is_empty() {
         on_step(Step::Lookup);
         let lookup = io_step(Step::Lookup, lookup::lookup(host, port));
         within(Step::Lookup, options.lookup_timeout, lookup).await?

@@ -53,7 +53,7 @@ impl Proxy {
     /// ```
     ///
     /// # Errors
-    /// The text is not such a URL, or has a path.
+    /// The text is not such a URL, or has a path or an invalid port.
     pub fn parse(text: &str) -> Result<Self, InvalidProxy> {
         let uri: Uri = text.parse().map_err(|_| InvalidProxy("something that is not a URL"))?;
         let (kind, port) = match uri.scheme_str() {
@@ -65,18 +65,23 @@ impl Proxy {
         if uri.path_and_query().is_some_and(|path| !matches!(path.as_str(), "" | "/")) {
             return Err(InvalidProxy("a path"));
         }
-        let authority = uri.authority().ok_or(InvalidProxy("no host"))?;
+        // `Uri` drops a fragment. After a `#` in the password, it would take the user for the host.
+        if text.contains('#') {
+            return Err(InvalidProxy("a # that is not written as %23"));
+        }
+        let authority = uri.authority().filter(|it| !it.host().is_empty()).ok_or(InvalidProxy("no host"))?;
+        // `Uri` takes an invalid port for a missing one.
+        let host_and_port = authority.as_str().rsplit('@').next().unwrap_or_default();
+        let has_port = host_and_port.trim_end_matches(':') != authority.host();
+        let port = if has_port { authority.port_u16().filter(|port| *port > 0) } else { Some(port) };
+        let port = port.ok_or(InvalidProxy("a port that is not a number from 1 to 65535"))?;
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let credentials = authority.as_str().rsplit_once('@').map(|(user, _)| {
             let (name, password) = user.split_once(':').unwrap_or((user, ""));
             (decoded(name), decoded(password))
         });
         let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
-        Ok(Self { kind, host, port: authority.port_u16().unwrap_or(port), credentials })
-    }
-
-    pub(super) fn with_credentials(self, credentials: Option<(String, String)>) -> Self {
-        Self { credentials, ..self }
+        Ok(Self { kind, host, port, credentials })
     }
 
     /// The host name or address of the proxy.
@@ -217,7 +222,21 @@ mod tests {
             let proxy = Proxy::parse(text).unwrap();
             assert_eq!(proxy, Proxy { kind, host: host.to_owned(), port, credentials: expected }, "{text}");
         }
-        for text in ["", "proxy:3128", "ftp://proxy", "http://proxy/path", "http://"] {
+        for text in [
+            "",
+            "proxy:3128",
+            "ftp://proxy",
+            "http://proxy/path",
+            "http://",
+            "http://:3128",
+            "http://proxy:83128",
+            "http://proxy:0",
+            "http://proxy:x",
+            "http://proxy:proxy",
+            "http://[::1]:99999",
+            "http://ann:1#2@proxy",
+            "http://ann:1/2@proxy",
+        ] {
             assert!(Proxy::parse(text).is_err(), "{text}");
         }
     }

@@ -3,30 +3,36 @@
 
 use std::fmt;
 use std::io;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, OnceLock};
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, InvalidMessage, RootCertStore, SignatureScheme};
+use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use wingbeat_websocket::pem;
 
 use super::stream::Io;
+use super::tls_failure::add_hint;
 use crate::debug_as_sentence;
 
 debug_as_sentence!(TlsOptionsError);
 
 /// TLS settings: which server certificates to trust, and which client certificate to send. By default a client trusts
 /// the authorities of the operating system and has no certificate. Supports TLS 1.2 and 1.3, with rustls and ring.
+///
+/// Connections with clones of one value resume each other's TLS sessions, and so do all with the default settings.
 #[derive(Clone)]
 pub struct TlsOptions {
     trust: Trust,
     identity: Option<Arc<Identity>>,
     server_name: Option<ServerName<'static>>,
+    /// The configuration for `trust` and `identity`, with its TLS sessions. A resumed session skips both certificates,
+    /// so other settings must not share it. `None` for the settings of the `const` constructors.
+    config: Option<Arc<OnceLock<ClientConfig>>>,
 }
 
 #[derive(Clone)]
@@ -57,7 +63,7 @@ pub enum TlsOptionsError {
     /// This is neither a host name nor an IP address.
     #[error("{0:?} is neither a host name nor an address")]
     ServerName(String),
-    /// The certificate does not match its key, or the system has no trusted authorities.
+    /// The certificate does not match its key, or rustls refuses it.
     #[error(transparent)]
     Config(#[from] rustls::Error),
 }
@@ -66,7 +72,7 @@ impl TlsOptions {
     /// Trusts the authorities of the operating system. This is the default.
     #[must_use]
     pub const fn system() -> Self {
-        Self { trust: Trust::System, identity: None, server_name: None }
+        Self { trust: Trust::System, identity: None, server_name: None, config: None }
     }
 
     /// Trusts only the authorities in `pem`. It may be UTF-8 or UTF-16, and its line ends may be CRLF, missing, or
@@ -79,7 +85,7 @@ impl TlsOptions {
         for certificate in certificates(pem)? {
             roots.add(certificate)?;
         }
-        Ok(Self { trust: Trust::Private(Arc::new(roots)), ..self })
+        Ok(Self { trust: Trust::Private(Arc::new(roots)), config: Some(Arc::default()), ..self })
     }
 
     /// Sets the client certificate for servers that ask for one: the certificate chain, starting with the client's own
@@ -90,7 +96,7 @@ impl TlsOptions {
     /// One of the two is not valid PEM. Whether they match is only checked when connecting.
     pub fn with_certificate_pem(self, certificate: &[u8], key: &[u8]) -> Result<Self, TlsOptionsError> {
         let identity = Identity { key: private_key(key)?, certificates: certificates(certificate)? };
-        Ok(Self { identity: Some(Arc::new(identity)), ..self })
+        Ok(Self { identity: Some(Arc::new(identity)), config: Some(Arc::default()), ..self })
     }
 
     /// Sends this server name (SNI) and expects it in the certificate, instead of the host in the URL.
@@ -111,13 +117,13 @@ impl TlsOptions {
     /// logs a warning. For tests only.
     #[must_use]
     pub fn danger_accept_any_certificate(self) -> Self {
-        Self { trust: Trust::AcceptAny, ..self }
+        Self { trust: Trust::AcceptAny, config: Some(Arc::default()), ..self }
     }
 
     /// Uses a configuration of rustls, except its ALPN protocols, which this crate sets.
     #[must_use]
     pub const fn from_rustls(config: Arc<ClientConfig>) -> Self {
-        Self { trust: Trust::Custom(config), identity: None, server_name: None }
+        Self { trust: Trust::Custom(config), identity: None, server_name: None, config: None }
     }
 
     /// Runs the TLS handshake on `stream` with `host`, and offers the ALPN `protocols` in order of preference.
@@ -128,7 +134,7 @@ impl TlsOptions {
         protocols: &[&[u8]],
     ) -> io::Result<TlsStream<Box<dyn Io>>> {
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidInput, error);
-        let mut config = self.config().map_err(io::Error::other)?;
+        let mut config = self.config()?;
         config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
         let name = match &self.server_name {
             Some(name) => name.clone(),
@@ -140,23 +146,27 @@ impl TlsOptions {
         TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(add_hint)
     }
 
-    fn config(&self) -> Result<ClientConfig, TlsOptionsError> {
-        let provider = Arc::new(ring::default_provider());
-        let verifier: Arc<dyn ServerCertVerifier> = match &self.trust {
-            Trust::Custom(config) => return Ok((**config).clone()),
-            Trust::System => system_verifier()?,
-            Trust::Private(roots) => {
-                let builder = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone());
-                builder.build().map_err(|error| rustls::Error::General(error.to_string()))?
-            }
-            Trust::AcceptAny => Arc::new(AcceptAnyCertificate(provider.clone())),
-        };
-        let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+    fn config(&self) -> io::Result<ClientConfig> {
+        static DEFAULT: OnceLock<ClientConfig> = OnceLock::new();
+        let provider = || Arc::new(ring::default_provider());
+        let cell = self.config.as_deref().unwrap_or(&DEFAULT);
+        match &self.trust {
+            Trust::Custom(config) => Ok((**config).clone()),
+            Trust::System => keep_success(cell, || self.new_config(system_verifier().map_err(io::Error::other)?)),
+            Trust::Private(roots) => keep_success(cell, || {
+                let verifier = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider()).build();
+                self.new_config(verifier.map_err(|error| invalid_options(rustls::Error::General(error.to_string())))?)
+            }),
+            Trust::AcceptAny => keep_success(cell, || self.new_config(Arc::new(AcceptAnyCertificate(provider())))),
+        }
+    }
+
+    fn new_config(&self, verifier: Arc<dyn ServerCertVerifier>) -> io::Result<ClientConfig> {
+        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let builder = builder.with_safe_default_protocol_versions().map_err(invalid_options)?;
         let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
-        Ok(match &self.identity {
-            Some(identity) => builder.with_client_auth_cert(identity.certificates.clone(), identity.key.clone_key())?,
-            None => builder.with_no_client_auth(),
-        })
+        let Some(identity) = &self.identity else { return Ok(builder.with_no_client_auth()) };
+        builder.with_client_auth_cert(identity.certificates.clone(), identity.key.clone_key()).map_err(invalid_options)
     }
 }
 
@@ -181,36 +191,8 @@ impl fmt::Debug for TlsOptions {
     }
 }
 
-/// The server did not answer with TLS. The usual cause is a wrong scheme in the URL.
-#[derive(Debug, thiserror::Error)]
-#[error("the server does not speak TLS: connect by ws:// instead of wss://, or http:// instead of https://")]
-struct NoTls;
-
-fn add_hint(error: io::Error) -> io::Error {
-    match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
-        Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => io::Error::new(error.kind(), NoTls),
-        _ => error,
-    }
-}
-
-/// Whether another handshake can succeed without a change on this side. For example, the server may renew an expired
-/// certificate, but an unknown authority stays unknown.
-pub(crate) fn is_transient(error: &io::Error) -> bool {
-    use rustls::{AlertDescription as Alert, CertificateError as Certificate, Error};
-    let Some(inner) = error.get_ref() else { return true };
-    match inner.downcast_ref::<Error>() {
-        Some(Error::InvalidCertificate(error)) => matches!(
-            error,
-            Certificate::Expired
-                | Certificate::ExpiredContext { .. }
-                | Certificate::NotValidYet
-                | Certificate::NotValidYetContext { .. }
-        ),
-        Some(Error::AlertReceived(alert)) => matches!(alert, Alert::InternalError | Alert::UserCanceled),
-        Some(Error::PeerIncompatible(_) | Error::PeerMisbehaved(_) | Error::InvalidMessage(_)) => false,
-        Some(_) => true,
-        None => !inner.is::<NoTls>() && !inner.is::<TlsOptionsError>(),
-    }
+fn invalid_options(error: rustls::Error) -> io::Error {
+    io::Error::other(TlsOptionsError::Config(error))
 }
 
 fn certificates(input: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsOptionsError> {
@@ -224,13 +206,20 @@ fn private_key(input: &[u8]) -> Result<PrivateKeyDer<'static>, TlsOptionsError> 
     PrivateKeyDer::from_pem_slice(strict.as_bytes()).map_err(|error| TlsOptionsError::Key(error.to_string()))
 }
 
-/// The certificates are loaded once: some systems store them in hundreds of files.
+/// The certificates are loaded once: some systems store them in hundreds of files. After a failure, such as too many
+/// open files, the next attempt loads them again.
 fn system_verifier() -> Result<Arc<dyn ServerCertVerifier>, rustls::Error> {
-    static VERIFIER: LazyLock<Result<Arc<rustls_platform_verifier::Verifier>, rustls::Error>> = LazyLock::new(|| {
-        let provider = Arc::new(ring::default_provider());
-        rustls_platform_verifier::Verifier::new(provider).map(Arc::new)
-    });
-    VERIFIER.clone().map(|verifier| verifier as _)
+    static VERIFIER: OnceLock<Arc<dyn ServerCertVerifier>> = OnceLock::new();
+    let load = || Ok(Arc::new(rustls_platform_verifier::Verifier::new(Arc::new(ring::default_provider()))?) as _);
+    keep_success(&VERIFIER, load)
+}
+
+/// The value of `cell`, or else the result of `make`, which `cell` keeps unless it is an error.
+fn keep_success<T: Clone, E>(cell: &OnceLock<T>, make: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+    match cell.get() {
+        Some(value) => Ok(value.clone()),
+        None => make().map(|value| cell.get_or_init(|| value).clone()),
+    }
 }
 
 /// Accepts every certificate, but still checks that the server has the private key for it.
