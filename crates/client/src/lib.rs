@@ -15,12 +15,13 @@
 //! ```
 //!
 //! - [`WebSocket`]: one connection, which your own loop reads and writes. No task runs in the background.
+//! - [`PersistentWebSocket`]: the same loop, but it reconnects, with a new URL and new headers for each attempt.
 //! - [`callback`]: a background task owns the connection, calls your callbacks and reconnects, like WebSockex for
 //!   Elixir.
 //! - [`connection`]: an HTTP connection to one server, for requests and WebSockets. It reconnects by itself, like Gun
 //!   for Erlang.
 //!
-//! All three verify certificates, detect servers that no longer answer, and limit what a server may send and how long
+//! All of them verify certificates, detect servers that no longer answer, and limit what a server may send and how long
 //! each step may take.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -38,14 +39,18 @@ mod error;
 #[doc(hidden)]
 pub mod grace;
 mod headers;
+mod persistent;
 mod random;
 #[doc(hidden)]
 pub mod sentence;
 mod uri;
 mod websocket;
 
+#[doc(inline)]
+pub use crate::callback::{Reason, Target};
 pub use crate::dial::{Connector, DialOptions, InvalidProxy, Io, Proxy, TlsOptions, TlsOptionsError};
 pub use crate::error::{ClientSendError, ConnectError, EndCause, ProxyRefusal, Step, WebSocketEnd};
+pub use crate::persistent::{PersistentWebSocket, WebSocketEvent};
 pub use crate::uri::take_credentials;
 pub use crate::websocket::options::{ConnectOptions, PingOptions, WebSocketOptions};
 pub use crate::websocket::{ConnectEvent, Progress, WebSocket};

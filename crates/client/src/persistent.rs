@@ -1,0 +1,174 @@
+//! A WebSocket that reconnects. Like [`WebSocket`], it has no background task: the delay and the attempt to connect
+//! are part of its state, so dropping the future of `recv` loses neither.
+
+use std::error::Error;
+use std::fmt;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt as _, TryFutureExt as _};
+use tokio::time::{Instant, sleep_until};
+use wingbeat_websocket::{Backoff, CloseCode, Message, OwnedMessage};
+
+use crate::attempts::Attempts;
+use crate::callback::{Reason, Target};
+use crate::error::{ClientSendError, ConnectError};
+use crate::grace::{deadline_after, timeout};
+use crate::websocket::WebSocket;
+
+/// A WebSocket that reconnects until you [close](Self::close) or drop it.
+///
+/// Before each attempt it calls your function for the URL and the headers, so each connection can have a new token. It
+/// tries again after every failure and every close code of the server, with the delays of [`Backoff`] and the server's
+/// `Retry-After`. To give up for some reasons, leave your loop at [`WebSocketEvent::Disconnected`].
+///
+/// No task runs in the background: it connects only while you await [`recv`](Self::recv). It never repeats a message,
+/// because only the application knows which messages are still valid.
+///
+/// ```no_run
+/// use wingbeat_client::{Message, PersistentWebSocket, WebSocketEvent};
+///
+/// # async fn fetch_token() -> std::io::Result<String> { Ok(String::new()) }
+/// # async fn example() {
+/// let mut feed = PersistentWebSocket::new(async || Ok(format!("wss://example.org/?token={}", fetch_token().await?)));
+/// while let Some(event) = feed.recv().await {
+///     match event {
+///         WebSocketEvent::Connected => _ = feed.send(Message::Text("subscribe EUR")).await,
+///         WebSocketEvent::Message(message) => println!("{message:?}"),
+///         WebSocketEvent::Disconnected(reason) => eprintln!("{reason}"),
+///     }
+/// }
+/// # }
+/// ```
+pub struct PersistentWebSocket {
+    target: Box<dyn FnMut() -> TargetFuture + Send>,
+    target_timeout: Duration,
+    backoff: Backoff,
+    attempts: Attempts,
+    state: State,
+    /// Whether the application has called `close`.
+    is_closed: bool,
+}
+
+/// What [`PersistentWebSocket::recv`] returns.
+#[derive(Clone, Debug)]
+pub enum WebSocketEvent {
+    /// A new connection is open; its messages follow. Subscribe now: the server knows nothing of earlier connections.
+    Connected,
+    /// A message of the server.
+    Message(OwnedMessage),
+    /// The connection has ended, or an attempt to connect has failed.
+    Disconnected(Reason),
+}
+
+type TargetFuture = BoxFuture<'static, Result<Target, Box<dyn Error + Send + Sync>>>;
+
+enum State {
+    /// No connection. The next attempt starts at this time, or at once.
+    Waiting(Option<Instant>),
+    Connecting(BoxFuture<'static, Result<WebSocket, ConnectError>>),
+    Open(Box<WebSocket>),
+}
+
+impl PersistentWebSocket {
+    /// A WebSocket that calls `target` before each attempt to connect. `target` returns a URL, or a [`Target`] with
+    /// headers and other options. If it fails, the attempt fails with [`ConnectError::Target`].
+    #[must_use]
+    pub fn new<F, T>(mut target: impl FnMut() -> F + Send + 'static) -> Self
+    where
+        F: Future<Output = Result<T, Box<dyn Error + Send + Sync>>> + Send + 'static,
+        T: Into<Target> + 'static,
+    {
+        Self {
+            target: Box::new(move || target().map_ok(Into::into).boxed()),
+            target_timeout: Duration::from_secs(10),
+            backoff: Backoff::DEFAULT,
+            attempts: Attempts::default(),
+            state: State::Waiting(None),
+            is_closed: false,
+        }
+    }
+
+    /// Sets the delays before reconnects. Default: [`Backoff::DEFAULT`].
+    #[must_use]
+    pub fn with_backoff(self, backoff: Backoff) -> Self {
+        Self { backoff, ..self }
+    }
+
+    /// Sets how long the function for the target may take. Then the attempt fails. Default: 10 s.
+    #[must_use]
+    pub fn with_target_timeout(self, target_timeout: Duration) -> Self {
+        Self { target_timeout, ..self }
+    }
+
+    /// Waits for the next event, and connects if there is no connection. Returns `None` only after
+    /// [`close`](Self::close). Cancel-safe: dropping the future loses no event, and the next call continues the same
+    /// delay or attempt.
+    pub async fn recv(&mut self) -> Option<WebSocketEvent> {
+        let reason = loop {
+            match &mut self.state {
+                State::Waiting(_) if self.is_closed => return None,
+                State::Waiting(until) => {
+                    if let Some(until) = until {
+                        sleep_until(*until).await;
+                    }
+                    self.state = State::Connecting(connect((self.target)(), self.target_timeout).boxed());
+                }
+                State::Connecting(connecting) => match connecting.await {
+                    Ok(socket) => {
+                        self.attempts.handle_open();
+                        self.state = State::Open(Box::new(socket));
+                        return Some(WebSocketEvent::Connected);
+                    }
+                    Err(error) => break Reason::Failed(error.into()),
+                },
+                State::Open(socket) => match socket.recv().await {
+                    Some(message) => return Some(WebSocketEvent::Message(message)),
+                    None => break Reason::Closed(socket.closed().await.clone()),
+                },
+            }
+        };
+        let delay = self.attempts.handle_end(self.backoff, reason.connect_error());
+        tracing::debug!(%reason, attempt = self.attempts.count(), "no connection");
+        self.state = State::Waiting(Some(deadline_after(Instant::now(), delay)));
+        Some(WebSocketEvent::Disconnected(reason))
+    }
+
+    /// Sends a message on the connection that [`recv`](Self::recv) has announced last, like [`WebSocket::send`]. If
+    /// that connection has ended, `recv` reports it and reconnects.
+    ///
+    /// # Errors
+    /// [`ClientSendError::Opening`] while there is no open connection, [`ClientSendError::Closed`] after
+    /// [`close`](Self::close), and the other errors of [`WebSocket::send`].
+    pub async fn send(&mut self, message: Message<'_>) -> Result<(), ClientSendError> {
+        match &mut self.state {
+            State::Open(socket) if socket.state.can_send() => socket.send(message).await,
+            _ if self.is_closed => Err(ClientSendError::Closed),
+            _ => Err(ClientSendError::Opening),
+        }
+    }
+
+    /// Starts the closing handshake, or cancels the attempt to connect. No other attempt follows. Then call
+    /// [`recv`](Self::recv) until it returns `None`.
+    pub fn close(&mut self, code: CloseCode, reason: &str) {
+        self.is_closed = true;
+        match &mut self.state {
+            State::Open(socket) => socket.close(code, reason),
+            state => *state = State::Waiting(None),
+        }
+    }
+}
+
+async fn connect(target: TargetFuture, limit: Duration) -> Result<WebSocket, ConnectError> {
+    let target = timeout(limit, target).await.unwrap_or_else(|_| Err(format!("it took longer than {limit:?}").into()));
+    let Target { url, options } = target.map_err(ConnectError::Target)?;
+    WebSocket::connect(&url, &options).await
+}
+
+impl fmt::Debug for PersistentWebSocket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let socket = if let State::Open(socket) = &self.state { Some(socket) } else { None };
+        let mut persistent = f.debug_struct("PersistentWebSocket");
+        persistent.field("socket", &socket).field("is_closed", &self.is_closed).finish_non_exhaustive()
+    }
+}
