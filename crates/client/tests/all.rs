@@ -4,10 +4,13 @@
 mod callback;
 mod closing;
 mod connection;
+mod dialing;
 mod hostile;
 mod one_way;
 mod pauses;
+mod persistent;
 mod reconnecting;
 mod secrets;
 mod support;
+mod tables;
 mod websocket;

@@ -6,7 +6,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use wingbeat_client::callback::{Client, ClientContext, Handle, Options, Target, spawn};
 use wingbeat_client::connection::{Connection, ConnectionOptions, Retry};
-use wingbeat_client::{Backoff, ConnectOptions, DialOptions, Message, WebSocketOptions};
+use wingbeat_client::{Backoff, ConnectOptions, DialOptions, Message, PersistentWebSocket, WebSocketOptions};
 
 use crate::connection::dials::open_with;
 use crate::support::Peer;
@@ -28,6 +28,12 @@ fn callback_client(server: CountingServer) -> Handle<()> {
     spawn(Listener, Target::new("ws://test", ConnectOptions::default().with_dial(dial(server))), Options::default())
 }
 
+fn persistent_websocket(server: CountingServer) -> JoinHandle<()> {
+    let target = Target::new("ws://test", ConnectOptions::default().with_dial(dial(server)));
+    let mut socket = PersistentWebSocket::new(move || std::future::ready(Ok(target.clone())));
+    tokio::spawn(async move { while socket.recv().await.is_some() {} })
+}
+
 fn kept_websocket(server: CountingServer) -> JoinHandle<()> {
     let (connection, _) =
         Connection::open("http://test", ConnectionOptions::default().with_dial(dial(server))).unwrap();
@@ -40,12 +46,14 @@ fn kept_websocket(server: CountingServer) -> JoinHandle<()> {
 #[tokio::test(start_paused = true)]
 async fn a_crowd_returns_spread_out_and_soon() {
     check_a_crowd_after_an_outage(callback_client).await;
+    check_a_crowd_after_an_outage(persistent_websocket).await;
     check_a_crowd_after_an_outage(kept_websocket).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn delays_grow_until_a_connection_lasts() {
     check_a_server_that_closes_at_once(callback_client).await;
+    check_a_server_that_closes_at_once(persistent_websocket).await;
     check_a_server_that_closes_at_once(kept_websocket).await;
 }
 

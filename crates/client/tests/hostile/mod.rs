@@ -7,4 +7,4 @@ mod cuts;
 mod floods;
 mod frames;
 mod script;
-mod tls;
+pub(crate) mod tls;

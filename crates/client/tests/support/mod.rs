@@ -39,8 +39,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
         let mut answer = Vec::new();
         write_response_head(&upgrade.accept(None).unwrap(), &mut answer);
         stream.write_all(&answer).await.unwrap();
+        Self::after_handshake(stream, http::Request::from_parts(parts, ()), input)
+    }
+
+    /// `input` are the bytes that followed the request.
+    pub(crate) fn after_handshake(stream: S, request: http::Request<()>, input: Vec<u8>) -> Self {
         let connection = Connection::new(Role::Server, Limits::DEFAULT.with_max_message_bytes(10_000_000));
-        Self { stream, connection, input, request: http::Request::from_parts(parts, ()) }
+        Self { stream, connection, input, request }
     }
 
     /// Returns the next message or control frame of the client, or `None` once it has closed the TCP connection.

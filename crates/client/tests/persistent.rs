@@ -1,0 +1,100 @@
+//! The WebSocket that reconnects. `tables` has its timeouts and its `close`, and `reconnecting.rs` its delays.
+
+use std::future::pending;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use http::header::AUTHORIZATION;
+use tokio::time::{Instant, sleep};
+use wingbeat_client::{
+    Backoff, ClientSendError, CloseCode, ConnectOptions, Message, PersistentWebSocket, Target, WebSocketEvent,
+};
+
+use crate::connection::dials::{Dials, answer, dials};
+use crate::support::Peer;
+
+/// A client whose token is the number of its attempt. The function fails for attempt 2, and hangs for attempt 3.
+fn client() -> (PersistentWebSocket, Dials) {
+    let ((dial, dials), mut attempts) = (dials(), 0_u32);
+    let socket = PersistentWebSocket::new(move || {
+        attempts += 1;
+        let options = ConnectOptions::default().with_dial(dial.clone()).with_header(AUTHORIZATION, attempts.into());
+        async move {
+            sleep(Duration::from_millis(100)).await;
+            match attempts {
+                2 => Err("no token".into()),
+                3 => pending().await,
+                _ => Ok(Target::new(format!("ws://server.test/{attempts}"), options)),
+            }
+        }
+    });
+    (socket.with_target_timeout(Duration::from_secs(3)), dials)
+}
+
+/// Accepts attempts 1 and 7, and refuses those between.
+async fn serve(mut dials: Dials) {
+    for (attempt, refusals) in [("1", &[][..]), ("7", &[404, 503, 401])] {
+        for status in refusals {
+            answer(&mut dials.accept().await, &format!("HTTP/1.1 {status} No\r\nContent-Length: 0\r\n\r\n")).await;
+        }
+        let mut peer = Peer::accept(dials.accept().await).await;
+        assert_eq!(peer.request.headers()[AUTHORIZATION], attempt);
+        assert_eq!(peer.request.uri().path(), format!("/{attempt}"));
+        peer.send_text(attempt).await;
+        assert_eq!(peer.recv_text().await, "subscribe");
+        peer.close(1000, "").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn it_goes_on_after_every_failure_and_loses_nothing_if_recv_is_cancelled() {
+    for is_cancelled in [false, true] {
+        let (mut socket, dials) = client();
+        let read = async {
+            let mut events = Vec::new();
+            let begin = Instant::now();
+            while events.len() < 11 && begin.elapsed().as_secs() < 100 {
+                let event = if is_cancelled { socket.recv().now_or_never() } else { Some(socket.recv().await) };
+                match event.map(Option::unwrap) {
+                    None => sleep(Duration::from_millis(10)).await,
+                    Some(WebSocketEvent::Connected) => {
+                        socket.send(Message::Text("subscribe")).await.unwrap();
+                        events.push("connected".to_owned());
+                    }
+                    Some(WebSocketEvent::Message(message)) => events.push(format!("{message:?}")),
+                    Some(WebSocketEvent::Disconnected(reason)) => events.push(reason.to_string()),
+                }
+            }
+            let expected = [
+                "connected",
+                r#"Text("1")"#,
+                "the server closed with 1000",
+                "the function for the target failed: no token",
+                "the function for the target failed: it took longer than 3s",
+                "the server answered 404 Not Found",
+                "the server answered 503 Service Unavailable",
+                "the server answered 401 Unauthorized",
+                "connected",
+                r#"Text("7")"#,
+                "the server closed with 1000",
+            ];
+            assert_eq!(events, expected);
+        };
+        tokio::join!(serve(dials), read);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn send_says_whether_another_connection_will_follow() {
+    let (socket, mut dials) = client();
+    let (mut socket, hello) = (socket.with_backoff(Backoff::new(Duration::MAX, Duration::MAX)), Message::Text("hello"));
+    assert_eq!(socket.send(hello).await, Err(ClientSendError::Opening));
+    tokio::join!(socket.recv(), async { drop(Peer::accept(dials.accept().await).await) });
+    assert_eq!(socket.send(hello).await, Err(ClientSendError::Lost));
+    assert_eq!(socket.send(hello).await, Err(ClientSendError::Opening));
+    assert!(matches!(socket.recv().await, Some(WebSocketEvent::Disconnected(_))));
+    assert!(tokio::time::timeout(Duration::from_secs(60), socket.recv()).await.is_err(), "it keeps its delay");
+    socket.close(CloseCode::NORMAL, "");
+    assert_eq!(socket.send(hello).await, Err(ClientSendError::Closed));
+    assert!(socket.recv().await.is_none());
+}
