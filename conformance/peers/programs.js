@@ -5,7 +5,8 @@ import { execFile, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 
-function program(variable) {
+/** The path of a program of ours, from an environment variable. */
+export function program(variable) {
   const path = process.env[variable];
   if (!path) throw new Error(`${variable} must name a program of ours; \`cargo xtask conformance peers\` does`);
   return path;

@@ -36,6 +36,12 @@ pub(crate) enum Suite {
     Autobahn(autobahn::Selection),
     /// Exchanges compressed messages with ws and Python's websockets, as server and client, and with Chromium.
     Peers,
+    /// Reads feeds of ws and Python's websockets through a proxy that cuts, stalls and refuses connections.
+    Feed {
+        /// How long the faults last.
+        #[arg(long)]
+        seconds: Option<u32>,
+    },
     /// Tests our server behind nginx and haproxy, and our clients through tinyproxy and microsocks.
     Proxies,
     /// Tests the browser client, and its npm package.
@@ -58,6 +64,7 @@ impl Suite {
         match self {
             Self::Transcripts { url, names } => transcripts(workspace, url.as_deref(), names),
             Self::Autobahn(selection) => selection.run(workspace),
+            Self::Feed { seconds } => feed(workspace, *seconds),
             _ => steps.into_iter().try_fold(Tally::default(), |mut tally, step| {
                 tally += (step.run)(workspace)?;
                 Ok(tally)
@@ -75,6 +82,7 @@ impl Suite {
             Self::Api => &["api"],
             Self::Autobahn(_) => &["autobahn"],
             Self::Peers => &["peers"],
+            Self::Feed { .. } => &["feed"],
             Self::Proxies => &["proxies"],
             Self::Client => &["client"],
             Self::Browser => &["chat", "browser"],
@@ -90,6 +98,9 @@ const NPM_PHOENIX_TESTS: [&str; 2] = ["phoenix.test.js", "phoenix-1.7.test.js"];
 
 /// The files of `conformance/browser` that test examples. The others test the chat.
 const EXAMPLE_TESTS: [&str; 2] = ["board.test.js", "hello.test.js"];
+
+/// The file of `conformance/peers` that tests the WebSocket that reconnects.
+const FEED_TESTS: [&str; 1] = ["feed.test.js"];
 
 pub(crate) const PACKAGE: &str = "wingbeat-conformance";
 pub(crate) const REFERENCE_APP: &str = "reference-app";
@@ -278,7 +289,16 @@ pub(crate) fn peers(workspace: &Workspace) -> Result<Tally, Failure> {
         command.current_dir(&folder).env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_PEER_CLIENT", &client);
         workspace.try_run(command.env("WINGBEAT_HTTP2_APP", &http2))
     };
-    let npm = run(workspace.command("npm").args(["test", "--silent"]))?;
+    let files = tests_except(workspace, "conformance/peers", &FEED_TESTS)?;
+    let npm = run(&mut npm_test(workspace, "conformance/peers", files))?;
     let python = run(workspace.command(folder.join(".venv/bin/python")).arg("peers.py"))?;
     together([npm, python])
+}
+
+/// Runs the guide's reader of a feed behind a faulty proxy. Without `seconds`, `--all` runs it for ten minutes.
+pub(crate) fn feed(workspace: &Workspace, seconds: Option<u32>) -> Result<Tally, Failure> {
+    let seconds = seconds.unwrap_or(if workspace.is_thorough { 600 } else { 10 });
+    let mut npm = npm_test(workspace, "conformance/peers", FEED_TESTS);
+    npm.env("WINGBEAT_FEED_READER", workspace.build("feed-reader")?).env("FEED_SECONDS", seconds.to_string());
+    Ok(Tally::of(&workspace.run(&mut npm)?))
 }

@@ -155,6 +155,9 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("peers", Waits, conformance::peers,
         "ws, Python's websockets and Chromium, compressed")
         .needs(&[CHROMIUM, PEERS, &[Tool::Python("conformance/peers")]]),
+    Step::new("feed", MeasuresTime, |workspace| conformance::feed(workspace, None),
+        "the WebSocket that reconnects, with ws and Python's websockets behind a faulty proxy (--all: ten minutes)")
+        .needs(&[PEERS, &[Tool::Python("conformance/peers")]]),
     Step::new("proxies", Waits, conformance::proxies,
         "our server behind nginx and haproxy, our clients behind tinyproxy and microsocks")
         .needs(&[PROXIES, PEERS, &[Tool::Npm("conformance/proxies")]]),

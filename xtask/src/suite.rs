@@ -28,7 +28,7 @@ const REST: &[Stage] = &[
         &["simulations"],
         &["erlang", "client", "api", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
-    &[&["nodes"], &["phoenix", "supabase", "browser", "wasm"]],
+    &[&["nodes", "feed"], &["phoenix", "supabase", "browser", "wasm"]],
     // These compile and then measure time, or are slow in an emulator, so each has the machine to itself.
     &[&["brokers", "wine", "windows", "qemu", "miri"]],
 ];
