@@ -41,11 +41,11 @@ async fn serve(state: State, server: &mut Server) {
         match state {
             State::Handshaking => {
                 let _stream = server.next_stream().await;
-                pending().await
+                pending::<()>().await;
             }
             State::Refused => respond(&mut server.next_stream().await, "403 Forbidden", "").await,
             State::WaitingToReconnect => {
-                respond(&mut server.next_stream().await, "503 No\r\nRetry-After: 60", "").await
+                respond(&mut server.next_stream().await, "503 No\r\nRetry-After: 60", "").await;
             }
             State::Flapping => _ = server.accept().await.0.recv().await,
             State::Silent | State::ServerCloses => {
@@ -53,7 +53,7 @@ async fn serve(state: State, server: &mut Server) {
                 if matches!(state, State::ServerCloses) {
                     client.0.close(1012, "").await;
                 }
-                pending().await
+                pending::<()>().await;
             }
         }
     }

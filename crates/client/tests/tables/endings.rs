@@ -72,10 +72,10 @@ async fn serve(state: State, mut listener: Listener, gauge: &Gauge) {
                 }
                 _ => {}
             }
-            pending().await
+            pending::<()>().await;
         }
     }
-    pending().await
+    pending::<()>().await;
 }
 
 /// A callback client that ends with its first connection or attempt.
