@@ -1,114 +1,134 @@
-//! The background task of a connection: it connects, transfers data, and reconnects. Only this task sets the phase of
-//! the connection. It must end with `Phase::Over`, even after a panic, because callers wait for that.
+//! The background task of a connection: it connects, starts a session on each connection, and reconnects. Only this
+//! task sets the phase of the connection. It must end with `Phase::Over`, even after a panic, because callers wait for
+//! that.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::broadcast;
-use tokio::time::sleep;
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use tokio::sync::{broadcast, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
 
-use super::close_timeout::CloseTimeout;
-use super::error::Lost;
-use super::event::{Event, ObserverEvent};
-use super::http1::{self, Http1Session};
-use super::http2::{self, Http2Session};
-use super::inner::{ConnectionInner, HttpSender, OpenConnection, Phase, Streams};
+use super::error::{Lost, RequestError};
+use super::event::{Event, ObserverEvent, Protocol};
+use super::http1::Http1Session;
+use super::http2::Http2Session;
+use super::inner::{ConnectionInner, Phase};
+use super::link::Link;
 use super::options::Protocols;
-use super::transfers::Transfers;
+use super::socket::Socket;
 use crate::attempts::Attempts;
 use crate::dial::{H2, HTTP_11, dial, within};
 use crate::error::{ConnectError, Step};
 
+/// A server that closes an unused connection sooner has refused it. Later, it has only found it idle.
+const MIN_IDLE_TIME: Duration = Duration::from_secs(1);
+/// The longest wait for the reset of a TCP connection that the server has closed.
+const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
+
 pub(super) struct Driver {
     inner: Arc<ConnectionInner>,
     events: broadcast::Sender<Event>,
+    /// Decides the delays.
     attempts: Attempts,
+    /// Decides when to give up: the number of the next attempt since the last success.
+    failures: u32,
+    /// The session of the open connection, and those that still serve streams after GOAWAY.
+    sessions: JoinSet<()>,
 }
 
-enum Session {
-    Http1(Box<Http1Session>),
-    Http2(Box<Http2Session>),
+/// A new connection. Its session reports when it takes no more requests.
+struct Opened {
+    link: Arc<Link>,
+    session: BoxFuture<'static, ()>,
+    report: oneshot::Receiver<Lost>,
 }
 
 impl Driver {
     pub(super) fn new(inner: Arc<ConnectionInner>, events: broadcast::Sender<Event>) -> Self {
-        Self { inner, events, attempts: Attempts::default() }
+        Self { inner, events, attempts: Attempts::default(), failures: 0, sessions: JoinSet::new() }
     }
 
     /// Connects again and again until the connection is closed or no attempt is left.
     pub(super) async fn run(mut self) {
-        let error = self.run_until_closed().await;
-        self.inner.phase.send_replace(Phase::Over(error));
-        self.inner.notify(&ObserverEvent::Over);
+        let inner = self.inner.clone();
+        let error = tokio::select! {
+            biased;
+            () = inner.closing.cancelled() => None,
+            error = self.reconnect() => error,
+        };
+        inner.queue.close(RequestError::Over(error.clone()));
+        if inner.closing.is_cancelled() {
+            inner.phase.send_replace(Phase::Closing);
+            while self.sessions.join_next().await.is_some() {}
+        }
+        self.sessions.detach_all();
+        inner.phase.send_replace(Phase::Over(error));
+        inner.notify(&ObserverEvent::Over);
     }
 
-    /// Returns the error of the last attempt, if that ended the connection.
-    async fn run_until_closed(&mut self) -> Option<Arc<ConnectError>> {
-        let closing = self.inner.closing.clone();
+    /// Returns when no attempt is left, with the error of the last one if it failed.
+    async fn reconnect(&mut self) -> Option<Arc<ConnectError>> {
         loop {
-            let opened = tokio::select! {
-                biased;
-                () = closing.cancelled() => return None,
-                opened = open(&self.inner) => opened,
-            };
-            let (retry_in, error) = match opened {
-                Ok((connection, session, close_timeout)) => {
-                    (self.run_session(connection, session, close_timeout).await?, None)
-                }
+            match open(&self.inner).await {
+                Ok(opened) => self.run_session(opened).await?,
                 Err(error) => {
                     let error = Arc::new(error);
-                    (self.handle_failure(error.clone()), Some(error))
+                    let Some(delay) = self.handle_failure(error.clone()) else { return Some(error) };
+                    sleep(delay).await;
                 }
-            };
-            let Some(delay) = retry_in else { return error };
-            tokio::select! {
-                () = closing.cancelled() => return None,
-                () = sleep(delay) => {}
             }
         }
     }
 
-    /// Runs one connection until it ends. Returns `None` if the application closed it. Otherwise the inner value is the
-    /// delay before the next attempt, or `None` if there is no further attempt.
-    async fn run_session(
-        &mut self,
-        connection: OpenConnection,
-        session: Session,
-        close_timeout: CloseTimeout,
-    ) -> Option<Option<Duration>> {
+    /// Runs one connection, and waits until the next attempt is due. Returns `None` if there is none.
+    async fn run_session(&mut self, Opened { link, session, report }: Opened) -> Option<()> {
+        let (inner, protocol, begin) = (self.inner.clone(), link.protocol, Instant::now());
         self.attempts.handle_open();
-        let (inner, streams) = (self.inner.clone(), connection.streams.clone());
-        let protocol = connection.protocol();
-        inner.phase.send_replace(Phase::Up(Arc::new(connection)));
+        inner.phase.send_replace(Phase::Up(link.clone()));
         tracing::debug!(host = inner.origin.host(), ?protocol, "connected");
         inner.notify(&ObserverEvent::Up(protocol));
         let _ = self.events.send(Event::Up(protocol));
-        let closing = &inner.closing;
-        let on_closing = || _ = inner.phase.send_replace(Phase::Closing);
-        let lost = match session {
-            Session::Http1(session) => session.run(closing, &close_timeout, on_closing).await,
-            Session::Http2(session) => session.run(closing, &close_timeout, on_closing).await,
-        };
-        let lost = lost?;
-        let reason = if streams.is_cancelled() { Lost::Cancelled } else { lost };
+        while self.sessions.try_join_next().is_some() {}
+        self.sessions.spawn(session);
+        let reason = report.await.ok().filter(|_| !inner.closing.is_cancelled())?;
         inner.phase.send_replace(Phase::Waiting);
-        // HTTP lets a healthy server close the connection after each response. This cannot become a flood, because each
-        // restart of the delays takes a request of the application.
-        if streams.has_response() {
-            self.attempts = Attempts::default();
+
+        let killed = if reason == Lost::GoAway { Vec::new() } else { link.killed() };
+        let is_orderly = reason.is_orderly();
+        let was_idle = is_orderly && killed.is_empty() && begin.elapsed() >= MIN_IDLE_TIME;
+        if link.answered.is_cancelled() || was_idle || reason == Lost::GoAway {
+            self.failures = 0;
         }
-        let killed = if reason == Lost::GoAway { Vec::new() } else { streams.take_killed() };
         inner.notify(&ObserverEvent::Down(&reason, &killed));
+        let mut uncounted = self.attempts;
+        uncounted.handle_cancel();
         let retry_in = if reason == Lost::Cancelled {
-            self.attempts.handle_cancel();
+            self.attempts = uncounted;
             Some(Duration::ZERO)
         } else {
             self.next_delay(None)
         };
         tracing::debug!(host = inner.origin.host(), %reason, killed = killed.len(), ?retry_in, "the connection is lost");
         let _ = self.events.send(Event::Down { reason, killed, retry_in });
-        Some(retry_in)
+
+        // HTTP lets a healthy server close the connection at any time, so a request need not wait for the delay. This
+        // cannot become a flood: each such connection has answered a request of the application, or was idle.
+        let needed = async {
+            if !was_idle {
+                link.answered.cancelled().await;
+            }
+            inner.queue.filled().await;
+        };
+        let delay = retry_in?;
+        tokio::select! {
+            () = sleep(delay) => {}
+            () = needed, if is_orderly => self.attempts = uncounted,
+        }
+        Some(())
     }
 
     fn handle_failure(&mut self, error: Arc<ConnectError>) -> Option<Duration> {
@@ -123,13 +143,16 @@ impl Driver {
     fn next_delay(&mut self, error: Option<&ConnectError>) -> Option<Duration> {
         let retry = &self.inner.options.retry;
         let delay = self.attempts.handle_end(retry.backoff, error);
-        retry.delay(self.attempts.count(), error, delay)
+        // A connection that lasted restarts this count, too.
+        self.failures = self.failures.saturating_add(1).min(self.attempts.count());
+        retry.delay(self.failures, error, delay)
     }
 }
 
 /// This also runs if a callback of the application panics or the runtime ends, so that no caller waits forever.
 impl Drop for Driver {
     fn drop(&mut self) {
+        self.inner.queue.close(RequestError::Over(None));
         self.inner.phase.send_if_modified(|phase| {
             let is_over = matches!(phase, Phase::Over(_));
             if !is_over {
@@ -141,8 +164,8 @@ impl Drop for Driver {
 }
 
 /// Connects to the server and starts HTTP on the stream.
-async fn open(inner: &ConnectionInner) -> Result<(OpenConnection, Session, CloseTimeout), ConnectError> {
-    let options = &inner.options;
+async fn open(inner: &Arc<ConnectionInner>) -> Result<Opened, ConnectError> {
+    let (options, begin) = (&inner.options, Instant::now());
     let offered: &[&[u8]] = match options.protocols {
         Protocols::Negotiated => &[H2, HTTP_11],
         Protocols::Http1 => &[HTTP_11],
@@ -155,28 +178,21 @@ async fn open(inner: &ConnectionInner) -> Result<(OpenConnection, Session, Close
         let source = io::Error::new(io::ErrorKind::Unsupported, "the server did not agree on HTTP/2 (ALPN)");
         return Err(ConnectError::Io { step: Step::Tls, source });
     }
-    let is_http2 = match options.protocols {
-        Protocols::Negotiated => agreed == Some(H2),
-        Protocols::Http1 => false,
-        Protocols::Http2 => true,
+    let is_http2 = options.protocols == Protocols::Http2 || agreed == Some(H2);
+    let (link, pings) = Link::new(if is_http2 { Protocol::Http2 } else { Protocol::Http1 }, dialed.peer_addr);
+    let ((socket, receipts), (reporter, report)) = (Socket::new(dialed.stream), oneshot::channel());
+    let session = if is_http2 {
+        let opening = Http2Session::open(inner.clone(), (link.clone(), pings), (socket.clone(), receipts));
+        let opening = opening.map(|opened| opened.map_err(|source| ConnectError::Io { step: Step::Handshake, source }));
+        within(Step::Handshake, options.dial.connect_timeout, opening).await?.run(reporter).boxed()
+    } else {
+        // Connecting has taken at least one round trip.
+        let round_trip = dialed.peer_addr.map(|_| (2 * begin.elapsed()).min(MAX_ROUND_TRIP));
+        let session = Http1Session { inner: inner.clone(), link: link.clone(), socket: socket.clone(), round_trip };
+        session.run().map(|reason| _ = reporter.send(reason)).boxed()
     };
-    let (stream, transfers) = Transfers::watch(dialed.stream);
-    let close_timeout = CloseTimeout::new(options, transfers.clone());
-    let step = Step::Handshake;
-    let opening = async {
-        let failed = |source| ConnectError::Io { step, source };
-        Ok(if is_http2 {
-            let (http2, session) = http2::open(stream, transfers.clone(), options).await.map_err(failed)?;
-            (HttpSender::Http2(http2), Session::Http2(Box::new(session)))
-        } else {
-            let (http1, session) = http1::open(stream, options).await.map_err(failed)?;
-            (HttpSender::Http1(http1), Session::Http1(Box::new(session)))
-        })
-    };
-    let (sender, session) = within(step, options.dial.connect_timeout, opening).await?;
     if let Some(lock) = dialed.address_lock {
         lock.handle_answer();
     }
-    let streams = Streams::new(options.observer.clone(), transfers);
-    Ok((OpenConnection { peer_addr: dialed.peer_addr, streams, sender }, session, close_timeout))
+    Ok(Opened { link, session: socket.run(inner.clone(), session).boxed(), report })
 }

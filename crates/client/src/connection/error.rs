@@ -19,7 +19,7 @@ pub enum RequestError {
     #[error("the request queue is full: {0} requests are waiting")]
     TooManyWaiting(usize),
     /// There was no connection, or no free stream on it, within
-    /// [`wait_timeout`](super::ConnectionOptions::wait_timeout). Nothing was sent.
+    /// [`wait_timeout`](super::ConnectionOptions::wait_timeout). The server has not processed the request.
     #[error("no connection was available within {0:?}")]
     NotUp(Duration),
     /// The connection was closed by the application, or no attempt to connect is left. In the second case it contains
@@ -61,8 +61,8 @@ pub enum Lost {
     /// The server closed the connection.
     #[error("the server closed the connection")]
     HungUp,
-    /// The server accepts no new requests on this connection (GOAWAY). Running requests can still finish within
-    /// [`close_timeout`](super::ConnectionOptions::close_timeout); the next connection takes the others.
+    /// The server accepts no new requests on this connection (GOAWAY). Running requests and WebSockets continue for as
+    /// long as the server serves them; the next connection takes the others.
     #[error("the server accepts no new requests on this connection")]
     GoAway,
     /// The server did not answer a Ping of HTTP/2.
@@ -77,4 +77,15 @@ pub enum Lost {
     /// The operating system or TLS reported an error, or the server violated HTTP.
     #[error("{0}")]
     Broken(String),
+}
+
+impl Lost {
+    /// Whether a healthy server and client can end a connection in this way.
+    pub(super) const fn is_orderly(&self) -> bool {
+        match self {
+            Self::HungUp | Self::GoAway | Self::Cancelled => true,
+            Self::WebSocket(end) => end.is_clean,
+            Self::Silent | Self::Broken(_) => false,
+        }
+    }
 }

@@ -39,7 +39,8 @@ pub enum Event {
         /// The requests and WebSockets that ended with the connection, the oldest first. Their callers receive an
         /// error. They are not sent again.
         killed: Vec<StreamId>,
-        /// The delay before the next attempt; `None`: there will be none.
+        /// The delay before the next attempt; `None`: there will be none. After an orderly end of a connection that was
+        /// in use or idle, a waiting request ends the delay.
         retry_in: Option<Duration>,
     },
     /// An attempt to connect failed.
@@ -80,7 +81,7 @@ pub enum ObserverEvent<'a> {
     Step(Step),
     /// The connection is open.
     Up(Protocol),
-    /// This request is sent.
+    /// This request is sent. The event repeats if the server did not process it, and it is sent again.
     Request(StreamId, &'a Request<()>),
     /// The head of a response or interim response (1xx) arrived. If it accepts a WebSocket or tunnel, that is open now.
     Response(StreamId, &'a Response<()>),

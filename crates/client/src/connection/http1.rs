@@ -1,403 +1,256 @@
-//! An HTTP/1.1 connection: one request after the other, and in the end perhaps a WebSocket or tunnel. The connection
-//! still owns the stream then, so that it can close it when the application closes the connection.
+//! An HTTP/1.1 connection on hyper: one request after the other, and in the end perhaps a WebSocket or tunnel.
 
-use std::io;
-use std::pin::{Pin, pin};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll, ready};
+use std::error::Error as _;
+use std::future::pending;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderMap, Request, Response};
-use http_body::{Body, Frame, SizeHint};
+use futures_util::FutureExt as _;
+use http::{Method, Response, StatusCode};
+use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use hyper::client::conn::http1::{Builder, Connection, SendRequest};
+use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::{Mutex as AsyncMutex, mpsc};
-use tokio_util::sync::CancellationToken;
+use tokio::io::AsyncWriteExt as _;
+use tokio::sync::oneshot;
 
-use super::close_timeout::CloseTimeout;
 use super::error::{Lost, RequestError};
+use super::event::Protocol;
 use super::exchange::Part;
-use super::inner::NotSent;
-use super::options::ConnectionOptions;
-use crate::dial::Io;
-use crate::error::WebSocketEnd;
+use super::head::Kind;
+use super::inner::ConnectionInner;
+use super::job::{Job, Reply, Upgraded, send_interim};
+use super::link::{Link, OpenStream};
+use super::socket::{Socket, is_hang_up};
+use super::upload::Upload;
 
-/// The number of interim responses that may wait to be received; others are dropped.
-const MAX_INTERIM: usize = 16;
 /// The largest number of headers in a response.
 const MAX_HEADERS: usize = 200;
 
-type Base = TokioIo<Box<dyn Io>>;
-
-/// The part of the connection that sends requests.
-pub(super) struct Http1 {
-    /// `None` after the connection was upgraded.
-    sender: AsyncMutex<Option<SendRequest<RequestBody>>>,
-    upgrade: UpgradeSlot,
-}
-
-type UpgradeSlot = Arc<Mutex<Option<Arc<UpgradedConnection>>>>;
-
-/// The part of the connection that transfers data on the socket.
 pub(super) struct Http1Session {
-    connection: Connection<Base, RequestBody>,
-    upgrade: UpgradeSlot,
+    pub(super) inner: Arc<ConnectionInner>,
+    pub(super) link: Arc<Link>,
+    pub(super) socket: Socket,
+    /// An upper bound of the round-trip time; `None` if the stream is not TCP.
+    pub(super) round_trip: Option<Duration>,
 }
 
-/// Starts HTTP/1.1 on `stream`. Sends nothing before the first request.
-pub(super) async fn open(stream: Box<dyn Io>, options: &ConnectionOptions) -> io::Result<(Http1, Http1Session)> {
-    let mut builder = Builder::new();
-    // hyper panics below 8 KiB.
-    builder.max_buf_size((options.max_head_bytes as usize).max(8 << 10)).max_headers(MAX_HEADERS);
-    // Some old servers and proxies only accept headers such as `Content-Length` in this form.
-    builder.title_case_headers(true);
-    let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-    let upgrade = UpgradeSlot::default();
-    Ok((
-        Http1 { sender: AsyncMutex::new(Some(sender)), upgrade: upgrade.clone() },
-        Http1Session { connection, upgrade },
-    ))
-}
-
-impl Http1 {
-    /// Sends a request after the previous ones have finished. Cancel-safe.
-    pub(super) async fn send(
-        &self,
-        request: Request<RequestBody>,
-    ) -> Result<Http1Stream, NotSent<Request<RequestBody>>> {
-        let mut sender = self.sender.lock().await;
-        let sender = sender.as_mut().ok_or(NotSent::Error(RequestError::Taken))?;
-        if sender.ready().await.is_err() {
-            return Err(NotSent::Gone(request));
-        }
-        Ok(Http1Stream::begin(sender, request))
-    }
-
-    /// Requests an upgrade. `check_response` decides from the response whether the server accepted it. If so, the
-    /// caller gets the stream, with the bytes that followed the response.
-    pub(super) async fn upgrade<T, E: From<RequestError>>(
-        &self,
-        request: Request<RequestBody>,
-        check_response: impl FnOnce(Response<()>) -> Result<Option<T>, E>,
-    ) -> Result<Upgrade<T>, UpgradeRefusal<E>> {
-        let failed = |error: &hyper::Error| UpgradeRefusal::Error(RequestError::Lost(error.to_string()).into());
-        let mut slot = self.sender.lock().await;
-        let Some(sender) = slot.as_mut() else { return Err(UpgradeRefusal::Error(RequestError::Taken.into())) };
-        if sender.ready().await.is_err() {
-            return Err(UpgradeRefusal::Gone);
-        }
-        let upgrade = Arc::new(UpgradedConnection::default());
-        let guard = UpgradeGuard(upgrade.clone());
-        // Set before the request is sent: when hyper releases the stream, `Http1Session::run` looks here to see whether
-        // the connection continues.
-        *lock(&self.upgrade) = Some(upgrade.clone());
-        let answer = sender.send_request(request).await;
-        let mut response = answer.map_err(|error| failed(&error))?;
-        let upgraded = hyper::upgrade::on(&mut response);
-        let (parts, body) = response.into_parts();
-        let head = Response::from_parts(parts.clone(), ());
-        let Some(accepted) = check_response(head).map_err(UpgradeRefusal::Error)? else {
-            *lock(&self.upgrade) = None;
-            return Ok(Upgrade::Refused(Response::from_parts(parts, body)));
-        };
-        // No other request can be sent on this connection.
-        *slot = None;
-        let upgraded = upgraded.await.map_err(|error| failed(&error))?;
-        let parts = upgraded.downcast::<Base>().expect("it is what the connection was opened on");
-        *lock(&upgrade.stream) = Some(parts.io.into_inner());
-        upgrade.is_open.store(true, Relaxed);
-        Ok(Upgrade::Accepted { accepted, stream: RevocableStream(upgrade), early: parts.read_buf, guard })
-    }
-
-    pub(super) fn is_taken(&self) -> bool {
-        lock(&self.upgrade).as_ref().is_some_and(|upgrade| upgrade.is_open.load(Relaxed))
-    }
-}
-
-pub(super) enum Upgrade<T> {
-    Accepted {
-        accepted: T,
-        stream: RevocableStream,
-        early: Bytes,
-        guard: UpgradeGuard,
-    },
-    /// An ordinary response. The connection can be used again after its body was read.
-    Refused(Response<Incoming>),
-}
-
-pub(super) enum UpgradeRefusal<E> {
-    Gone,
-    Error(E),
-}
-
-/// An HTTP/1.1 connection that was upgraded, or that waits for the response to an upgrade request.
-#[derive(Default)]
-pub(super) struct UpgradedConnection {
-    /// The connection owns the stream, so that it can close it even if the application never polls the WebSocket again.
-    stream: Mutex<Option<Box<dyn Io>>>,
-    is_open: AtomicBool,
-    ended: CancellationToken,
-    outcome: Mutex<Option<WebSocketEnd>>,
-}
-
-/// Held by the WebSocket or tunnel. The connection ends when it is dropped.
-pub(super) struct UpgradeGuard(Arc<UpgradedConnection>);
-
-impl UpgradeGuard {
-    pub(super) fn handle_end(&self, closed: &WebSocketEnd) {
-        *lock(&self.0.outcome) = Some(closed.clone());
-    }
-}
-
-impl Drop for UpgradeGuard {
-    fn drop(&mut self) {
-        self.0.ended.cancel();
-    }
-}
-
-/// A stream that the connection can take away from the WebSocket or tunnel that uses it.
-pub(super) struct RevocableStream(Arc<UpgradedConnection>);
-
-impl RevocableStream {
-    fn poll<T>(&self, poll: impl FnOnce(Pin<&mut Box<dyn Io>>) -> Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        match &mut *lock(&self.0.stream) {
-            Some(stream) => poll(Pin::new(stream)),
-            None => Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into())),
-        }
-    }
-}
-
-impl AsyncRead for RevocableStream {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        self.poll(|stream| stream.poll_read(cx, buffer))
-    }
-}
-
-impl AsyncWrite for RevocableStream {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.poll(|stream| stream.poll_write(cx, bytes))
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.poll(|stream| stream.poll_flush(cx))
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.poll(|stream| stream.poll_shutdown(cx))
-    }
-}
-
-/// Dropping the WebSocket or tunnel closes the socket.
-impl Drop for RevocableStream {
-    fn drop(&mut self) {
-        lock(&self.0.stream).take();
-    }
+/// Why the connection takes no more requests.
+enum End {
+    /// hyper is done with the connection, and has the reason.
+    Closed,
+    Lost(Lost),
+    /// The server has accepted a WebSocket or tunnel.
+    Upgraded(Box<(Job, Response<()>)>),
 }
 
 impl Http1Session {
-    /// Transfers data until the connection ends, and returns why; `None` if the application closed it. In that case it
-    /// calls `on_closing`, which must drop the [`Http1`] side.
-    pub(super) async fn run(
-        self,
-        closing: &CancellationToken,
-        close_timeout: &CloseTimeout,
-        on_closing: impl Fn(),
-    ) -> Option<Lost> {
-        let mut connection = pin!(self.connection.with_upgrades());
-        let result = tokio::select! {
-            result = &mut connection => result,
-            () = closing.cancelled() => {
-                on_closing();
-                // Running requests may finish. Then hyper closes the connection, because no request can follow.
-                let _ = close_timeout.wait(&mut connection).await;
-                // An upgraded connection is handled below.
-                Ok(())
+    /// Sends the requests of the queue until the connection ends, and returns why.
+    pub(super) async fn run(mut self) -> Lost {
+        let mut builder = Builder::new();
+        // hyper panics below 8 KiB.
+        builder.max_buf_size((self.inner.options.max_head_bytes as usize).max(8 << 10)).max_headers(MAX_HEADERS);
+        // Some old servers and proxies only accept headers such as `Content-Length` in this form.
+        builder.title_case_headers(true);
+        let (sender, connection) = match builder.handshake(TokioIo::new(self.socket.clone())).await {
+            Ok(opened) => opened,
+            Err(error) => return lost(&error),
+        };
+        let (done, is_done) = oneshot::channel();
+        // `Socket::was_reset` needs a socket that is not shut down.
+        let mut transfer = pin!(connection.without_shutdown().map(move |parts| {
+            drop(done);
+            parts.map(|parts| parts.read_buf)
+        }));
+        let (end, result) = {
+            let mut requests = pin!(self.send_requests(sender, is_done));
+            tokio::select! {
+                biased;
+                result = &mut transfer => (requests.await, Some(result)),
+                end = &mut requests => (end, None),
             }
         };
-        let upgrade = lock(&self.upgrade).clone();
-        let Some(upgrade) = upgrade else {
-            return match result {
-                _ if closing.is_cancelled() => None,
-                Ok(()) => Some(Lost::HungUp),
-                Err(error) if error.is_incomplete_message() => Some(Lost::HungUp),
-                Err(error) => Some(Lost::Broken(error.to_string())),
+        let result = match (&end, result) {
+            (End::Lost(reason), _) => return reason.clone(),
+            (_, Some(result)) => result,
+            (_, None) => transfer.await,
+        };
+        match (end, result) {
+            (_, Err(error)) => lost(&error),
+            (End::Upgraded(upgraded), Ok(early)) => self.lend_socket(upgraded.0, upgraded.1, early).await,
+            _ => {
+                let _ = self.socket.shutdown().now_or_never();
+                Lost::HungUp
+            }
+        }
+    }
+
+    async fn send_requests(&self, mut sender: SendRequest<Upload>, mut is_done: oneshot::Receiver<()>) -> End {
+        let limit = self.inner.options.write_timeout;
+        let mut is_cancelled = false;
+        while sender.ready().await.is_ok() {
+            let job = tokio::select! {
+                biased;
+                _ = &mut is_done => None,
+                job = self.inner.queue.next() => job,
             };
-        };
-        tokio::select! {
-            () = upgrade.ended.cancelled() => {}
-            () = closing.cancelled() => {
-                on_closing();
-                if close_timeout.wait(upgrade.ended.cancelled()).await.is_none() {
-                    lock(&upgrade.stream).take();
+            let Some(mut job) = job else { return End::Closed };
+            let replies = job.replies.clone();
+            let outcome = tokio::select! {
+                biased;
+                outcome = self.exchange(&mut sender, &mut job) => outcome,
+                // hyper keeps the connection if the rest of the response has already arrived.
+                () = replies.closed() => Outcome::Done,
+                () = self.socket.stalled(limit) => Outcome::Failed(RequestError::TimedOut(limit), Lost::Cancelled),
+            };
+            match outcome {
+                Outcome::Done => is_cancelled = !job.is_answered,
+                Outcome::Unprocessed => {
+                    job.rewind();
+                    self.inner.queue.put_back(job);
+                    return End::Lost(Lost::HungUp);
                 }
+                Outcome::Failed(error, reason) => {
+                    job.fail(error);
+                    return End::Lost(reason);
+                }
+                Outcome::Upgraded(response) => return End::Upgraded(Box::new((job, response))),
             }
         }
-        let outcome = lock(&upgrade.outcome).take();
-        (!closing.is_cancelled()).then(|| outcome.map_or(Lost::HungUp, Lost::WebSocket))
+        if is_cancelled { End::Lost(Lost::Cancelled) } else { End::Closed }
     }
-}
 
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// A running request.
-pub(super) struct Http1Stream {
-    interim: mpsc::Receiver<Response<()>>,
-    answer: Answer,
-}
-
-type Head = Pin<Box<dyn Future<Output = hyper::Result<Response<Incoming>>> + Send>>;
-
-enum Answer {
-    Awaited(Head),
-    /// The response has arrived. Interim responses may still wait to be read before it.
-    Head(Response<Incoming>),
-    Body(Incoming),
-    Over,
-}
-
-impl Http1Stream {
-    fn begin(sender: &mut SendRequest<RequestBody>, mut request: Request<RequestBody>) -> Self {
-        let (interim_sender, interim) = mpsc::channel(MAX_INTERIM);
-        hyper::ext::on_informational(&mut request, move |interim| {
-            let mut response = Response::new(());
-            *response.status_mut() = interim.status();
-            *response.headers_mut() = interim.headers().clone();
-            let _ = interim_sender.try_send(response);
+    /// Sends one request, and passes its response to the caller.
+    async fn exchange(&self, sender: &mut SendRequest<Upload>, job: &mut Job) -> Outcome {
+        let (replies, read_bytes) = (job.replies.clone(), self.socket.read_bytes());
+        let is_whole = matches!(job.upload, Upload::Whole(_));
+        let (id, link) = (job.id, &self.link);
+        let started = job.start(&self.inner, Protocol::Http1, |request, upload| {
+            let body = match upload {
+                Upload::Whole(body) => Upload::Whole(body.clone()),
+                Upload::Pieces(_) => std::mem::replace(upload, Upload::EMPTY),
+            };
+            let mut request = request.map(|()| body);
+            hyper::ext::on_informational(&mut request, move |interim| {
+                let mut response = Response::new(());
+                (*response.status_mut(), *response.headers_mut()) = (interim.status(), interim.headers().clone());
+                send_interim(&replies, response);
+            });
+            Ok((sender.try_send_request(request), link.open_stream(id)))
         });
-        Self { interim, answer: Answer::Awaited(Box::pin(sender.send_request(request))) }
-    }
-
-    /// Whether the complete response has arrived, even if it was not read yet.
-    pub(super) fn is_over(&self) -> bool {
-        match &self.answer {
-            Answer::Awaited(_) => false,
-            Answer::Head(response) => response.body().is_end_stream(),
-            Answer::Body(body) => body.is_end_stream(),
-            Answer::Over => true,
-        }
-    }
-
-    pub(super) fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Part>, RequestError>> {
-        let lost = |error: hyper::Error| RequestError::Lost(error.to_string());
-        loop {
-            match &mut self.answer {
-                Answer::Awaited(head) => {
-                    if let Poll::Ready(Some(response)) = self.interim.poll_recv(cx) {
-                        return Poll::Ready(Ok(Some(Part::Interim(response))));
-                    }
-                    self.answer = Answer::Head(ready!(head.as_mut().poll(cx)).map_err(lost)?);
+        let Some((response, stream)) = started else { return Outcome::Done };
+        let response = match response.await {
+            Ok(response) => response,
+            Err(mut error) => {
+                if let Some(unsent) = error.take_message() {
+                    job.upload = unsent.into_body();
+                    return Outcome::Unprocessed;
                 }
-                Answer::Head(_) => {
-                    if let Ok(response) = self.interim.try_recv() {
-                        return Poll::Ready(Ok(Some(Part::Interim(response))));
-                    }
-                    let Answer::Head(response) = std::mem::replace(&mut self.answer, Answer::Over) else {
-                        unreachable!("just seen")
-                    };
-                    let (parts, body) = response.into_parts();
-                    self.answer = Answer::Body(body);
-                    return Poll::Ready(Ok(Some(Part::Head(Response::from_parts(parts, ())))));
+                // A server may close an idle connection while a request is on its way (RFC 9112 §9.6). A reset is its
+                // only sign, and a server that aborts after it has read the request gives the same. So the request
+                // must be safe to repeat, and is repeated only once (RFC 9110 §9.2.2).
+                let may_repeat = is_whole && job.head.request.method().is_safe() && job.refusals == 0;
+                let is_unanswered = self.socket.read_bytes() == read_bytes;
+                if may_repeat && is_unanswered && self.socket.clone().was_reset(self.round_trip).await {
+                    job.refusals += 1;
+                    return Outcome::Unprocessed;
                 }
-                Answer::Body(body) => {
-                    return Poll::Ready(match ready!(Pin::new(body).poll_frame(cx)) {
-                        None => {
-                            self.answer = Answer::Over;
-                            Ok(None)
-                        }
-                        Some(Err(error)) => Err(lost(error)),
-                        Some(Ok(frame)) => match frame.into_data() {
-                            Ok(data) => Ok(Some(Part::Data(data))),
-                            Err(frame) => match frame.into_trailers() {
-                                Ok(trailers) => Ok(Some(Part::Trailers(trailers))),
-                                Err(_) => continue,
-                            },
-                        },
-                    });
-                }
-                Answer::Over => return Poll::Ready(Ok(None)),
+                return failed(&stream, error.error());
             }
-        }
-    }
-}
-
-/// The body of a request.
-pub(super) enum RequestBody {
-    Whole(Bytes),
-    Pieces(mpsc::Receiver<Piece>),
-    Sent,
-}
-
-/// A part of a body.
-pub(super) enum Piece {
-    Data(Bytes),
-    /// The end of the body, with its trailers.
-    End(Option<HeaderMap>),
-}
-
-/// The application dropped the request before the end of its body. The request must fail, or the server would take the
-/// body for complete.
-#[derive(Debug, thiserror::Error)]
-#[error("the body of the request was cancelled")]
-pub(super) struct BodyCancelled;
-
-impl Body for RequestBody {
-    type Data = Bytes;
-    type Error = BodyCancelled;
-
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyCancelled>>> {
-        let piece = match &mut *self {
-            Self::Sent => return Poll::Ready(None),
-            Self::Whole(bytes) => Some(Piece::Data(std::mem::take(bytes))),
-            Self::Pieces(pieces) => ready!(pieces.poll_recv(cx)),
         };
-        if !matches!((&*self, &piece), (Self::Pieces(_), Some(Piece::Data(_)))) {
-            *self = Self::Sent;
+        self.link.answered.cancel();
+        let (head, body) = response.into_parts();
+        let is_accepted = match job.head.kind {
+            Kind::Request => false,
+            Kind::Tunnel if job.head.request.method() == Method::CONNECT => head.status.is_success(),
+            Kind::Tunnel | Kind::WebSocket(_) => head.status == StatusCode::SWITCHING_PROTOCOLS,
+        };
+        if is_accepted {
+            return Outcome::Upgraded(Response::from_parts(head, ()));
         }
-        Poll::Ready(match piece {
-            Some(Piece::Data(data)) => Some(Ok(Frame::data(data))),
-            Some(Piece::End(trailers)) => trailers.map(|trailers| Ok(Frame::trailers(trailers))),
-            None => Some(Err(BodyCancelled)),
-        })
+        if let Err(error) = pass_on(job, Response::from_parts(head, ()), body).await {
+            return failed(&stream, &error);
+        }
+        drop(stream);
+        job.is_answered = true;
+        let _ = job.replies.send(Reply::End).await;
+        // The body of the request may still be on its way.
+        let _ = sender.ready().await;
+        Outcome::Done
     }
 
-    fn is_end_stream(&self) -> bool {
-        match self {
-            Self::Sent => true,
-            Self::Whole(bytes) => bytes.is_empty(),
-            Self::Pieces(_) => false,
-        }
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        match self {
-            Self::Sent => SizeHint::with_exact(0),
-            Self::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Self::Pieces(_) => SizeHint::default(),
-        }
+    /// Gives the socket to the caller of `job`, and refuses other requests until the caller is done with it.
+    async fn lend_socket(self, mut job: Job, response: Response<()>, early: Bytes) -> Lost {
+        let (end, mut ended) = oneshot::channel();
+        let (stream, open_stream) = (Box::new(self.socket), self.link.open_stream(job.id));
+        self.link.lock().is_taken = true;
+        job.is_answered = true;
+        let _ =
+            job.replies.send(Reply::Upgraded(response, Upgraded { stream, early, open_stream, end: Some(end) })).await;
+        drop(job);
+        let next = async || match self.inner.queue.next().await {
+            Some(job) => job,
+            None => pending().await,
+        };
+        let end = loop {
+            let job = tokio::select! {
+                end = &mut ended => break end.ok(),
+                job = next() => job,
+            };
+            // A request that was made after the end belongs to the next connection.
+            match ended.try_recv() {
+                Err(oneshot::error::TryRecvError::Empty) => job.fail(RequestError::Taken),
+                end => {
+                    self.inner.queue.put_back(job);
+                    break end.ok();
+                }
+            }
+        };
+        end.map_or(Lost::HungUp, Lost::WebSocket)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use http_body_util::BodyExt as _;
+/// How the turn of one request ends.
+enum Outcome {
+    /// The request was answered, or its caller has cancelled it.
+    Done,
+    /// The connection has ended, and the request goes to the next one.
+    Unprocessed,
+    Failed(RequestError, Lost),
+    Upgraded(Response<()>),
+}
 
-    use super::*;
-
-    #[tokio::test]
-    async fn cl_gn28_a_body_without_its_end_is_an_error() {
-        for (end, is_whole) in [(Some(Piece::End(None)), true), (None, false)] {
-            let (pieces, body) = mpsc::channel(2);
-            pieces.send(Piece::Data(Bytes::from_static(b"half"))).await.unwrap_or_else(|_| panic!("there is room"));
-            if let Some(end) = end {
-                pieces.send(end).await.unwrap_or_else(|_| panic!("there is room"));
-            }
-            drop(pieces);
-            assert_eq!(RequestBody::Pieces(body).collect().await.is_ok(), is_whole);
+/// Passes a response to the caller, as fast as it receives the parts.
+async fn pass_on(job: &Job, head: Response<()>, mut body: Incoming) -> hyper::Result<()> {
+    let _ = job.replies.send(Reply::Part(Part::Head(head))).await;
+    while let Some(frame) = body.frame().await {
+        if let Ok(part) = frame?.into_data().map(Part::Data).or_else(|frame| frame.into_trailers().map(Part::Trailers))
+            && job.replies.send(Reply::Part(part)).await.is_err()
+        {
+            // The caller has cancelled the request, and `send_requests` drops this future.
+            return pending().await;
         }
+    }
+    Ok(())
+}
+
+fn failed(stream: &OpenStream, error: &hyper::Error) -> Outcome {
+    let reason = lost(error);
+    if reason != Lost::Cancelled {
+        stream.handle_lost();
+    }
+    Outcome::Failed(RequestError::Lost(error.to_string()), reason)
+}
+
+fn lost(error: &hyper::Error) -> Lost {
+    if error.is_incomplete_message() || error.source().and_then(|source| source.downcast_ref()).is_some_and(is_hang_up)
+    {
+        Lost::HungUp
+    } else if error.is_user() {
+        Lost::Cancelled
+    } else {
+        Lost::Broken(error.to_string())
     }
 }

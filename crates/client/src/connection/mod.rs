@@ -1,5 +1,5 @@
-//! An HTTP connection to one server that reconnects, for requests and WebSockets. A request that was not sent yet goes
-//! to the next connection; one that the server may have received is never repeated.
+//! An HTTP connection to one server that reconnects, for requests and WebSockets. A request goes to the next connection
+//! only if it was not sent yet, or the server has said that it did not process it; see [`Connection::request`].
 //!
 //! # Coming from Gun
 //!
@@ -17,23 +17,27 @@
 //! | `connect/4`, `tunnel` | `with_proxy`, or `tunnel` |
 //! | `event_handler`, `cookie_store` | `with_observer`, `with_cookies` |
 
-mod close_timeout;
 mod cookies;
 mod driver;
 mod error;
 mod event;
 mod exchange;
+mod head;
 mod http1;
 mod http2;
 mod inner;
 #[cfg(feature = "cookies")]
 mod jar;
+mod job;
+mod link;
 mod observed_stream;
 mod options;
+mod queue;
 mod reconnecting;
-mod transfers;
+mod socket;
 mod tunnel;
 mod upgrade;
+mod upload;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -41,10 +45,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{CONTENT_LENGTH, HOST};
-use http::uri::Scheme;
-use http::{HeaderValue, Method, Request, Response, Uri, Version};
-use tokio::sync::{broadcast, mpsc};
+use http::{Request, Response};
+use tokio::sync::broadcast;
 
 pub use self::cookies::{CookieKeeper, Cookies};
 pub use self::error::{Lost, RequestError};
@@ -65,18 +67,15 @@ pub use self::tunnel::Tunnel;
 
 use self::driver::Driver;
 use self::event::MAX_EVENTS;
-use self::exchange::ExchangeStream;
-use self::http1::RequestBody;
-use self::http2::Http2Stream;
-use self::inner::{ConnectionInner, HttpSender, NotSent, OpenConnection, Phase};
+use self::head::{Head, Kind, relative_path};
+use self::inner::{ConnectionInner, Phase};
+use self::job::Ticket;
+use self::upload::{PieceSender, Upload};
 use crate::error::{ConnectError, WebSocketEnd};
 pub use crate::uri::InvalidOrigin;
 use crate::uri::parse_origin;
 use crate::websocket::WebSocket;
 use crate::websocket::options::WebSocketOptions;
-
-/// The number of body pieces that may wait for the socket over HTTP/1.1.
-const MAX_WAITING_PIECES: usize = 4;
 
 /// An HTTP connection to one server. After a loss it reconnects, and requests wait meanwhile. HTTP/1.1 carries one
 /// request at a time, HTTP/2 many; both carry WebSockets.
@@ -124,7 +123,7 @@ struct Owner(Arc<ConnectionInner>);
 
 impl Drop for Owner {
     fn drop(&mut self) {
-        self.0.closing.cancel();
+        self.0.close();
     }
 }
 
@@ -156,31 +155,42 @@ impl Connection {
 
     /// Sends a request with its complete body when the connection is open. Returns an [`Exchange`], which receives the
     /// response piece by piece. The URI is a path, or has an authority that replaces the host of the connection in the
-    /// request. Cancel-safe: dropping the future cancels the request.
+    /// request. The credentials of the connection's URL and the stored cookies go only to its own host and port.
+    /// Cancel-safe: dropping the future cancels the request.
+    ///
+    /// The request is sent again, within [`wait_timeout`](ConnectionOptions::wait_timeout), only in these cases:
+    ///
+    /// - Over HTTP/2, the server has said with GOAWAY or `REFUSED_STREAM` that it did not process it (RFC 9113 §8.7).
+    /// - Over HTTP/1.1, the server has reset the TCP connection before any byte of a response, which it does when it
+    ///   closes a connection without reading the request. This holds once, and only for GET, HEAD, OPTIONS and TRACE.
     ///
     /// # Errors
     /// The request was not sent.
     pub async fn request(&self, request: Request<impl Into<Bytes>>) -> Result<Exchange, RequestError> {
         let (parts, body) = request.into_parts();
-        self.send(Request::from_parts(parts, ()), Some(body.into())).await
+        self.send(Request::from_parts(parts, ()), Upload::Whole(body.into()), None).await
     }
 
     /// The same as [`request`](Self::request), but you send the body with [`Exchange::send`] and end it with
-    /// [`Exchange::finish`].
+    /// [`Exchange::finish`]. Only HTTP/2 sends such a request again, and only within the first MiB of its body.
     ///
     /// # Errors
     /// The request was not sent.
     pub async fn request_in_pieces(&self, request: Request<()>) -> Result<Exchange, RequestError> {
-        self.send(request, None).await
+        let (upload, pieces) = Upload::in_pieces();
+        self.send(request, upload, Some(pieces)).await
     }
 
     /// Sends a GET request for `path`, and returns the complete response.
     ///
     /// # Errors
-    /// There was no complete response. A 4xx or 5xx status is not an error.
+    /// `path` does not start with `/`, or there was no complete response. A 4xx or 5xx status is not an error.
     pub async fn get(&self, path: &str) -> Result<Response<Bytes>, RequestError> {
         let request = Request::get(path).body(Bytes::new());
         let request = request.map_err(|error| RequestError::Invalid(error.to_string()))?;
+        if request.uri().scheme().is_none() && request.uri().authority().is_some() {
+            return Err(relative_path());
+        }
         self.request(request).await?.response().await
     }
 
@@ -189,7 +199,8 @@ impl Connection {
     /// Cancel-safe: dropping the future cancels the request.
     ///
     /// # Errors
-    /// The same as [`WebSocket::connect`], and [`ConnectError::Stream`] if the request could not be sent.
+    /// The same as [`WebSocket::connect`], and [`ConnectError::Stream`] if the request could not be sent or `path`
+    /// does not start with `/`.
     pub async fn websocket(&self, path: &str, options: &WebSocketOptions) -> Result<WebSocket, ConnectError> {
         self.inner.websocket(path, options).await
     }
@@ -227,14 +238,7 @@ impl Connection {
     /// Sends a Ping of HTTP/2, and returns the round-trip time. `None` if the connection is not open, uses HTTP/1.1,
     /// which has no Ping, or is lost meanwhile. For WebSockets there is [`WebSocket::rtt`].
     pub async fn ping(&self) -> Option<Duration> {
-        let connection = match &*self.inner.phase.borrow() {
-            Phase::Up(connection) => connection.clone(),
-            _ => return None,
-        };
-        match &connection.sender {
-            HttpSender::Http1(_) => None,
-            HttpSender::Http2(http2) => http2.ping().await,
-        }
+        self.inner.link()?.ping().await
     }
 
     /// The current state of the connection.
@@ -246,7 +250,7 @@ impl Connection {
     /// Closes the connection for all clones, as dropping the last of them does, and waits until it is closed.
     /// Cancel-safe: closing continues without the future.
     pub async fn close(&self) {
-        self.inner.closing.cancel();
+        self.inner.close();
         self.closed().await;
     }
 
@@ -261,98 +265,15 @@ impl Connection {
         }
     }
 
-    async fn send(&self, mut request: Request<()>, body: Option<Bytes>) -> Result<Exchange, RequestError> {
-        let mut queued = self.inner.queue()?;
-        loop {
-            let connection = queued.connection().await?;
-            match queued.within(self.begin(&connection, request, body.clone())).await? {
-                Ok(exchange) => return Ok(exchange),
-                Err(NotSent::Error(error)) => return Err(error),
-                Err(NotSent::Gone(unsent)) => request = unsent,
-            }
-        }
-    }
-
-    async fn begin(
+    async fn send(
         &self,
-        connection: &OpenConnection,
         request: Request<()>,
-        body: Option<Bytes>,
-    ) -> Result<Exchange, NotSent<Request<()>>> {
-        let inner = &self.inner;
-        let completed =
-            self.complete_request(&request, connection.protocol(), body.as_ref()).map_err(NotSent::Error)?;
-        let observed = inner.options.observer.is_some().then(|| completed.clone());
-        let path = inner.options.cookies.is_some().then(|| completed.uri().path().to_owned());
-        let (sender, permit) = match &connection.sender {
-            HttpSender::Http1(http1) => {
-                let (pieces, body) = match body {
-                    Some(body) => (None, RequestBody::Whole(body)),
-                    None => {
-                        let (pieces, body) = mpsc::channel(MAX_WAITING_PIECES);
-                        (Some(pieces), RequestBody::Pieces(body))
-                    }
-                };
-                let sent = http1.send(completed.map(|()| body)).await;
-                let stream = sent.map_err(|not_sent| not_sent.map(|_| request))?;
-                (ExchangeStream::Http1(stream, pieces), None)
-            }
-            HttpSender::Http2(http2) => {
-                let is_whole = body.as_ref().is_some_and(Bytes::is_empty);
-                let sent = http2.send(completed, is_whole).await;
-                let (response, output, permit) = sent.map_err(|not_sent| not_sent.map(|_| request))?;
-                let mut stream = Http2Stream::new(response, output);
-                if let Some(body) = body.filter(|body| !body.is_empty()) {
-                    stream.finish(body, None).map_err(NotSent::Error)?;
-                }
-                (ExchangeStream::Http2(stream), Some(permit))
-            }
-        };
-        let stream = inner.open(connection, permit, path.as_deref().unwrap_or("/"));
-        if let Some(request) = &observed {
-            stream.notify(&ObserverEvent::Request(stream.id, request));
-        }
-        Ok(Exchange::new(sender, stream, &inner.options))
-    }
-
-    /// Adds to a request what the server expects: cookies, default headers, and host and URI in the form of the
-    /// protocol.
-    fn complete_request(
-        &self,
-        request: &Request<()>,
-        protocol: Protocol,
-        body: Option<&Bytes>,
-    ) -> Result<Request<()>, RequestError> {
-        let origin = &self.inner.origin;
-        let mut request = request.clone();
-        let path = request.uri().path_and_query().map_or("/", |path| path.as_str()).to_owned();
-        self.inner.add_cookies(&path, request.headers_mut());
-        let authority = self.inner.add_default_headers(&mut request);
-        let invalid = |error: http::Error| RequestError::Invalid(error.to_string());
-        match protocol {
-            Protocol::Http1 => {
-                let host = authority.unwrap_or_else(|| origin.host_header());
-                let host = HeaderValue::try_from(host).map_err(|error| invalid(error.into()))?;
-                request.headers_mut().entry(HOST).or_insert(host);
-                *request.uri_mut() = Uri::try_from(path).map_err(|error| invalid(error.into()))?;
-                *request.version_mut() = Version::HTTP_11;
-            }
-            Protocol::Http2 => {
-                let host = request.headers_mut().remove(HOST).and_then(|host| host.to_str().ok().map(str::to_owned));
-                let host = authority.or(host).unwrap_or_else(|| origin.host_header());
-                let scheme = if origin.is_secure() { Scheme::HTTPS } else { Scheme::HTTP };
-                let uri = Uri::builder().scheme(scheme).authority(host).path_and_query(path);
-                *request.uri_mut() = uri.build().map_err(invalid)?;
-                *request.version_mut() = Version::HTTP_2;
-                // Over HTTP/1.1 hyper adds this header.
-                let has_length = |body: &&Bytes| !body.is_empty() || *request.method() == Method::POST;
-                if let Some(body) = body.filter(has_length) {
-                    let length = HeaderValue::from(body.len());
-                    request.headers_mut().insert(CONTENT_LENGTH, length);
-                }
-            }
-        }
-        Ok(request)
+        upload: Upload,
+        pieces: Option<PieceSender>,
+    ) -> Result<Exchange, RequestError> {
+        let ticket = Ticket::submit(&self.inner, Head { request, kind: Kind::Request }, upload);
+        ticket.sent().await?;
+        Ok(Exchange::new(ticket, pieces))
     }
 }
 

@@ -45,7 +45,8 @@ pub struct ConnectionOptions {
     /// 100.
     pub max_streams: u16,
     /// How much unread data one HTTP/2 stream may buffer, in bytes. At the limit the server stops sending on this
-    /// stream, and others continue. A connection buffers at most `max_streams` times as much. Default: 256 KiB.
+    /// stream, and others continue. A connection buffers at most `max_streams` times as much. Each unread DATA frame
+    /// also takes about 250 bytes of memory. Default: 256 KiB.
     pub max_unread_bytes: u32,
     /// The largest head of a response, in bytes. A larger one is an error. Default: 64 KiB.
     pub max_head_bytes: u32,
@@ -183,8 +184,9 @@ pub struct Retry {
     /// The delays before attempts. Default: [`Backoff::DEFAULT`].
     pub backoff: Backoff,
     /// How many times to reconnect after consecutive failures; 0: never. The count restarts after a connection that
-    /// lasted 5 s or carried a response. After an error that is not [transient](ConnectError::is_transient) there is no
-    /// further attempt. Default: `u32::MAX`, which is no limit.
+    /// lasted 5 s, carried a response, ended with GOAWAY, or was closed by the server after 1 s or more without a
+    /// request. After an error that is not [transient](ConnectError::is_transient) there is no further attempt.
+    /// Default: `u32::MAX`, which is no limit.
     pub max_retries: u32,
     decide: Option<Decide>,
 }

@@ -33,6 +33,8 @@ pub struct ReconnectingWebSocket {
     /// Failures since the last received message.
     failures: u32,
     error: Option<ConnectError>,
+    /// Whether the application has closed it. The end of the last WebSocket does not show that if it came first.
+    is_closed: bool,
 }
 
 /// The old name of [`ReconnectingWebSocket`].
@@ -53,7 +55,18 @@ impl ReconnectingWebSocket {
         let socket = inner.websocket(&path, &options).await?;
         let mut attempts = Attempts::default();
         attempts.handle_open();
-        Ok(Self { inner, path, options, resume, socket, reopening: None, attempts, failures: 0, error: None })
+        Ok(Self {
+            inner,
+            path,
+            options,
+            resume,
+            socket,
+            reopening: None,
+            attempts,
+            failures: 0,
+            error: None,
+            is_closed: false,
+        })
     }
 
     /// Waits for the next message, and reopens the WebSocket if needed. `None` when it ended permanently:
@@ -80,8 +93,8 @@ impl ReconnectingWebSocket {
                 self.failures = 0;
                 return Some(message);
             }
-            if self.error.is_some() || !self.socket.outcome().is_some_and(is_lost) || self.inner.closing.is_cancelled()
-            {
+            let is_over = self.is_closed || self.error.is_some() || self.inner.closing.is_cancelled();
+            if is_over || !self.socket.outcome().is_some_and(is_lost) {
                 return None;
             }
             let (inner, path, options) = (self.inner.clone(), self.path.clone(), self.options.clone());
@@ -99,6 +112,7 @@ impl ReconnectingWebSocket {
 
     /// Closes the WebSocket permanently. Then call [`recv`](Self::recv) until it returns `None`.
     pub fn close(&mut self, code: CloseCode, reason: &str) {
+        self.is_closed = true;
         self.socket.close(code, reason);
         if self.reopening.take().is_some() {
             self.error = Some(ConnectError::Stream(super::RequestError::Over(None)));
@@ -150,7 +164,8 @@ async fn reopen(
         // A WebSocket that lasted restarts this count, too.
         failures = failures.saturating_add(1).min(attempts.count());
         match retry.delay(failures, error.as_ref(), delay) {
-            Some(delay) => sleep(delay).await,
+            // If the connection is closed meanwhile, the attempt fails at once.
+            Some(delay) => _ = inner.closing.run_until_cancelled(sleep(delay)).await,
             None => break Err(error.unwrap_or_else(|| super::RequestError::Over(None).into())),
         }
         match inner.websocket(&path, &options).await {

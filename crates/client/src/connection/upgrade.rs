@@ -1,29 +1,28 @@
-//! Opens WebSockets on a connection: with an upgrade over HTTP/1.1, on a stream over HTTP/2 (RFC 8441). Each WebSocket
+//! Opens WebSockets and tunnels: with an upgrade over HTTP/1.1, on a stream over HTTP/2 (RFC 8441). Each WebSocket
 //! reports its end to the connection, which over HTTP/1.1 ends with it.
 
-use std::pin::pin;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use futures_util::future::BoxFuture;
-use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
-use h2::ext::Protocol as ProtocolName;
-use http::Response;
-use http_body_util::BodyExt as _;
+use http::{Request, Response};
 use tokio::time::Instant;
 use wingbeat_websocket::handshake::{
-    Accepted, Answer, ClientConnect, ClientHandshake, HeadLimits, WEBSOCKET_PROTOCOL, WebSocketUri, parse_head,
+    Accepted, Answer, ClientConnect, HeadLimits, InvalidRequest, WebSocketUri, parse_head,
 };
 
 use super::error::RequestError;
 use super::event::ObserverEvent;
-use super::http1::{Http1, RequestBody, Upgrade, UpgradeRefusal};
-use super::http2::{Http2, Http2Bytes};
-use super::inner::{ConnectionInner, HttpSender, NotSent, OpenConnection, OpenStream};
+use super::exchange::Part;
+use super::head::{Head, Kind, relative_path};
+use super::inner::{ConnectionInner, Phase};
+use super::job::{Reply, Ticket, Upgraded};
 use super::observed_stream::ObservedStream;
-use crate::dial::Io;
-use crate::error::{ConnectError, EndCause, Step, WebSocketEnd};
-use crate::grace::{Grace, deadline_after, timeout, timeout_at};
-use crate::headers::add_default_headers;
+use super::tunnel::Tunnel;
+use super::upload::Upload;
+use crate::error::{ConnectError, EndCause, Step};
+use crate::grace::{deadline_after, timeout_at};
 use crate::websocket::WebSocket;
 use crate::websocket::options::WebSocketOptions;
 use crate::websocket::shared_connection::SharedConnection;
@@ -31,156 +30,113 @@ use crate::websocket::shared_connection::SharedConnection;
 /// The largest body of a refusal that is kept, in bytes.
 const MAX_BODY_BYTES: usize = 64 << 10;
 
-/// The result of an attempt on an open connection. The outer error means that the request was not sent.
-type Opened = Result<Result<WebSocket, ConnectError>, NotSent<()>>;
-
 impl ConnectionInner {
     /// Waits for a connection, and opens a WebSocket at `path`.
-    pub(super) async fn websocket(&self, path: &str, options: &WebSocketOptions) -> Result<WebSocket, ConnectError> {
+    pub(super) async fn websocket(
+        self: &Arc<Self>,
+        path: &str,
+        options: &WebSocketOptions,
+    ) -> Result<WebSocket, ConnectError> {
+        if !path.is_empty() && !path.starts_with(['/', '?']) {
+            return Err(relative_path().into());
+        }
         let scheme = if self.origin.is_secure() { "wss" } else { "ws" };
         let uri = WebSocketUri::parse(&format!("{scheme}://{}{path}", self.origin.host_header()))?;
-        // Finds invalid options before waiting for the connection.
-        let mut options = options.clone();
-        self.add_cookies(uri.resource(), &mut options.request.headers);
-        add_default_headers(&mut options.request.headers, self.authorization.as_ref());
         let handshake = options.handshake(&uri, None)?;
-        let mut queued = self.queue()?;
-        loop {
-            let connection = queued.connection().await?;
-            let opening: BoxFuture<'_, Opened> = match &connection.sender {
-                HttpSender::Http1(http1) => self.upgrade(&connection, http1, (&uri, &handshake), &options).boxed(),
-                HttpSender::Http2(http2) => self.extended_connect(&connection, http2, &uri, &options).boxed(),
-            };
-            match queued.until_closing(opening).await? {
-                Ok(opened) => return opened,
-                Err(NotSent::Error(error)) => return Err(error.into()),
-                Err(NotSent::Gone(())) => {}
-            }
-        }
-    }
-
-    async fn upgrade(
-        &self,
-        connection: &OpenConnection,
-        http1: &Http1,
-        (uri, handshake): (&WebSocketUri, &ClientHandshake),
-        options: &WebSocketOptions,
-    ) -> Opened {
         let limits = HeadLimits::DEFAULT.with_max_bytes(usize::MAX).with_max_target_bytes(usize::MAX);
         let Ok(Some((request, _))) = parse_head(handshake.request(), limits) else {
-            return Err(NotSent::Error(RequestError::Invalid("its head is too large".to_owned())));
+            return Err(RequestError::Invalid("its head is too large".to_owned()).into());
         };
-        let stream = self.open(connection, None, uri.resource());
-        stream.notify(&ObserverEvent::Request(stream.id, &request));
-        let check_response = |head| match handshake.handle_response(head) {
-            Ok(Some(Answer::Accepted(accepted))) => Ok(Some(accepted)),
-            Ok(_) => Ok(None),
-            Err(error) => Err(ConnectError::from(error)),
+        let connect = ClientConnect::new(&uri, options.request.clone(), true);
+        let kind = Kind::WebSocket(connect.as_ref().ok().map(|connect| Box::new(connect.request().clone())));
+        let (ticket, head, upgraded) = match self.upgrade(Head { request, kind }, options.handshake_timeout).await {
+            Err(error @ ConnectError::Request(_)) => return Err(connect.err().map_or(error, ConnectError::from)),
+            upgraded => upgraded?,
         };
-        let deadline = deadline_after(Instant::now(), options.handshake_timeout);
-        let asking = http1.upgrade(request.map(|()| RequestBody::Whole(Bytes::new())), check_response);
-        let Ok(upgrade) = timeout_at(deadline, asking).await else {
-            let limit = options.handshake_timeout;
-            return Ok(Err(ConnectError::TimedOut { step: Step::Handshake, limit }));
+        let answer = match upgraded.end {
+            Some(_) => handshake.handle_response(head.clone())?,
+            None => connect?.handle_response(head.clone())?,
         };
-        match upgrade {
-            Err(UpgradeRefusal::Gone) => Err(NotSent::Gone(())),
-            Err(UpgradeRefusal::Error(error)) => Ok(Err(error)),
-            Ok(Upgrade::Accepted { accepted, stream: socket, early, guard }) => {
-                let handle_end = move |stream: &OpenStream, closed: &WebSocketEnd| {
-                    // Without a closing handshake, the connection itself was lost.
-                    if matches!(closed.cause, EndCause::Lost | EndCause::Io(_) | EndCause::Silent | EndCause::Stalled) {
-                        stream.handle_lost();
-                    }
-                    guard.handle_end(closed);
-                };
-                Ok(Ok(self.new_websocket(Box::new(socket), accepted, &early, options, (stream, handle_end))))
-            }
-            Ok(Upgrade::Refused(response)) => {
-                let (parts, body) = response.into_parts();
-                let head = Response::from_parts(parts, ());
-                stream.handle_response_head(&head);
-                let body = refusal_body(deadline, body.into_data_stream()).await;
-                Ok(Err(ConnectError::Refused(Box::new(head.map(|()| body)))))
-            }
+        match answer {
+            Some(Answer::Accepted(accepted)) => Ok(self.new_websocket(ticket, upgraded, accepted, options)),
+            _ => Err(ConnectError::Refused(Box::new(head.map(|()| Bytes::new())))),
         }
     }
 
-    async fn extended_connect(
-        &self,
-        connection: &OpenConnection,
-        http2: &Http2,
-        uri: &WebSocketUri,
-        options: &WebSocketOptions,
-    ) -> Opened {
-        let limit = options.handshake_timeout;
-        let timed_out = ConnectError::TimedOut { step: Step::Handshake, limit };
+    pub(super) async fn tunnel(self: &Arc<Self>, request: Request<()>) -> Result<Tunnel, ConnectError> {
+        let head = Head { request, kind: Kind::Tunnel };
+        let (ticket, response, upgraded) = self.upgrade(head, self.options.response_timeout).await?;
+        Ok(Tunnel::new(ticket, response, upgraded))
+    }
+
+    /// Sends `head`, and waits until the server accepts it. `limit` counts from when there is a connection.
+    async fn upgrade(
+        self: &Arc<Self>,
+        head: Head,
+        limit: Duration,
+    ) -> Result<(Ticket, Response<()>, Upgraded), ConnectError> {
+        let mut ticket = Ticket::submit(self, head, Upload::EMPTY);
+        let mut phase = self.phase.subscribe();
+        tokio::select! {
+            _ = phase.wait_for(|phase| matches!(phase, Phase::Up(_))) => {}
+            sent = ticket.sent() => sent?,
+        }
         let deadline = deadline_after(Instant::now(), limit);
-        let Ok(is_enabled) = timeout(limit, http2.supports_websockets()).await else { return Ok(Err(timed_out)) };
-        let connect = match ClientConnect::new(uri, options.request.clone(), is_enabled) {
-            Ok(connect) => connect,
-            Err(error) => return Ok(Err(error.into())),
-        };
-        let mut request = connect.request().clone();
-        request.extensions_mut().insert(ProtocolName::from_static(WEBSOCKET_PROTOCOL));
-        let Ok(sent) = timeout_at(deadline, http2.send(request, false)).await else { return Ok(Err(timed_out)) };
-        let (response, output, permit) = sent.map_err(|not_sent| not_sent.map(|_| ()))?;
-        let stream = self.open(connection, Some(permit), uri.resource());
-        stream.notify(&ObserverEvent::Request(stream.id, connect.request()));
-        let response = match timeout_at(deadline, response).await {
-            Ok(Ok(response)) => response,
-            Ok(Err(error)) => return Ok(Err(super::http2::failed(error).into())),
-            Err(_) => return Ok(Err(timed_out)),
-        };
-        let (parts, mut input) = response.into_parts();
-        let head = Response::from_parts(parts, ());
-        match connect.handle_response(head.clone()) {
-            Err(error) => Ok(Err(error.into())),
-            Ok(Some(Answer::Accepted(accepted))) => {
-                let handle_end = |stream: &OpenStream, closed: &WebSocketEnd| {
-                    if closed.cause == EndCause::Io(std::io::ErrorKind::ConnectionAborted) {
-                        stream.handle_lost();
-                    }
-                };
-                let socket = Box::new(Http2Bytes::new(input, output));
-                Ok(Ok(self.new_websocket(socket, accepted, &[], options, (stream, handle_end))))
+        let (head, mut http2_body) = loop {
+            let reply = timeout_at(deadline, self.closing.run_until_cancelled(ticket.recv())).await;
+            // If both timeouts are over, that of the handshake counts.
+            let is_late = |reply: &_| matches!(reply, Some(Err(RequestError::NotUp(_)))) && Instant::now() >= deadline;
+            let reply = reply.ok().filter(|reply| !is_late(reply));
+            let reply = reply.ok_or(ConnectError::TimedOut { step: Step::Handshake, limit })?;
+            match reply.ok_or(RequestError::Over(None))?? {
+                Reply::Upgraded(head, upgraded) => {
+                    ticket.handle_response_head(&head);
+                    return Ok((ticket, head, upgraded));
+                }
+                Reply::NoWebSockets => return Err(InvalidRequest::NoExtendedConnect.into()),
+                Reply::Part(Part::Head(head)) => break (head, None),
+                Reply::Http2(head, body) => break (head, Some(body)),
+                Reply::Part(_) | Reply::End => {}
             }
-            Ok(_) => {
-                stream.handle_response_head(&head);
-                let body = refusal_body(deadline, stream::poll_fn(|cx| input.poll_data(cx))).await;
-                Ok(Err(ConnectError::Refused(Box::new(head.map(|()| body)))))
+        };
+        ticket.handle_response_head(&head);
+        let mut body = BytesMut::new();
+        let reading = async {
+            while body.len() < MAX_BODY_BYTES
+                && let Ok(Some(Part::Data(data))) = super::exchange::recv_part(&mut ticket, &mut http2_body).await
+            {
+                body.extend_from_slice(&data[..data.len().min(MAX_BODY_BYTES - body.len())]);
             }
-        }
+        };
+        let _ = timeout_at(deadline, self.closing.run_until_cancelled(reading)).await;
+        Err(ConnectError::Refused(Box::new(head.map(|()| body.freeze()))))
     }
 
-    /// Creates the WebSocket, reports its response, and ties it to the connection.
+    /// Creates the WebSocket, and ties it to the connection.
     fn new_websocket(
         &self,
-        mut socket: Box<dyn Io>,
+        ticket: Ticket,
+        upgraded: Upgraded,
         accepted: Accepted,
-        early: &[u8],
         options: &WebSocketOptions,
-        (stream, handle_end): (OpenStream, impl FnOnce(&OpenStream, &WebSocketEnd) + Send + 'static),
     ) -> WebSocket {
-        stream.handle_response_head(&accepted.response);
+        let Upgraded { mut stream, early, open_stream, end } = upgraded;
         if let Some(observer) = &self.options.observer {
-            socket = Box::new(ObservedStream::new(socket, stream.id, observer.clone(), early));
+            stream = Box::new(ObservedStream::new(stream, ticket.id, observer.clone(), &early));
         }
         let shared_connection = SharedConnection::new(self.closing.clone(), move |closed| {
-            handle_end(&stream, closed);
-            stream.notify(&ObserverEvent::WebSocketClosed(stream.id, closed));
+            // Over HTTP/1.1, every end without a closing handshake is a loss of the connection.
+            let is_lost =
+                matches!(closed.cause, EndCause::Lost | EndCause::Io(_) | EndCause::Silent | EndCause::Stalled);
+            if (is_lost && end.is_some()) || closed.cause == EndCause::Io(ErrorKind::ConnectionAborted) {
+                open_stream.handle_lost();
+            }
+            ticket.inner.notify(&ObserverEvent::WebSocketClosed(ticket.id, closed));
+            drop((open_stream, ticket));
+            if let Some(end) = end {
+                let _ = end.send(closed.clone());
+            }
         });
-        WebSocket::new(socket, accepted, early, options).with_shared_connection(shared_connection)
+        WebSocket::new(stream, accepted, &early, options).with_shared_connection(shared_connection)
     }
-}
-
-/// Reads the body of a refusal until the deadline, up to the limit.
-pub(super) async fn refusal_body<E>(deadline: Instant, data: impl Stream<Item = Result<Bytes, E>> + Send) -> Bytes {
-    let (mut data, mut body, mut grace) = (pin!(data), BytesMut::new(), Grace::default());
-    while body.len() < MAX_BODY_BYTES
-        && let Ok(Some(Ok(data))) = grace.timeout_at(deadline, data.next()).await
-    {
-        body.extend_from_slice(&data[..data.len().min(MAX_BODY_BYTES - body.len())]);
-    }
-    body.freeze()
 }

@@ -1,0 +1,127 @@
+//! The head of a request. It gets its final form when it is sent, because that depends on the version of HTTP.
+
+use h2::ext::Protocol as ProtocolName;
+use http::header::{CONTENT_LENGTH, COOKIE, HOST};
+use http::uri::Scheme;
+use http::{HeaderValue, Method, Request, Uri, Version};
+use wingbeat_websocket::handshake::{WEBSOCKET_PROTOCOL, WebSocketUri};
+
+use super::error::RequestError;
+use super::event::Protocol;
+use super::inner::ConnectionInner;
+use super::upload::Upload;
+use crate::headers::add_default_headers;
+use crate::uri::take_credentials;
+
+pub(super) struct Head {
+    pub(super) request: Request<()>,
+    pub(super) kind: Kind,
+}
+
+pub(super) enum Kind {
+    Request,
+    Tunnel,
+    /// With the request for HTTP/2 (RFC 8441), if the options allow one.
+    WebSocket(Option<Box<Request<()>>>),
+}
+
+impl Head {
+    /// Adds what the server expects: cookies, default headers, and host and URI in the form of the protocol.
+    pub(super) fn complete(
+        &self,
+        inner: &ConnectionInner,
+        protocol: Protocol,
+        upload: &Upload,
+    ) -> Result<Request<()>, RequestError> {
+        let mut request = match (&self.kind, protocol) {
+            (Kind::WebSocket(Some(connect)), Protocol::Http2) => {
+                let mut request = (**connect).clone();
+                request.extensions_mut().insert(ProtocolName::from_static(WEBSOCKET_PROTOCOL));
+                request
+            }
+            (Kind::Tunnel, Protocol::Http2) if self.request.method() != Method::CONNECT => {
+                return Err(RequestError::Invalid("HTTP/2 has no upgrades but CONNECT".to_owned()));
+            }
+            _ => self.request.clone(),
+        };
+        let (host, authorization) = self.authority().unzip();
+        let authorization =
+            authorization.flatten().or_else(|| inner.authorization.clone().filter(|_| self.is_own(inner)));
+        add_default_headers(request.headers_mut(), authorization.as_ref());
+        if let (Some(cookies), Some(url)) = (&inner.options.cookies, self.cookie_url(inner))
+            && let Some(cookies) = cookies.0.cookies(&url)
+        {
+            request.headers_mut().entry(COOKIE).or_insert(cookies);
+        }
+        self.address(&mut request, host, &inner.origin, protocol)
+            .map_err(|error| RequestError::Invalid(error.to_string()))?;
+        // Over HTTP/1.1 hyper adds this header.
+        if let (Protocol::Http2, Upload::Whole(body)) = (protocol, upload)
+            && (!body.is_empty() || request.method() == Method::POST)
+        {
+            request.headers_mut().insert(CONTENT_LENGTH, body.len().into());
+        }
+        Ok(request)
+    }
+
+    /// Sets version, URI and Host header. `host` is that of the URI.
+    fn address(
+        &self,
+        request: &mut Request<()>,
+        host: Option<String>,
+        origin: &WebSocketUri,
+        protocol: Protocol,
+    ) -> Result<(), http::Error> {
+        let is_http2 = protocol == Protocol::Http2;
+        let header = if is_http2 { request.headers_mut().remove(HOST) } else { None };
+        let host = host.or_else(|| Some(header?.to_str().ok()?.to_owned())).unwrap_or_else(|| origin.host_header());
+        if !is_http2 {
+            request.headers_mut().entry(HOST).or_insert(HeaderValue::try_from(&host)?);
+        }
+        let uri = match self.kind {
+            Kind::Tunnel if request.method() == Method::CONNECT => Uri::builder().authority(host),
+            _ if is_http2 => Uri::builder().scheme(scheme(origin)).authority(host).path_and_query(self.path()),
+            _ => Uri::builder().path_and_query(self.path()),
+        };
+        *request.uri_mut() = uri.build()?;
+        *request.version_mut() = if is_http2 { Version::HTTP_2 } else { Version::HTTP_11 };
+        Ok(())
+    }
+
+    fn path(&self) -> &str {
+        self.request.uri().path_and_query().map_or("/", |path| path.as_str())
+    }
+
+    /// The host of the URI, if it has one. User and password become an `Authorization` header: they must not be sent as
+    /// part of the URI (RFC 9112 §3.2, RFC 9113 §8.3.1).
+    fn authority(&self) -> Option<(String, Option<HeaderValue>)> {
+        let url = format!("http://{}", self.request.uri().authority()?);
+        let (url, authorization) = take_credentials(&url);
+        Some((url["http://".len()..].to_owned(), authorization))
+    }
+
+    /// Whether URI and Host header name no other authority than that of the connection. Only such a request gets the
+    /// connection's credentials and cookies, and only its response may set cookies.
+    fn is_own(&self, inner: &ConnectionInner) -> bool {
+        let scheme = if inner.origin.is_secure() { "wss" } else { "ws" };
+        let is_origin = |host: &str| WebSocketUri::parse(&format!("{scheme}://{host}")).as_ref() == Ok(&inner.origin);
+        self.authority().is_none_or(|(host, _)| is_origin(&host))
+            && self.request.headers().get_all(HOST).iter().all(|host| host.to_str().is_ok_and(is_origin))
+    }
+
+    /// The URL for the cookie store; `None` if the request has nothing to do with it.
+    pub(super) fn cookie_url(&self, inner: &ConnectionInner) -> Option<Uri> {
+        inner.options.cookies.as_ref().filter(|_| self.is_own(inner))?;
+        let origin = Uri::builder().scheme(scheme(&inner.origin)).authority(inner.origin.host_header());
+        origin.path_and_query(self.path()).build().ok()
+    }
+}
+
+const fn scheme(origin: &WebSocketUri) -> Scheme {
+    if origin.is_secure() { Scheme::HTTPS } else { Scheme::HTTP }
+}
+
+/// The error for a path that would be taken for a host, or for a part of one.
+pub(super) fn relative_path() -> RequestError {
+    RequestError::Invalid("expected a path that starts with `/`".to_owned())
+}

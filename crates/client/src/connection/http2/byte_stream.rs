@@ -1,0 +1,160 @@
+//! An HTTP/2 stream as a byte stream, after a successful CONNECT. It behaves like a TCP socket: a flush waits until the
+//! operating system has the bytes, and END_STREAM takes the place of FIN (RFC 8441 §5).
+
+use std::io::{self, ErrorKind};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use h2::{RecvStream, SendStream};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+
+use super::stream::{failed, poll_capacity};
+use crate::connection::error::RequestError;
+use crate::connection::socket::Receipts;
+use crate::grace::timeout;
+
+/// How long the server has to end its side of a dropped stream, before the client resets the stream.
+const LINGER: Duration = Duration::from_secs(5);
+
+pub(super) struct Http2Bytes {
+    /// `None` only while this is dropped.
+    input: Option<RecvStream>,
+    /// Received bytes that were not read yet.
+    rest: Bytes,
+    output: SendStream<Chunk>,
+    receipts: Receipts,
+    /// Answered when the latest chunk has left the process.
+    written: Option<oneshot::Receiver<()>>,
+    /// Whether a chunk was dropped before it was written.
+    has_lost_output: bool,
+    runtime: Handle,
+}
+
+impl Http2Bytes {
+    pub(super) fn new(input: RecvStream, output: SendStream<Chunk>, receipts: Receipts) -> Self {
+        let (input, rest, runtime) = (Some(input), Bytes::new(), Handle::current());
+        Self { input, rest, output, receipts, written: None, has_lost_output: false, runtime }
+    }
+
+    fn send(&mut self, bytes: Bytes, is_last: bool) -> Result<(), h2::Error> {
+        let (receipt, written) = oneshot::channel();
+        self.output.send_data(Chunk { bytes, receipt: Some((receipt, self.receipts.clone())) }, is_last)?;
+        self.written = Some(written);
+        Ok(())
+    }
+}
+
+/// `ConnectionReset` if the server reset the stream, `ConnectionAborted` if the connection ended.
+fn io_error(error: RequestError) -> io::Error {
+    match error {
+        RequestError::Reset(reason) => io::Error::new(ErrorKind::ConnectionReset, reason.to_string()),
+        error => io::Error::new(ErrorKind::ConnectionAborted, error),
+    }
+}
+
+impl AsyncRead for Http2Bytes {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let Self { input: Some(input), rest, .. } = self.get_mut() else { return Poll::Ready(Ok(())) };
+        while rest.is_empty() {
+            match ready!(input.poll_data(cx)) {
+                Some(data) => *rest = data.map_err(|error| io_error(failed(&error)))?,
+                None => return Poll::Ready(Ok(())),
+            }
+        }
+        let count = rest.len().min(buffer.remaining());
+        buffer.put_slice(&rest[..count]);
+        rest.advance(count);
+        let _ = input.flow_control().release_capacity(count);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Http2Bytes {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        if bytes.is_empty() {
+            return Poll::Ready(Ok(0));
+        }
+        let count = ready!(poll_capacity(&mut self.output, cx, bytes.len())).map_err(io_error)?;
+        self.send(Bytes::copy_from_slice(&bytes[..count]), false).map_err(|error| io_error(failed(&error)))?;
+        Poll::Ready(Ok(count))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if let Some(written) = &mut self.written {
+            self.has_lost_output |= ready!(Pin::new(written).poll(cx)).is_err();
+            self.written = None;
+        }
+        if !self.has_lost_output {
+            return Poll::Ready(Ok(()));
+        }
+        Poll::Ready(Err(match self.output.poll_reset(cx) {
+            Poll::Ready(Ok(reason)) => io_error(RequestError::Reset(reason)),
+            _ => ErrorKind::ConnectionAborted.into(),
+        }))
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.as_mut().poll_flush(cx))?;
+        // This fails if the stream has ended already, by an earlier call or by the server.
+        let _ = self.send(Bytes::new(), true);
+        self.poll_flush(cx)
+    }
+}
+
+/// h2 resets a stream that is dropped before both sides have ended it, and the server may then drop unread messages.
+impl Drop for Http2Bytes {
+    fn drop(&mut self) {
+        let _ = self.output.send_data(Bytes::new().into(), true);
+        if let Some(mut input) = self.input.take().filter(|input| !input.is_end_stream()) {
+            let draining = async move { while let Some(Ok(_)) = input.data().await {} };
+            self.runtime.spawn(async move { timeout(LINGER, draining).await });
+        }
+    }
+}
+
+/// Bytes for h2, which does not say when it has written them. It flushes the socket only when its buffer is empty, so
+/// they are written at the first flush after h2 has taken their last byte.
+pub(super) struct Chunk {
+    bytes: Bytes,
+    receipt: Option<(oneshot::Sender<()>, Receipts)>,
+}
+
+impl Chunk {
+    fn hand_in_receipt(&mut self) {
+        if let Some((receipt, receipts)) = self.receipt.take_if(|_| self.bytes.is_empty()) {
+            let _ = receipts.send(receipt);
+        }
+    }
+}
+
+impl From<Bytes> for Chunk {
+    fn from(bytes: Bytes) -> Self {
+        Self { bytes, receipt: None }
+    }
+}
+
+impl Buf for Chunk {
+    fn remaining(&self) -> usize {
+        self.bytes.len()
+    }
+
+    fn chunk(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    fn advance(&mut self, count: usize) {
+        self.bytes.advance(count);
+        self.hand_in_receipt();
+    }
+}
+
+/// h2 does not advance the empty chunk of END_STREAM. It drops it when the frame is in its buffer.
+impl Drop for Chunk {
+    fn drop(&mut self) {
+        self.hand_in_receipt();
+    }
+}

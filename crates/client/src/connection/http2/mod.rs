@@ -1,0 +1,162 @@
+//! An HTTP/2 connection: parallel streams, each with its own flow control, and Pings.
+//!
+//! This uses h2 directly, because hyper's HTTP/2 client lacks what `Connection` promises. It drops interim responses,
+//! sends no Ping on request, has no setting for h2's limit of small DATA frames, and reports an upgraded stream as
+//! flushed before its bytes are written.
+
+mod byte_stream;
+mod pings;
+mod stream;
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use h2::Reason;
+use h2::client::{Connection, SendRequest};
+use http_body::Body as _;
+use tokio::sync::oneshot;
+
+use self::byte_stream::Chunk;
+pub(super) use self::stream::Http2Body;
+use self::stream::Http2Stream;
+use super::error::{Lost, RequestError};
+use super::event::Protocol;
+use super::head::Kind;
+use super::inner::ConnectionInner;
+use super::job::{Job, Reply};
+use super::link::{Link, PingRequests};
+use super::socket::{Receipts, Socket, is_hang_up};
+
+/// The largest flow-control window (RFC 9113 §6.9.1).
+const MAX_WINDOW_BYTES: u32 = (1 << 31) - 1;
+/// What h2 charges at most for an unread DATA frame, in bytes.
+const FRAME_OVERHEAD_BYTES: usize = 256;
+/// How much output of one stream h2 buffers, in bytes. The writer sees no progress within this much.
+const MAX_OUTPUT_BYTES: usize = 64 << 10;
+
+pub(super) struct Http2Session {
+    inner: Arc<ConnectionInner>,
+    link: Arc<Link>,
+    receipts: Receipts,
+    connection: Connection<Socket, Chunk>,
+    /// `None` when no more streams are opened. h2 then closes the connection after the last one.
+    requests: Option<SendRequest<Chunk>>,
+    /// The requests that wait for their response, or still send their body.
+    streams: FuturesUnordered<BoxFuture<'static, ()>>,
+    /// Ends if the server does not answer.
+    pings: BoxFuture<'static, ()>,
+}
+
+impl Http2Session {
+    pub(super) async fn open(
+        inner: Arc<ConnectionInner>,
+        (link, ping_requests): (Arc<Link>, PingRequests),
+        (socket, receipts): (Socket, Receipts),
+    ) -> io::Result<Self> {
+        let (options, mut builder) = (&inner.options, h2::client::Builder::new());
+        let window = options.max_unread_bytes.clamp(1, MAX_WINDOW_BYTES);
+        // The window of the connection covers the windows of all streams, so that an unread stream does not block the
+        // others.
+        let all = window.saturating_mul(u32::from(options.max_streams.max(1))).min(MAX_WINDOW_BYTES);
+        builder.initial_window_size(window).initial_connection_window_size(all);
+        // h2 ends the connection at this limit. Flow control must stop the server first, even with frames of one byte.
+        builder.data_frame_budget((all as usize).saturating_mul(FRAME_OVERHEAD_BYTES));
+        builder.max_send_buffer_size(MAX_OUTPUT_BYTES).max_header_list_size(options.max_head_bytes).enable_push(false);
+        let (requests, mut connection) = builder.handshake(socket.clone()).await.map_err(io::Error::other)?;
+        let ping_pong = connection.ping_pong().expect("nobody has taken it before");
+        let pings = pings::run(ping_pong, (link.clone(), ping_requests), socket, options.keep_alive).boxed();
+        Ok(Self {
+            inner,
+            link,
+            receipts,
+            connection,
+            requests: Some(requests),
+            streams: FuturesUnordered::new(),
+            pings,
+        })
+    }
+
+    /// Sends the requests of the queue, and tells `report` when and why that has ended. After GOAWAY it goes on to
+    /// serve the open streams, for as long as the server does.
+    pub(super) async fn run(mut self, report: oneshot::Sender<Lost>) {
+        let mut report = Some(report);
+        let reason = poll_fn(|cx| {
+            let ended = self.poll_transfer(cx);
+            if self.poll_requests(cx, ended.is_pending()).is_ready()
+                && let Some(report) = report.take()
+            {
+                let _ = report.send(Lost::GoAway);
+            }
+            while self.streams.poll_next_unpin(cx) == Poll::Ready(Some(())) {}
+            ended
+        })
+        .await;
+        // This ends all streams. Those that the server has not processed return to the queue before the report.
+        drop((self.connection, self.pings));
+        while self.streams.next().await.is_some() {}
+        if let Some(report) = report {
+            let _ = report.send(reason);
+        }
+    }
+
+    fn poll_transfer(&mut self, cx: &mut Context<'_>) -> Poll<Lost> {
+        match Pin::new(&mut self.connection).poll(cx) {
+            Poll::Ready(Err(error)) if !error.get_io().is_some_and(is_hang_up) => {
+                Lost::Broken(error.to_string()).into()
+            }
+            Poll::Ready(_) => Lost::HungUp.into(),
+            Poll::Pending => self.pings.poll_unpin(cx).map(|()| Lost::Silent),
+        }
+    }
+
+    /// Opens streams for waiting requests while the connection `is_open`. Ready once, at an orderly GOAWAY.
+    fn poll_requests(&mut self, cx: &mut Context<'_>, is_open: bool) -> Poll<()> {
+        self.link.stream_ended.register(cx.waker());
+        while let Some(requests) = &mut self.requests {
+            let is_ready = match requests.poll_ready(cx) {
+                Poll::Ready(Err(error)) => {
+                    self.requests = None;
+                    // An error without a reason and without IO says that the stream IDs are used up.
+                    let is_orderly = error.reason().map_or(!error.is_io(), |reason| reason == Reason::NO_ERROR);
+                    return if is_orderly { Poll::Ready(()) } else { Poll::Pending };
+                }
+                ready => ready.is_ready() && is_open,
+            };
+            let max_streams = self.connection.max_concurrent_send_streams().min(self.inner.options.max_streams.into());
+            let mut state = self.link.lock();
+            // The server sends its settings before it answers the first Ping (RFC 9113 §3.4).
+            state.takes_websockets = state.rtt.map(|_| requests.is_extended_connect_protocol_enabled());
+            let (takes_websockets, is_free) = (state.takes_websockets, is_ready && state.streams.len() < max_streams);
+            drop(state);
+            let can_start = |job: &Job| takes_websockets.is_some() || !matches!(job.head.kind, Kind::WebSocket(_));
+            match std::task::ready!(self.inner.queue.poll_next(cx, |job| is_free && can_start(job))) {
+                Some(job) => self.start(job, takes_websockets == Some(true)),
+                None => self.requests = None,
+            }
+        }
+        Poll::Pending
+    }
+
+    fn start(&mut self, mut job: Job, takes_websockets: bool) {
+        if matches!(&job.head.kind, Kind::WebSocket(connect) if connect.is_none() || !takes_websockets) {
+            let _ = job.replies.try_send(Reply::NoWebSockets);
+            return;
+        }
+        let Some(requests) = &mut self.requests else { return };
+        let (id, is_request) = (job.id, matches!(job.head.kind, Kind::Request));
+        let started = job.start(&self.inner, Protocol::Http2, |request, upload| {
+            let sent = requests.send_request(request, is_request && upload.is_end_stream());
+            Ok((sent.map_err(|error| RequestError::Invalid(error.to_string()))?, self.link.open_stream(id)))
+        });
+        if let Some(((response, output), open_stream)) = started {
+            let (inner, link, receipts) = (self.inner.clone(), self.link.clone(), self.receipts.clone());
+            self.streams.push(Http2Stream { inner, link, receipts, output, open_stream }.run(job, response).boxed());
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! The Pings of an HTTP/2 connection: one at its start, then regularly and on request.
+
+use std::future::pending;
+use std::sync::Arc;
+
+use h2::{Ping, PingPong};
+use tokio::time::{Instant, sleep};
+
+use crate::connection::link::{Link, PingRequests};
+use crate::connection::socket::Socket;
+use crate::grace::idle_timeout;
+use crate::websocket::options::PingOptions;
+
+/// Returns if the server sends nothing after a Ping.
+pub(super) async fn run(
+    mut pings: PingPong,
+    (link, mut requests): (Arc<Link>, PingRequests),
+    socket: Socket,
+    keep_alive: Option<PingOptions>,
+) {
+    let PingOptions { interval, timeout, .. } = keep_alive.unwrap_or(PingOptions::DEFAULT);
+    let mut waiting: Vec<tokio::sync::oneshot::Sender<_>> = Vec::new();
+    loop {
+        let begin = Instant::now();
+        // On a slow link the answer waits behind other frames.
+        match idle_timeout(timeout, || socket.last_read(), pings.ping(Ping::opaque())).await {
+            Ok(Ok(_)) => {}
+            // The connection has failed, and returns the reason itself.
+            Ok(Err(_)) => return pending().await,
+            Err(_) => return,
+        }
+        let rtt = begin.elapsed();
+        link.lock().rtt = Some(rtt);
+        for request in waiting.drain(..) {
+            let _ = request.send(rtt);
+        }
+        tokio::select! {
+            () = sleep(interval), if keep_alive.is_some() => {}
+            _ = requests.recv_many(&mut waiting, usize::MAX) => {}
+        }
+    }
+}

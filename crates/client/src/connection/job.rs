@@ -1,0 +1,223 @@
+//! The two ends of a request: the [`Job`] goes through the queue to a connection, and the caller keeps the [`Ticket`].
+//! A job has one owner at a time, so a request is only sent again if its connection puts it back.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::{Request, Response, Uri};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
+
+use super::error::RequestError;
+use super::event::{ObserverEvent, Protocol, StreamId};
+use super::exchange::Part;
+use super::head::Head;
+use super::http2::Http2Body;
+use super::inner::ConnectionInner;
+use super::link::OpenStream;
+use super::upload::Upload;
+use crate::dial::Io;
+use crate::error::WebSocketEnd;
+use crate::grace::{Grace, deadline_after};
+
+/// The number of replies that may wait to be received. More interim responses are dropped; the body waits.
+const MAX_REPLIES: usize = 17;
+
+/// What a connection tells the caller of a request.
+pub(super) enum Reply {
+    Part(Part),
+    /// The head of a response over HTTP/2. The caller reads the body by itself, so that flow control holds.
+    Http2(Response<()>, Http2Body),
+    /// The server has accepted a WebSocket or tunnel.
+    Upgraded(Response<()>, Upgraded),
+    /// The request is a WebSocket, and the server has none over HTTP/2. Nothing was sent.
+    NoWebSockets,
+    End,
+}
+
+/// The byte stream of a WebSocket or tunnel.
+pub(super) struct Upgraded {
+    pub(super) stream: Box<dyn Io>,
+    /// The bytes that followed the response.
+    pub(super) early: Bytes,
+    pub(super) open_stream: Arc<OpenStream>,
+    /// Only over HTTP/1.1: the connection ends when this is used or dropped.
+    pub(super) end: Option<oneshot::Sender<WebSocketEnd>>,
+}
+
+#[derive(Default)]
+struct Status {
+    /// Whether a connection has the request. If not, it waits.
+    is_sent: bool,
+    /// Whether any connection has had it.
+    was_sent: bool,
+    error: Option<RequestError>,
+}
+
+pub(super) struct Job {
+    pub(super) id: StreamId,
+    pub(super) head: Head,
+    pub(super) upload: Upload,
+    pub(super) replies: mpsc::Sender<Reply>,
+    /// How often the server has refused or reset the request.
+    pub(super) refusals: u32,
+    /// Whether the caller has all that it needs from this job.
+    pub(super) is_answered: bool,
+    status: watch::Sender<Status>,
+}
+
+impl Job {
+    /// Completes the request and passes it to `send`, unless the caller has stopped waiting. This is one step, so
+    /// [`RequestError::NotUp`] always means that nothing was sent.
+    pub(super) fn start<T>(
+        &mut self,
+        inner: &ConnectionInner,
+        protocol: Protocol,
+        send: impl FnOnce(Request<()>, &mut Upload) -> Result<T, RequestError>,
+    ) -> Option<T> {
+        let request = self.head.complete(inner, protocol, &self.upload).map_err(|error| self.fail(error)).ok()?;
+        let observed = inner.options.observer.is_some().then(|| request.clone());
+        let mut sent = None;
+        self.status.send_modify(|status| {
+            if status.error.is_none() {
+                sent = send(request, &mut self.upload).map_err(|error| status.error = Some(error)).ok();
+                (status.is_sent, status.was_sent) = (sent.is_some(), status.was_sent || sent.is_some());
+            }
+            if let (Some(_), Some(request)) = (&sent, &observed) {
+                inner.notify(&ObserverEvent::Request(self.id, request));
+            }
+        });
+        sent
+    }
+
+    /// Call this when the server has not processed the request. Returns whether it can be sent again.
+    pub(super) fn rewind(&mut self) -> bool {
+        let is_rewound = self.upload.rewind();
+        self.status.send_modify(|status| status.is_sent = !is_rewound);
+        is_rewound
+    }
+
+    /// Only the first error counts.
+    pub(super) fn fail(&self, error: RequestError) {
+        self.status.send_modify(|status| _ = status.error.get_or_insert(error));
+    }
+}
+
+/// Passes an interim response on, and leaves room for the final one.
+pub(super) fn send_interim(replies: &mpsc::Sender<Reply>, response: Response<()>) {
+    if replies.capacity() > 1 {
+        let _ = replies.try_send(Reply::Part(Part::Interim(response)));
+    }
+}
+
+fn cut() -> RequestError {
+    RequestError::Lost("it was closed before the request had ended".to_owned())
+}
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        if !self.is_answered {
+            let is_sent = self.status.borrow().is_sent;
+            self.fail(if is_sent { cut() } else { RequestError::Over(None) });
+        }
+    }
+}
+
+/// The caller's end of a request. Dropping it cancels the request.
+pub(super) struct Ticket {
+    pub(super) id: StreamId,
+    pub(super) inner: Arc<ConnectionInner>,
+    replies: mpsc::Receiver<Reply>,
+    status: watch::Sender<Status>,
+    /// The end of the wait timeout.
+    deadline: Instant,
+    /// The URL for the cookies of the response.
+    cookie_url: Option<Uri>,
+}
+
+impl Ticket {
+    /// Puts a request into the queue.
+    pub(super) fn submit(inner: &Arc<ConnectionInner>, head: Head, upload: Upload) -> Self {
+        let (id, cookie_url) = (inner.next_id(), head.cookie_url(inner));
+        let ((sender, replies), status) = (mpsc::channel(MAX_REPLIES), watch::Sender::default());
+        let job = Job { id, head, upload, replies: sender, refusals: 0, is_answered: false, status: status.clone() };
+        inner.queue.push(job, inner.options.max_waiting_requests, inner.free_streams());
+        let deadline = deadline_after(Instant::now(), inner.options.wait_timeout);
+        Self { id, inner: inner.clone(), replies, status, deadline, cookie_url }
+    }
+
+    /// Runs `work` until the request fails. Cancel-safe if `work` is.
+    pub(super) async fn run<T>(&self, work: impl Future<Output = T>) -> Result<T, RequestError> {
+        tokio::select! {
+            biased;
+            done = work => Ok(done),
+            error = failure(&self.status, self.deadline, &self.inner) => Err(error),
+        }
+    }
+
+    /// Waits until a connection has sent the request.
+    pub(super) async fn sent(&self) -> Result<(), RequestError> {
+        let mut status = self.status.subscribe();
+        let sent = self.run(async { _ = status.wait_for(|status| status.was_sent).await }).await;
+        if self.status.borrow().was_sent { Ok(()) } else { sent }
+    }
+
+    /// Waits for the next reply. Those that arrived before a failure come first. Cancel-safe.
+    pub(super) async fn recv(&mut self) -> Result<Reply, RequestError> {
+        tokio::select! {
+            biased;
+            reply = self.replies.recv() => reply.ok_or_else(|| self.error().unwrap_or_else(cut)),
+            error = failure(&self.status, self.deadline, &self.inner) => self.replies.try_recv().or(Err(error)),
+        }
+    }
+
+    pub(super) fn error(&self) -> Option<RequestError> {
+        self.status.borrow().error.clone()
+    }
+
+    /// Call this when the head of a response or interim response has arrived.
+    pub(super) fn handle_response_head(&self, response: &Response<()>) {
+        if let (Some(cookies), Some(url)) = (&self.inner.options.cookies, &self.cookie_url) {
+            cookies.0.handle_response(url, response.headers());
+        }
+        self.inner.notify(&ObserverEvent::Response(self.id, response));
+    }
+
+    pub(super) fn cancel(&mut self) {
+        self.status.send_modify(|status| _ = status.error.get_or_insert(RequestError::Over(None)));
+        self.replies.close();
+        while self.replies.try_recv().is_ok() {}
+        if !self.status.borrow().is_sent {
+            self.inner.queue.remove(self.id);
+        }
+    }
+}
+
+/// Waits until the request has failed. It fails here if it waits in the queue after `deadline`.
+async fn failure(status: &watch::Sender<Status>, deadline: Instant, inner: &ConnectionInner) -> RequestError {
+    let (mut changes, mut grace) = (status.subscribe(), Grace::default());
+    loop {
+        let is_waiting = match &*changes.borrow_and_update() {
+            Status { error: Some(error), .. } => return error.clone(),
+            Status { is_sent, .. } => !is_sent,
+        };
+        tokio::select! {
+            biased;
+            _ = changes.changed() => {}
+            () = grace.until(is_waiting.then_some(deadline)) => status.send_modify(|status| {
+                if !status.is_sent {
+                    status.error.get_or_insert(RequestError::NotUp(inner.options.wait_timeout));
+                }
+            }),
+        }
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        self.cancel();
+        if self.status.borrow().was_sent {
+            self.inner.notify(&ObserverEvent::End(self.id));
+        }
+    }
+}

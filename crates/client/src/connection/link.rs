@@ -1,0 +1,93 @@
+//! One open connection to the server, as the handles and the driver see it, with the list of its streams.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::task::AtomicWaker;
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use super::event::{Protocol, StreamId};
+
+/// The number of callers that may wait for the answer to a Ping.
+const MAX_PING_REQUESTS: usize = 64;
+
+/// The callers that wait for the round-trip time.
+pub(super) type PingRequests = mpsc::Receiver<oneshot::Sender<Duration>>;
+
+pub(super) struct Link {
+    pub(super) protocol: Protocol,
+    pub(super) peer_addr: Option<SocketAddr>,
+    /// Cancelled when the first response arrives, whether or not its caller reads it.
+    pub(super) answered: CancellationToken,
+    /// Woken when a stream ends.
+    pub(super) stream_ended: AtomicWaker,
+    ping_requests: mpsc::Sender<oneshot::Sender<Duration>>,
+    state: Mutex<LinkState>,
+}
+
+#[derive(Default)]
+pub(super) struct LinkState {
+    pub(super) streams: BTreeSet<StreamId>,
+    /// The streams that have noticed the loss of the connection before it was reported.
+    lost: BTreeSet<StreamId>,
+    /// Whether a WebSocket or tunnel has the HTTP/1.1 connection.
+    pub(super) is_taken: bool,
+    pub(super) takes_websockets: Option<bool>,
+    pub(super) rtt: Option<Duration>,
+}
+
+impl Link {
+    pub(super) fn new(protocol: Protocol, peer_addr: Option<SocketAddr>) -> (Arc<Self>, PingRequests) {
+        let (ping_requests, receiver) = mpsc::channel(MAX_PING_REQUESTS);
+        let (answered, stream_ended) = (CancellationToken::new(), AtomicWaker::new());
+        (
+            Arc::new(Self { protocol, peer_addr, answered, stream_ended, ping_requests, state: Mutex::default() }),
+            receiver,
+        )
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, LinkState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn open_stream(self: &Arc<Self>, id: StreamId) -> Arc<OpenStream> {
+        self.lock().streams.insert(id);
+        Arc::new(OpenStream { id, link: self.clone() })
+    }
+
+    /// The streams that end with the connection, the oldest first.
+    pub(super) fn killed(&self) -> Vec<StreamId> {
+        let state = self.lock();
+        state.streams.union(&state.lost).copied().collect()
+    }
+
+    /// Sends a Ping, and returns the round-trip time. `None` over HTTP/1.1, or if the connection ends first.
+    pub(super) async fn ping(&self) -> Option<Duration> {
+        let (request, answer) = oneshot::channel();
+        self.ping_requests.send(request).await.ok()?;
+        answer.await.ok()
+    }
+}
+
+/// A stream in the list of its connection, until it is dropped.
+pub(super) struct OpenStream {
+    id: StreamId,
+    link: Arc<Link>,
+}
+
+impl OpenStream {
+    /// Call this when the stream ends because the connection was lost.
+    pub(super) fn handle_lost(&self) {
+        self.link.lock().lost.insert(self.id);
+    }
+}
+
+impl Drop for OpenStream {
+    fn drop(&mut self) {
+        self.link.lock().streams.remove(&self.id);
+        self.link.stream_ended.wake();
+    }
+}

@@ -1,0 +1,107 @@
+//! The requests that wait for a connection or for a free stream. The open connection takes them in their order, and
+//! puts back those that the server has not processed.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+
+use super::error::RequestError;
+use super::event::StreamId;
+use super::job::Job;
+
+#[derive(Default)]
+pub(super) struct Queue(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// Sorted by ID.
+    jobs: VecDeque<Job>,
+    /// Whether the queue was empty until recently.
+    is_new: bool,
+    /// The one task that waits for a request.
+    waker: Option<Waker>,
+    /// The error for all requests after the connection was closed permanently.
+    closed: Option<RequestError>,
+}
+
+impl Queue {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds a new request, or fails it if `max_waiting` requests wait besides those for the `free_streams`.
+    pub(super) fn push(&self, job: Job, max_waiting: usize, free_streams: usize) {
+        let mut state = self.lock();
+        if state.closed.is_none() && state.jobs.len() >= max_waiting.saturating_add(free_streams) {
+            return job.fail(RequestError::TooManyWaiting(max_waiting));
+        }
+        state.insert(job);
+    }
+
+    /// Returns a request to its old place.
+    pub(super) fn put_back(&self, job: Job) {
+        self.lock().insert(job);
+    }
+
+    pub(super) fn remove(&self, id: StreamId) {
+        self.lock().jobs.retain(|job| job.id != id);
+    }
+
+    /// Takes the oldest request if `is_ready` says that it can be sent now. `None` if the queue is closed.
+    pub(super) fn poll_next(&self, cx: &mut Context<'_>, is_ready: impl FnOnce(&Job) -> bool) -> Poll<Option<Job>> {
+        let mut state = self.lock();
+        if std::mem::take(&mut state.is_new) {
+            // The runtime polls its sockets before it wakes this task again. If the application has blocked it, the
+            // connection may not know yet that the server has closed it, and would lose the request.
+            let _ = pin!(tokio::task::yield_now()).poll(cx);
+            return Poll::Pending;
+        }
+        if state.closed.is_some() || state.jobs.front().is_some_and(is_ready) {
+            return Poll::Ready(state.jobs.pop_front());
+        }
+        state.waker = Some(cx.waker().clone());
+        Poll::Pending
+    }
+
+    /// Takes the oldest request. `None` if the queue is closed. Cancel-safe.
+    pub(super) async fn next(&self) -> Option<Job> {
+        poll_fn(|cx| self.poll_next(cx, |_| true)).await
+    }
+
+    /// Waits until the queue has a request.
+    pub(super) async fn filled(&self) {
+        poll_fn(|cx| {
+            let mut state = self.lock();
+            state.waker = Some(cx.waker().clone());
+            if state.jobs.is_empty() { Poll::Pending } else { Poll::Ready(()) }
+        })
+        .await;
+    }
+
+    /// Fails all waiting and later requests with `error`. Only the first call counts.
+    pub(super) fn close(&self, error: RequestError) {
+        let mut state = self.lock();
+        let error = state.closed.get_or_insert(error).clone();
+        state.jobs.drain(..).for_each(|job| job.fail(error.clone()));
+        state.wake();
+    }
+}
+
+impl State {
+    fn insert(&mut self, job: Job) {
+        if let Some(error) = &self.closed {
+            return job.fail(error.clone());
+        }
+        self.is_new |= self.jobs.is_empty();
+        self.jobs.insert(self.jobs.partition_point(|other| other.id < job.id), job);
+        self.wake();
+    }
+
+    fn wake(&mut self) {
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
+        }
+    }
+}

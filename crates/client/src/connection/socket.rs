@@ -1,0 +1,192 @@
+//! The byte stream to the server, shared by HTTP and the timeouts that watch it. Any byte shows that the server is
+//! alive, so the socket records when it last read and wrote.
+
+use std::io::{self, ErrorKind, IoSlice};
+use std::pin::{Pin, pin};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep};
+
+use super::inner::ConnectionInner;
+use crate::dial::Io;
+use crate::grace::{Grace, deadline_after, idle_timeout, timeout};
+
+/// Clones share the stream, which closes with the last of them.
+#[derive(Clone)]
+pub(super) struct Socket(Arc<Mutex<State>>);
+
+/// The socket answers each sender in this channel after its next flush, or drops it when it closes.
+pub(super) type Receipts = mpsc::UnboundedSender<oneshot::Sender<()>>;
+
+struct State {
+    /// `None` after the timeouts of closing.
+    stream: Option<Box<dyn Io>>,
+    /// The tasks that wait to read and to write.
+    wakers: [Option<Waker>; 2],
+    receipts: mpsc::UnboundedReceiver<oneshot::Sender<()>>,
+    read_bytes: usize,
+    last_read: Instant,
+    last_write: Instant,
+    /// Since when the stream accepts no output.
+    blocked_since: Option<Instant>,
+    is_reset: bool,
+}
+
+const READ: usize = 0;
+const WRITE: usize = 1;
+
+impl Socket {
+    pub(super) fn new(stream: Box<dyn Io>) -> (Self, Receipts) {
+        let (now, (sender, receipts)) = (Instant::now(), mpsc::unbounded_channel());
+        let state = State {
+            stream: Some(stream),
+            wakers: [None, None],
+            receipts,
+            read_bytes: 0,
+            last_read: now,
+            last_write: now,
+            blocked_since: None,
+            is_reset: false,
+        };
+        (Self(Arc::new(Mutex::new(state))), sender)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn read_bytes(&self) -> usize {
+        self.lock().read_bytes
+    }
+
+    pub(super) fn last_read(&self) -> Instant {
+        self.lock().last_read
+    }
+
+    /// Runs `session`. After the application has closed the connection, it may continue while data moves, up to a limit
+    /// for the total time. Then the stream closes, even if a WebSocket or tunnel still has it.
+    pub(super) async fn run(self, inner: Arc<ConnectionInner>, session: impl Future<Output = ()>) {
+        let mut session = pin!(session);
+        if inner.closing.run_until_cancelled(&mut session).await.is_some() {
+            return;
+        }
+        let latest = || {
+            let state = self.lock();
+            state.last_read.max(state.last_write)
+        };
+        let finishing = idle_timeout(inner.options.close_timeout, latest, session);
+        if !matches!(timeout(inner.options.delivery_timeout.unwrap_or(Duration::MAX), finishing).await, Ok(Ok(()))) {
+            let mut state = self.lock();
+            state.stream = None;
+            state.wakers.iter_mut().filter_map(Option::take).for_each(Waker::wake);
+        }
+    }
+
+    /// Returns when the stream has accepted no output for `limit`.
+    pub(super) async fn stalled(&self, limit: Duration) {
+        loop {
+            let since = self.lock().blocked_since;
+            // Nothing wakes this task when the stream blocks, so it looks again after each `limit`.
+            let deadline = deadline_after(since.unwrap_or_else(Instant::now), limit);
+            Grace::default().until(Some(deadline)).await;
+            if since.is_some() && since == self.lock().blocked_since {
+                return;
+            }
+        }
+    }
+
+    /// Whether the server has reset the connection, which is how TCP reports input that was never read (RFC 9293
+    /// §3.6.1). Call this after the stream has ended. `round_trip` is `None` if the stream is not TCP.
+    pub(super) async fn was_reset(&mut self, round_trip: Option<Duration>) -> bool {
+        let is_known = self.lock().is_reset;
+        if let (false, Some(round_trip)) = (is_known, round_trip) {
+            // If the server closed before the request arrived, the reset follows its FIN, and only a write reveals it.
+            // Servers ignore an empty line (RFC 9112 §2.2).
+            sleep(round_trip).await;
+            let _ = self.write(b"\r\n").now_or_never();
+        }
+        self.lock().is_reset
+    }
+}
+
+impl State {
+    fn poll<T>(
+        &mut self,
+        direction: usize,
+        cx: &mut Context<'_>,
+        poll: impl FnOnce(Pin<&mut Box<dyn Io>>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        let Some(stream) = &mut self.stream else { return Poll::Ready(Err(ErrorKind::ConnectionAborted.into())) };
+        let polled = poll(Pin::new(stream), cx);
+        match &polled {
+            Poll::Pending => self.wakers[direction] = Some(cx.waker().clone()),
+            Poll::Ready(result) => self.is_reset |= result.as_ref().is_err_and(is_reset),
+        }
+        if direction == WRITE {
+            self.blocked_since = polled.is_pending().then(|| self.blocked_since.unwrap_or_else(Instant::now));
+        }
+        polled
+    }
+}
+
+fn is_reset(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe)
+}
+
+/// Whether `error` only says that the server has closed the connection.
+pub(super) fn is_hang_up(error: &io::Error) -> bool {
+    is_reset(error) || error.kind() == ErrorKind::UnexpectedEof
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let (mut state, before) = (self.lock(), buffer.filled().len());
+        ready!(state.poll(READ, cx, |stream, cx| stream.poll_read(cx, buffer)))?;
+        if let count @ 1.. = buffer.filled().len() - before {
+            (state.read_bytes, state.last_read) = (state.read_bytes.wrapping_add(count), Instant::now());
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let mut state = self.lock();
+        let count = ready!(state.poll(WRITE, cx, |stream, cx| match bytes {
+            [bytes] => stream.poll_write(cx, bytes),
+            _ => stream.poll_write_vectored(cx, bytes),
+        }))?;
+        state.last_write = Instant::now();
+        Poll::Ready(Ok(count))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.lock().stream.as_ref().is_some_and(AsyncWrite::is_write_vectored)
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut state = self.lock();
+        ready!(state.poll(WRITE, cx, AsyncWrite::poll_flush))?;
+        while let Ok(receipt) = state.receipts.try_recv() {
+            let _ = receipt.send(());
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.lock().poll(WRITE, cx, AsyncWrite::poll_shutdown)
+    }
+}
