@@ -31,6 +31,8 @@ pub(super) struct Deadlines {
     rtt: Option<Duration>,
     /// When the socket stopped accepting output; `None` while it accepts output.
     blocked_since: Option<Instant>,
+    /// Whether the stream has accepted all output, and only its flush waits.
+    is_flushing: bool,
     write_timeout: Duration,
     /// The longest time that the socket accepted no output since the server last caught up. Data in the kernel's
     /// buffers takes a few times as long to be read, and the client cannot observe that.
@@ -58,6 +60,9 @@ struct Closing {
 /// writable when a third of its buffer is free.
 const BUFFERED_WAITS: u32 = 4;
 
+/// A shorter flush says nothing about the server: over HTTP/2, every flush waits for the task of the connection.
+const MIN_BLOCKED_FLUSH: Duration = Duration::from_millis(100);
+
 /// A deadline that has passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Due {
@@ -82,6 +87,7 @@ impl Deadlines {
             pings: 0,
             rtt: None,
             blocked_since: None,
+            is_flushing: false,
             write_timeout: options.write_timeout,
             longest_block: Duration::ZERO,
             has_caught_up: true,
@@ -137,7 +143,9 @@ impl Deadlines {
     pub(super) fn handle_progress(&mut self) {
         let now = Instant::now();
         self.last_sent = now;
-        if let Some(since) = self.blocked_since.take() {
+        if let Some(since) = self.blocked_since.take()
+            && (!self.is_flushing || now - since >= MIN_BLOCKED_FLUSH)
+        {
             (self.last_activity, self.unanswered_since) = (now, None);
             // A block beyond the write timeout was a pause of this process, and says nothing about the server.
             self.longest_block = self.longest_block.max((now - since).min(self.write_timeout));
@@ -156,9 +164,10 @@ impl Deadlines {
         self.has_caught_up = true;
     }
 
-    /// Call this when the socket accepts no more output.
-    pub(super) fn handle_blocked(&mut self) {
-        if std::mem::take(&mut self.has_caught_up) {
+    /// Call this when the socket accepts no more output, or cannot flush it yet.
+    pub(super) fn handle_blocked(&mut self, is_flushing: bool) {
+        self.is_flushing = is_flushing;
+        if !is_flushing && std::mem::take(&mut self.has_caught_up) {
             self.longest_block = Duration::ZERO;
         }
         self.blocked_since.get_or_insert_with(Instant::now);

@@ -194,7 +194,7 @@ impl WebSocket {
                 if is_written {
                     deadlines.handle_written();
                 } else {
-                    deadlines.handle_blocked();
+                    deadlines.handle_blocked(output.waiting_bytes() == 0);
                 }
             }
             Err(error) => self.state.handle_write_error(error.kind()),
