@@ -47,7 +47,7 @@ async fn cl_wx8_wx16_an_address_that_does_not_answer_causes_little_delay() {
     for kind in Kind::BOTH {
         for (addresses, took) in [(vec![unresponsive.address, good], 250), (vec![unresponsive.address], 10_000)] {
             let is_good = addresses.contains(&good);
-            let dial = DialOptions::default().with_addresses(addresses).with_takes_turns(false);
+            let dial = DialOptions::default().with_addresses(addresses);
             let options = ConnectOptions::default().with_dial(dial);
             let begin = Instant::now();
             let server = async {

@@ -44,10 +44,6 @@ impl Kind {
 
     /// Connects and receives until the connection ends. Does not reconnect.
     pub(crate) async fn listen(self, url: &str, options: &ConnectOptions) -> Outcome {
-        // A paused clock would run on while this waits for the handshake of another test in the same process.
-        let mut options = options.clone();
-        options.dial.takes_turns = false;
-        let options = &options;
         let outcome = async {
             match self {
                 Self::Driven => match WebSocket::connect(url, options).await {

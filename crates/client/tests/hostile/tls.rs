@@ -110,7 +110,7 @@ async fn serve(listener: &TcpListener, identity: &Identity) -> Option<Seen> {
 async fn connect(kind: Kind, host: &str, tls: TlsOptions, identity: &Identity) -> (Option<Seen>, Outcome) {
     let (listener, _) = listen().await;
     let address = listener.local_addr().unwrap();
-    let dial = DialOptions::default().with_tls(tls).with_addresses([address]).with_takes_turns(false);
+    let dial = DialOptions::default().with_tls(tls).with_addresses([address]);
     let (url, options) = (format!("wss://{host}/"), ConnectOptions::default().with_dial(dial));
     tokio::join!(serve(&listener, identity), kind.listen(&url, &options))
 }
