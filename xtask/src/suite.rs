@@ -28,7 +28,7 @@ const REST: &[Stage] = &[
         &["simulations"],
         &["erlang", "client", "api", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
-    &[&["nodes"], &["phoenix", "supabase", "browser", "wasm"]],
+    &[&["nodes", "feed"], &["phoenix", "supabase", "browser", "wasm"]],
     // This keeps the cores busy, and its clients have their default timeouts.
     &[&["defaults"]],
     // These compile and then measure time, or are slow in an emulator, so each has the machine to itself.
