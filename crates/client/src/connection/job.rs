@@ -155,11 +155,21 @@ impl Ticket {
         }
     }
 
+    /// Waits until a connection has the request, or it has failed.
+    pub(super) async fn left_queue(&self) {
+        let mut status = self.status.subscribe();
+        let _ = self.run(async { _ = status.wait_for(|status| status.is_sent).await }).await;
+    }
+
     /// Waits until a connection has sent the request.
     pub(super) async fn sent(&self) -> Result<(), RequestError> {
-        let mut status = self.status.subscribe();
-        let sent = self.run(async { _ = status.wait_for(|status| status.was_sent).await }).await;
-        if self.status.borrow().was_sent { Ok(()) } else { sent }
+        self.left_queue().await;
+        let status = self.status.borrow();
+        status.error.clone().filter(|_| !status.was_sent).map_or(Ok(()), Err)
+    }
+
+    pub(super) fn is_sent(&self) -> bool {
+        self.status.borrow().is_sent
     }
 
     /// Waits for the next reply. Those that arrived before a failure come first. Cancel-safe.
@@ -187,7 +197,7 @@ impl Ticket {
         self.status.send_modify(|status| _ = status.error.get_or_insert(RequestError::Over(None)));
         self.replies.close();
         while self.replies.try_recv().is_ok() {}
-        if !self.status.borrow().is_sent {
+        if !self.is_sent() {
             self.inner.queue.remove(self.id);
         }
     }

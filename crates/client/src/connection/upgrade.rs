@@ -2,7 +2,7 @@
 //! reports its end to the connection, which over HTTP/1.1 ends with it.
 
 use std::io::ErrorKind;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -14,10 +14,11 @@ use wingbeat_websocket::handshake::{
 
 use super::error::RequestError;
 use super::event::ObserverEvent;
-use super::exchange::Part;
+use super::exchange::{Part, recv_part};
 use super::head::{Head, Kind, relative_path};
 use super::inner::{ConnectionInner, Phase};
 use super::job::{Reply, Ticket, Upgraded};
+use super::link::Link;
 use super::observed_stream::ObservedStream;
 use super::tunnel::Tunnel;
 use super::upload::Upload;
@@ -76,19 +77,20 @@ impl ConnectionInner {
         limit: Duration,
     ) -> Result<(Ticket, Response<()>, Upgraded), ConnectError> {
         let mut ticket = Ticket::submit(self, head, Upload::EMPTY);
-        let mut phase = self.phase.subscribe();
-        tokio::select! {
-            _ = phase.wait_for(|phase| matches!(phase, Phase::Up(_))) => {}
-            sent = ticket.sent() => sent?,
-        }
-        let deadline = deadline_after(Instant::now(), limit);
+        let (mut link, mut deadline) = self.connected(&ticket, limit).await;
         let (head, mut http2_body) = loop {
-            let reply = timeout_at(deadline, self.closing.run_until_cancelled(ticket.recv())).await;
-            // If both timeouts are over, that of the handshake counts.
-            let is_late = |reply: &_| matches!(reply, Some(Err(RequestError::NotUp(_)))) && Instant::now() >= deadline;
-            let reply = reply.ok().filter(|reply| !is_late(reply));
-            let reply = reply.ok_or(ConnectError::TimedOut { step: Step::Handshake, limit })?;
-            match reply.ok_or(RequestError::Over(None))?? {
+            let reply = match timeout_at(deadline, self.closing.run_until_cancelled(ticket.recv())).await {
+                // If both timeouts are over, that of the handshake counts.
+                Ok(Some(Err(RequestError::NotUp(_)))) if Instant::now() >= deadline && self.is_up(&link) => None,
+                Ok(reply) => Some(reply.ok_or(RequestError::Over(None))??),
+                // That connection has ended without the request.
+                Err(_) if !ticket.is_sent() && !self.is_up(&link) => {
+                    (link, deadline) = self.connected(&ticket, limit).await;
+                    continue;
+                }
+                Err(_) => None,
+            };
+            match reply.ok_or(ConnectError::TimedOut { step: Step::Handshake, limit })? {
                 Reply::Upgraded(head, upgraded) => {
                     ticket.handle_response_head(&head);
                     return Ok((ticket, head, upgraded));
@@ -103,13 +105,27 @@ impl ConnectionInner {
         let mut body = BytesMut::new();
         let reading = async {
             while body.len() < MAX_BODY_BYTES
-                && let Ok(Some(Part::Data(data))) = super::exchange::recv_part(&mut ticket, &mut http2_body).await
+                && let Ok(Some(Part::Data(data))) = recv_part(&mut ticket, &mut http2_body).await
             {
                 body.extend_from_slice(&data[..data.len().min(MAX_BODY_BYTES - body.len())]);
             }
         };
         let _ = timeout_at(deadline, self.closing.run_until_cancelled(reading)).await;
         Err(ConnectError::Refused(Box::new(head.map(|()| body.freeze()))))
+    }
+
+    /// Waits for a connection, unless the request is sent or fails first. Returns it with the end of `limit`.
+    async fn connected(&self, ticket: &Ticket, limit: Duration) -> (Weak<Link>, Instant) {
+        let mut phase = self.phase.subscribe();
+        tokio::select! {
+            _ = phase.wait_for(|phase| matches!(phase, Phase::Up(_))) => {}
+            () = ticket.left_queue() => {}
+        }
+        (self.link().as_ref().map(Arc::downgrade).unwrap_or_default(), deadline_after(Instant::now(), limit))
+    }
+
+    fn is_up(&self, link: &Weak<Link>) -> bool {
+        self.link().is_some_and(|current| link.ptr_eq(&Arc::downgrade(&current)))
     }
 
     /// Creates the WebSocket, and ties it to the connection.

@@ -1,13 +1,19 @@
 //! Tests of `Connection`. A test named `cl_gn7_…` covers row GN7 of `conformance/rows`: `cargo xtask spec` looks for
 //! this name.
 
+mod authorities;
 #[cfg(feature = "cookies")]
 mod cookies;
 pub(crate) mod dials;
+mod ends;
+mod flushes;
+mod frames;
 mod life;
 mod patience;
 mod proxies;
+mod repeats;
 mod requests;
 mod retries;
 mod served;
 mod sockets;
+mod states;

@@ -7,13 +7,12 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::FutureExt as _;
 use h2::client::ResponseFuture;
 use h2::{Reason, RecvStream, SendStream};
 use http::Response;
+use tokio::time::sleep;
 
 use super::byte_stream::{Chunk, Http2Bytes};
-use crate::attempts::Attempts;
 use crate::connection::error::RequestError;
 use crate::connection::exchange::Part;
 use crate::connection::head::Kind;
@@ -23,6 +22,7 @@ use crate::connection::link::{Link, OpenStream};
 use crate::connection::socket::Receipts;
 use crate::connection::upload::{Piece, Upload};
 use crate::grace::timeout;
+use crate::random::fraction;
 
 pub(super) struct Http2Stream {
     pub(super) inner: Arc<ConnectionInner>,
@@ -64,11 +64,13 @@ impl Http2Stream {
             Err(Rest::Unprocessed(_)) => {
                 // The first refusal is usually for a stream limit that the client did not know yet. A server that
                 // refuses again needs a pause.
-                let (mut attempts, inner) = (Attempts::default(), self.inner);
-                let delays = (0..job.refusals).map(|_| attempts.handle_end(inner.options.retry.backoff, None));
-                let delay = delays.reduce(|_, latest| latest).unwrap_or_default();
+                let inner = self.inner;
+                let delay = (job.refusals > 0).then(|| inner.options.retry.backoff.delay(job.refusals, fraction()));
                 job.refusals += 1;
-                tokio::spawn(tokio::time::sleep(delay).map(move |()| inner.queue.put_back(job)));
+                tokio::spawn(async move {
+                    inner.closing.run_until_cancelled(sleep(delay.unwrap_or_default())).await;
+                    inner.queue.put_back(job);
+                });
             }
             Err(Rest::Failed(error)) => {
                 if matches!(error, RequestError::Lost(_)) {
