@@ -84,6 +84,28 @@ export async function startAll(t) {
   return { app: app.child, lanes, authorities };
 }
 
+/**
+ * Starts nginx with its defaults. It answers each request with its path. `stop` ends it, and returns the paths of all
+ * requests that it has read.
+ */
+export async function startPlainNginx(t, { http2 }) {
+  const [folder, address] = [await makeFolder(), await holdAddress()];
+  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path ${name};`);
+  const server = `server { listen ${address} ${http2 ? "http2" : ""}; return 200 $uri; }`;
+  const http = `http { ${temporary.join(" ")} log_format path $uri; access_log paths path; ${server} }`;
+  await writeFile(join(folder, "nginx.conf"), `daemon off; pid pid; error_log stderr; events {} ${http}`);
+  const args = ["-p", folder, "-c", "nginx.conf", "-e", "stderr"];
+  const nginx = start(t, pathOf("nginx"), args, { stdio: ["ignore", "ignore", "inherit"] });
+  t.after(() => rm(folder, { recursive: true, force: true }));
+  await listening(address, nginx);
+  async function stop() {
+    nginx.kill("SIGQUIT");
+    await once(nginx, "exit");
+    return (await readFile(join(folder, "paths"), "utf8")).split("\n").filter(Boolean);
+  }
+  return { address, reload: () => nginx.kill("SIGHUP"), stop };
+}
+
 /** Starts tinyproxy, a proxy for clients that supports CONNECT. Returns its address. */
 export async function startTinyproxy(t, { name, password } = {}) {
   const [folder, address] = [await makeFolder(), await holdAddress()];

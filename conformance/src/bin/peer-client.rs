@@ -1,5 +1,6 @@
-//! Tests our clients with an echo server: sends messages of many sizes and compares the answers. The tests in
-//! `conformance/peers` and `conformance/proxies` start this program and read what it prints.
+//! Tests our clients with an echo server: sends messages of many sizes and compares the answers. With `--requests`,
+//! sends HTTP requests instead. The tests in `conformance/peers` and `conformance/proxies` start this program and read
+//! what it prints.
 
 use std::error::Error;
 use std::path::PathBuf;
@@ -8,8 +9,9 @@ use std::time::Duration;
 
 use clap::Parser;
 use http::header::SEC_WEBSOCKET_EXTENSIONS;
-use http::{HeaderValue, Response, Uri};
+use http::{HeaderValue, Method, Request, Response, Uri};
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 use wingbeat_client::callback::{Client, ClientContext, End, Handle, Options, Reason, Target, start};
 use wingbeat_client::connection::{Connection, ConnectionOptions, Protocols};
@@ -50,10 +52,19 @@ struct Arguments {
     /// Trust only the authorities in this file.
     #[arg(long)]
     authorities: Option<PathBuf>,
+    /// Open no WebSocket. Send this many requests to URL/0, URL/1 and so on, and print those that fail.
+    #[arg(long, conflicts_with = "callback")]
+    requests: Option<usize>,
+    /// The method of these requests.
+    #[arg(long, default_value = "GET")]
+    method: Method,
 }
 
 /// The timeout of each answer.
 const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The number of tasks that send requests at the same time.
+const TASKS: usize = 20;
 
 /// Message sizes near the limits of frame headers, compression thresholds and windows.
 const SIZES: [usize; 16] =
@@ -72,6 +83,9 @@ async fn main() -> ExitCode {
 
 async fn run(arguments: &Arguments) -> Result<()> {
     let options = options(arguments)?;
+    if let Some(count) = arguments.requests {
+        return send_requests(arguments, options, count).await;
+    }
     // Dropping the connection would close the WebSocket, so it is kept here.
     let mut connection = None;
     let mut client = if arguments.callback {
@@ -100,6 +114,31 @@ async fn run(arguments: &Arguments) -> Result<()> {
     }
     println!("{} messages came back", messages.len());
     drop(connection);
+    Ok(())
+}
+
+async fn send_requests(arguments: &Arguments, options: ConnectOptions, count: usize) -> Result<()> {
+    let uri: Uri = arguments.url.parse()?;
+    let origin = arguments.url.strip_suffix(uri.path()).ok_or("expected a URL that ends with a path")?;
+    let protocols = if arguments.http2 { Protocols::Http2 } else { Protocols::Http1 };
+    let options = ConnectionOptions::default().with_dial(options.dial).with_protocols(protocols);
+    let (connection, _) = Connection::open(origin, options)?;
+    let mut tasks = JoinSet::new();
+    for first in 0..TASKS {
+        let (connection, uri, method) = (connection.clone(), uri.clone(), arguments.method.clone());
+        tasks.spawn(async move {
+            for path in (first..count).step_by(TASKS).map(|number| format!("{}/{number}", uri.path())) {
+                let body = if method.is_safe() { "" } else { "an order" };
+                let request = Request::builder().method(&method).uri(&path).body(body).expect("the path is valid");
+                match async { connection.request(request).await?.response().await }.await {
+                    Ok(response) if *response.body() == path => {}
+                    Ok(response) => println!("{path} {response:?}"),
+                    Err(error) => println!("{path} {error}"),
+                }
+            }
+        });
+    }
+    tasks.join_all().await;
     Ok(())
 }
 
