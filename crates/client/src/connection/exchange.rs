@@ -118,8 +118,8 @@ impl Exchange {
         Ok(head.map(|()| body.freeze()))
     }
 
-    /// Sends a piece of the body, and waits until the server accepts it. Not cancel-safe: part of it may have been
-    /// sent.
+    /// Sends a piece of the body, and waits until the connection has room for it. Only the response shows that the
+    /// server has it. Not cancel-safe: part of it may have been sent.
     ///
     /// # Errors
     /// The request has ended, the body was [finished](Self::finish), or the server did not read in time.

@@ -90,7 +90,13 @@ impl Http1Session {
     async fn send_requests(&self, mut sender: SendRequest<Upload>, mut is_done: oneshot::Receiver<()>) -> End {
         let limit = self.inner.options.write_timeout;
         let mut is_cancelled = false;
-        while sender.ready().await.is_ok() {
+        loop {
+            tokio::select! {
+                biased;
+                ready = sender.ready() => if ready.is_err() { break },
+                // The server has answered early, and does not read the rest of the body.
+                () = self.socket.stalled(limit) => return End::Lost(Lost::Cancelled),
+            }
             let job = tokio::select! {
                 biased;
                 _ = &mut is_done => None,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::task::AtomicWaker;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::event::{Protocol, StreamId};
@@ -37,6 +38,8 @@ pub(super) struct LinkState {
     pub(super) is_taken: bool,
     pub(super) takes_websockets: Option<bool>,
     pub(super) rtt: Option<Duration>,
+    /// When flow control last allowed a part of any request's body.
+    pub(super) uploaded_at: Option<Instant>,
 }
 
 impl Link {

@@ -1,5 +1,5 @@
 //! An HTTP connection to one server that reconnects, for requests and WebSockets. A request goes to the next connection
-//! only if it was not sent yet, or the server has said that it did not process it; see [`Connection::request`].
+//! only if it was not sent yet, or in the cases that [`Connection::request`] lists.
 //!
 //! # Coming from Gun
 //!
@@ -188,9 +188,6 @@ impl Connection {
     pub async fn get(&self, path: &str) -> Result<Response<Bytes>, RequestError> {
         let request = Request::get(path).body(Bytes::new());
         let request = request.map_err(|error| RequestError::Invalid(error.to_string()))?;
-        if request.uri().scheme().is_none() && request.uri().authority().is_some() {
-            return Err(relative_path());
-        }
         self.request(request).await?.response().await
     }
 
@@ -207,7 +204,8 @@ impl Connection {
 
     /// The same as [`websocket`](Self::websocket), but the WebSocket reopens after it was lost. After each reopening,
     /// `resume` gets the new WebSocket, before any message is received on it, and the end of the previous one. Use it,
-    /// for example, to tell the server where to continue.
+    /// for example, to tell the server where to continue. Unless the WebSocket must share this connection, use
+    /// [`PersistentWebSocket`](crate::PersistentWebSocket), which can also renew a token.
     ///
     /// # Errors
     /// The same as [`websocket`](Self::websocket), for the first WebSocket.
@@ -271,6 +269,10 @@ impl Connection {
         upload: Upload,
         pieces: Option<PieceSender>,
     ) -> Result<Exchange, RequestError> {
+        let uri = request.uri();
+        if uri.scheme().is_none() && uri.authority().is_some() && request.method() != http::Method::CONNECT {
+            return Err(relative_path());
+        }
         let ticket = Ticket::submit(&self.inner, Head { request, kind: Kind::Request }, upload);
         ticket.sent().await?;
         Ok(Exchange::new(ticket, pieces))

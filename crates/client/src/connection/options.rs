@@ -46,7 +46,8 @@ pub struct ConnectionOptions {
     pub max_streams: u16,
     /// How much unread data one HTTP/2 stream may buffer, in bytes. At the limit the server stops sending on this
     /// stream, and others continue. A connection buffers at most `max_streams` times as much. Each unread DATA frame
-    /// also takes about 250 bytes of memory. Default: 256 KiB.
+    /// also takes about 250 bytes of memory; the connection ends if that adds up to 1,024 times this limit. Default:
+    /// 256 KiB.
     pub max_unread_bytes: u32,
     /// The largest head of a response, in bytes. A larger one is an error. Default: 64 KiB.
     pub max_head_bytes: u32,

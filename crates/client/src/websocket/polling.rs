@@ -193,7 +193,8 @@ impl WebSocket {
                 }
                 if is_written {
                     deadlines.handle_written();
-                } else {
+                } else if output.waiting_bytes() > 0 || !output.has_written_messages() {
+                    // The flush of a Ping or Pong alone is no block: a slow reader polls it again only much later.
                     deadlines.handle_blocked(output.waiting_bytes() == 0);
                 }
             }

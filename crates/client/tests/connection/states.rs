@@ -8,10 +8,10 @@ use http::Request;
 use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, sleep};
 use wingbeat_client::connection::{Connection, ConnectionOptions, Protocols, RequestError, Retry, State};
-use wingbeat_client::{Backoff, CloseCode, ConnectError, WebSocketOptions};
+use wingbeat_client::{Backoff, CloseCode, ConnectError, PingOptions, WebSocketOptions};
 
 use super::dials::{Dials, answer, dials, in_time, open_with};
-use super::frames::Frames;
+use super::frames::{DATA, END_STREAM, Frames};
 use crate::support::Peer;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -173,6 +173,84 @@ async fn the_write_timeout_holds_for_every_body() {
             assert!(matches!(error, RequestError::TimedOut(_)), "{protocols:?}, {is_whole}: {error}");
             assert_eq!(begin.elapsed().as_secs(), 15, "{protocols:?}, {is_whole}");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_body_that_the_server_has_answered_and_does_not_read_ends_the_connection() {
+    let (connection, _events, mut dials) = open_with(ConnectionOptions::default());
+    let server = async {
+        let mut first = dials.accept().await;
+        answer(&mut first, "HTTP/1.1 413 Content Too Large\r\ncontent-length: 0\r\n\r\n").await;
+        let mut second = dials.accept().await;
+        answer(&mut second, "HTTP/1.1 204 No Content\r\n\r\n").await;
+        (first, second)
+    };
+    let client = async {
+        let exchange = connection.request(Request::post("/").body(vec![0; 1 << 20]).unwrap()).await.unwrap();
+        assert_eq!(exchange.response().await.unwrap().status(), 413);
+        assert_eq!(connection.get("/").await.unwrap().status(), 204);
+    };
+    in_time(async { tokio::join!(server, client) }).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn pings_do_not_prolong_the_close() {
+    let mut options = ConnectionOptions::default().with_protocols(Protocols::Http2);
+    options.keep_alive = Some(PingOptions::new(10 * SECOND, 5 * SECOND));
+    let (connection, _events, mut dials) = open_with(options);
+    tokio::spawn(async move {
+        let mut server = Frames::accept(dials.accept().await).await;
+        while server.next().await.is_some() {}
+    });
+    let _unanswered = connection.request(Request::get("/").body("").unwrap()).await.unwrap();
+    let begin = Instant::now();
+    in_time(connection.close()).await;
+    assert_eq!(begin.elapsed().as_secs(), 15);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_whole_body_may_wait_while_the_server_reads_others() {
+    const WINDOW_UPDATE: u8 = 8;
+    let (connection, _events, mut dials) = open_with(ConnectionOptions::default().with_protocols(Protocols::Http2));
+    tokio::spawn(async move {
+        let mut server = Frames::accept(dials.accept().await).await;
+        while let Some(frame) = server.next().await {
+            if frame.kind == DATA {
+                sleep(Duration::from_micros(40 * frame.payload.len() as u64)).await;
+                server.send(WINDOW_UPDATE, 0, 0, &(frame.payload.len() as u32).to_be_bytes()).await;
+            }
+            if frame.flags & END_STREAM != 0 {
+                server.respond(frame.id, END_STREAM).await;
+            }
+        }
+    });
+    let connection = &connection;
+    let post = async || connection.request(Request::post("/").body(vec![0; 10_000]).unwrap()).await?.response().await;
+    in_time(futures_util::future::try_join_all((0..60).map(|_| post()))).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_reader_goes_on_sending_pings_over_http2() {
+    let (connection, _events, mut dials) = open_with(ConnectionOptions::default().with_protocols(Protocols::Http2));
+    let server = async {
+        let mut server = Frames::accept(dials.accept().await).await;
+        let id = server.open_stream().await;
+        server.send(DATA, 0, id, &[0x81, 0].repeat(100)).await;
+        for _ in 0..3 {
+            assert_eq!(server.next().await.unwrap().payload[0], 0x89, "a Ping");
+        }
+    };
+    let client = async {
+        let mut socket = connection.websocket("/", &WebSocketOptions::default()).await.unwrap();
+        for _ in 0..100 {
+            socket.recv().await.unwrap();
+            sleep(SECOND).await;
+        }
+    };
+    tokio::select! {
+        () = server => {}
+        () = client => panic!("expected three Pings in 100 s"),
     }
 }
 

@@ -35,8 +35,9 @@ use super::socket::{Receipts, Socket, is_hang_up};
 
 /// The largest flow-control window (RFC 9113 §6.9.1).
 const MAX_WINDOW_BYTES: u32 = (1 << 31) - 1;
-/// What h2 charges at most for an unread DATA frame, in bytes.
-const FRAME_OVERHEAD_BYTES: usize = 256;
+/// h2 charges up to 256 bytes for each unread DATA frame, and ends the connection beyond this many windows of a stream.
+/// That suffices for four unread streams with frames of one byte, or for 100 with frames of 25 bytes.
+const FRAME_BUDGET_WINDOWS: usize = 4 * 256;
 /// How much output of one stream h2 buffers, in bytes. The writer sees no progress within this much.
 const MAX_OUTPUT_BYTES: usize = 64 << 10;
 
@@ -65,8 +66,7 @@ impl Http2Session {
         // others.
         let all = window.saturating_mul(u32::from(options.max_streams.max(1))).min(MAX_WINDOW_BYTES);
         builder.initial_window_size(window).initial_connection_window_size(all);
-        // h2 ends the connection at this limit. Flow control must stop the server first, even with frames of one byte.
-        builder.data_frame_budget((all as usize).saturating_mul(FRAME_OVERHEAD_BYTES));
+        builder.data_frame_budget((window as usize).saturating_mul(FRAME_BUDGET_WINDOWS));
         builder.max_send_buffer_size(MAX_OUTPUT_BYTES).max_header_list_size(options.max_head_bytes).enable_push(false);
         let (requests, mut connection) = builder.handshake(socket.clone()).await.map_err(io::Error::other)?;
         let ping_pong = connection.ping_pong().expect("nobody has taken it before");
@@ -111,6 +111,8 @@ impl Http2Session {
                 Lost::Broken(error.to_string()).into()
             }
             Poll::Ready(_) => Lost::HungUp.into(),
+            // Pings would count as progress, and so prolong the closing.
+            Poll::Pending if self.inner.closing.is_cancelled() => Poll::Pending,
             Poll::Pending => self.pings.poll_unpin(cx).map(|()| Lost::Silent),
         }
     }

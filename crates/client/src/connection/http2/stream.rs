@@ -10,7 +10,7 @@ use bytes::Bytes;
 use h2::client::ResponseFuture;
 use h2::{Reason, RecvStream, SendStream};
 use http::Response;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::byte_stream::{Chunk, Http2Bytes};
 use crate::connection::error::RequestError;
@@ -21,7 +21,7 @@ use crate::connection::job::{Job, Reply, Upgraded, send_interim};
 use crate::connection::link::{Link, OpenStream};
 use crate::connection::socket::Receipts;
 use crate::connection::upload::{Piece, Upload};
-use crate::grace::timeout;
+use crate::grace::idle_timeout;
 use crate::random::fraction;
 
 pub(super) struct Http2Stream {
@@ -85,7 +85,7 @@ impl Http2Stream {
     /// Sends the body, and passes the head of the response to the caller.
     async fn exchange(&mut self, job: &mut Job, mut response: ResponseFuture) -> Result<(), Rest> {
         let Job { head, upload, replies, is_answered, .. } = job;
-        let mut sending = pin!(send_body(&mut self.output, upload, self.inner.options.write_timeout));
+        let mut sending = pin!(send_body(&mut self.output, upload, (&self.link, self.inner.options.write_timeout)));
         let (mut has_interim, mut is_sent) = (false, false);
         let response = poll_fn(|cx| {
             while let Poll::Ready(Some(Ok(interim))) = response.poll_informational(cx) {
@@ -126,7 +126,11 @@ fn is_unprocessed(error: &h2::Error) -> bool {
     error.is_remote() && (error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM))
 }
 
-async fn send_body(output: &mut SendStream<Chunk>, upload: &mut Upload, limit: Duration) -> Result<(), RequestError> {
+async fn send_body(
+    output: &mut SendStream<Chunk>,
+    upload: &mut Upload,
+    limit: (&Link, Duration),
+) -> Result<(), RequestError> {
     let pieces = match upload {
         Upload::Whole(body) => return send_data(output, body.clone(), true, limit).await,
         Upload::Pieces(pieces) => pieces,
@@ -148,17 +152,21 @@ async fn send_body(output: &mut SendStream<Chunk>, upload: &mut Upload, limit: D
     }
 }
 
-/// Each part of `data` that the server accepts restarts the timeout.
+/// Each part of `data` that the server accepts restarts the timeout. A whole body may also wait while the server reads
+/// those of other requests, because the timeout of its response limits that.
 async fn send_data(
     output: &mut SendStream<Chunk>,
     mut data: Bytes,
-    is_last: bool,
-    limit: Duration,
+    is_whole: bool,
+    (link, limit): (&Link, Duration),
 ) -> Result<(), RequestError> {
     while !data.is_empty() {
-        let capacity = timeout(limit, poll_fn(|cx| poll_capacity(output, cx, data.len()))).await;
+        let begin = Instant::now();
+        let latest = || link.lock().uploaded_at.filter(|_| is_whole).unwrap_or(begin).max(begin);
+        let capacity = idle_timeout(limit, latest, poll_fn(|cx| poll_capacity(output, cx, data.len()))).await;
         let chunk = data.split_to(capacity.map_err(|_| RequestError::TimedOut(limit))??);
-        output.send_data(chunk.into(), is_last && data.is_empty()).map_err(|error| failed(&error))?;
+        link.lock().uploaded_at = Some(Instant::now());
+        output.send_data(chunk.into(), is_whole && data.is_empty()).map_err(|error| failed(&error))?;
     }
     Ok(())
 }
