@@ -173,6 +173,13 @@ impl Deadlines {
         self.blocked_since.get_or_insert_with(Instant::now);
     }
 
+    /// A flush that waits no longer counts as a block, until it is polled again.
+    pub(super) fn forget_flush(&mut self) {
+        if self.is_flushing && self.closing.is_none() {
+            self.blocked_since = None;
+        }
+    }
+
     pub(super) fn restart_write_timeout(&mut self) {
         if let Some(since) = self.blocked_since.as_mut().filter(|_| self.closing.is_none()) {
             *since = Instant::now();

@@ -26,6 +26,7 @@ impl WebSocket {
         if self.closed.is_none() && self.state.deadlines.has_been_silent() {
             self.handle_due(Due::Ping);
             self.write(cx);
+            self.leave_flush();
         }
         loop {
             while let Some(received) = self.take_received() {
@@ -51,6 +52,7 @@ impl WebSocket {
                 return Poll::Ready(Progress::Written);
             }
             if !self.input.needs_more {
+                self.leave_flush();
                 return Poll::Ready(Progress::Received);
             }
             if self.is_shutdown_due() && self.poll_shutdown(cx).is_ready() && self.has_input_ended {
@@ -182,6 +184,14 @@ impl WebSocket {
         }
     }
 
+    /// Call this before the owner gets its input. It may take any time for that, and meanwhile nobody notices the end of
+    /// the flush of a Ping or Pong.
+    fn leave_flush(&mut self) {
+        if self.state.output.has_written_messages() {
+            self.state.deadlines.forget_flush();
+        }
+    }
+
     /// Writes as much output as the socket accepts.
     fn write(&mut self, cx: &mut Context<'_>) {
         let ProtocolState { output, deadlines, .. } = &mut self.state;
@@ -193,8 +203,7 @@ impl WebSocket {
                 }
                 if is_written {
                     deadlines.handle_written();
-                } else if output.waiting_bytes() > 0 || !output.has_written_messages() {
-                    // The flush of a Ping or Pong alone is no block: a slow reader polls it again only much later.
+                } else {
                     deadlines.handle_blocked(output.waiting_bytes() == 0);
                 }
             }
