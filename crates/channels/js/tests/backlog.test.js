@@ -36,6 +36,7 @@ test("a full buffer is sent in order, with the largest push in it", () => {
 test("after a push without room, its channel joins again before it sends another", () => {
   const channel = joined(connected());
   const connection = latest();
+  /** @type {string[]} */
   const reasons = [];
   channel.onError(({ reason }) => reasons.push(reason));
   connection.bufferedAmount = (16 << 20) + 1;
