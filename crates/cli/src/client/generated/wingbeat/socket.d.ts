@@ -85,7 +85,8 @@ export type SocketOptions = {
      */
     maxBufferedMessages?: number;
     /**
-     * how many bytes the browser may buffer before pushes are refused; default 16 MiB
+     * how many bytes the browser may buffer before pushes are refused; default 16 MiB,
+     * with which the channel of a refused push also joins again
      */
     maxBufferedBytes?: number;
     /**
@@ -134,6 +135,8 @@ export declare class Socket<R extends Route[] = any> {
     maxBufferedPushes: number;
     maxBufferedMessages: number;
     maxBufferedBytes: number;
+    /** @internal */
+    _rejoinsAfterOverflow: boolean;
     vsn: string;
     binaryType: BinaryType;
     encode: Encode;
