@@ -98,6 +98,8 @@ export class Socket {
   _unwatchPage;
   /** @type {number | undefined} the close code after which the socket does not reconnect @internal */
   _staysAwayAfter;
+  /** Whether a channel joins again after one of its pushes has found no room. @internal */
+  _rejoinsAfterOverflow;
   /** The transport that the application has chosen. `transport` is the current one. @internal */
   _primary;
   /** @internal */ _fallback;
@@ -130,7 +132,6 @@ export class Socket {
     this.maxBufferedPushes = options.maxBufferedPushes ?? 100;
     this.maxBufferedMessages = options.maxBufferedMessages ?? 100;
     this.maxBufferedBytes = options.maxBufferedBytes ?? 16 * 1024 * 1024;
-    /** @internal */
     this._rejoinsAfterOverflow = options.maxBufferedBytes === undefined;
     this.vsn = options.vsn ?? "2.0.0";
     this.binaryType = options.binaryType ?? "arraybuffer";

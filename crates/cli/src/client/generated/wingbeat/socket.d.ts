@@ -135,8 +135,6 @@ export declare class Socket<R extends Route[] = any> {
     maxBufferedPushes: number;
     maxBufferedMessages: number;
     maxBufferedBytes: number;
-    /** @internal */
-    _rejoinsAfterOverflow: boolean;
     vsn: string;
     binaryType: BinaryType;
     encode: Encode;
