@@ -19,7 +19,7 @@ const EARLY_FAULTS = {
 };
 
 /**
- * What happens to a `chunk` of the server, some time after the first message.
+ * The faults that hit a `chunk` from the server, some time after the first message.
  * @type {Record<string, (client: Socket, server: Socket, chunk: Buffer) => void>}
  */
 const LATE_FAULTS = {

@@ -1,4 +1,4 @@
-//! What a client has to do, and the messages for it. They are the same for raw handlers, channels and rooms.
+//! The plan that a client carries out, and its messages. Raw handlers, channels and rooms all take the same messages.
 
 use std::time::Duration;
 

@@ -53,7 +53,7 @@ struct Cancel {
     units: Units,
 }
 
-/// What the waiting pushes of one client have borrowed of their mount's memory.
+/// The share of a mount's memory that the waiting pushes of one client hold.
 pub(crate) type Units = Option<Arc<OwnedSemaphorePermit>>;
 
 impl Cancel {

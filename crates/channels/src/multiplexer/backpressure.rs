@@ -78,7 +78,8 @@ impl<S: Socket> OpenSocket<S> {
 
     /// Stops or continues reading. Call this when more waits than before, or less while there is backpressure.
     pub(super) fn regulate(&mut self, cx: &mut transport::Context<'_>) {
-        // A limit of the application comes first. It counts only payloads, so many small pushes can still need more.
+        // The application's `max_waiting_bytes` does not count the overhead of each push. Only memory beyond that
+        // limit stops the reading.
         let allowed = Some(self.client.mounted.options.max_waiting_bytes).filter(|bytes| *bytes != usize::MAX);
         let bytes = self.slots.queued_bytes().saturating_sub(allowed.unwrap_or(0));
         if (bytes <= UNIT_BYTES && !self.has_backpressure()) || self.ignores_messages(cx) {

@@ -84,7 +84,7 @@ impl Driver {
         }
     }
 
-    /// Runs one connection, and waits until the next attempt is due. Returns `None` if there is none.
+    /// Runs one connection, and waits until the next attempt is due. Returns `None` if no attempt follows.
     async fn run_session(&mut self, Opened { link, session, report }: Opened) -> Option<()> {
         let (inner, protocol, begin) = (self.inner.clone(), link.protocol, Instant::now());
         self.attempts.handle_open();

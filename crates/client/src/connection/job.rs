@@ -23,7 +23,7 @@ use crate::grace::{Grace, deadline_after};
 /// The number of replies that may wait to be received. More interim responses are dropped; the body waits.
 const MAX_REPLIES: usize = 17;
 
-/// What a connection tells the caller of a request.
+/// A message from the connection to the caller of a request.
 pub(super) enum Reply {
     Part(Part),
     /// The head of a response over HTTP/2. The caller reads the body by itself, so that flow control holds.

@@ -44,7 +44,7 @@ const PATHS: [Path; 10] = [
     Persistent,
 ];
 
-/// What happens one second after the start. The client sends one second later.
+/// The state of the link from second 1 on. The client sends in second 2.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum State {
     Open,

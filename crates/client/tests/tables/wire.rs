@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 
-/// What the test sees of the client's streams.
+/// Lets a test observe the client's streams.
 #[derive(Clone, Default)]
 pub(super) struct Gauge(Arc<Mutex<Readings>>);
 
