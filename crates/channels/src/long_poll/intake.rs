@@ -58,14 +58,14 @@ impl Intake {
         Poll::Pending
     }
 
-    /// Gives up the messages that the handler has not begun with: it never gets them. Returns whether there were any.
-    pub(super) fn give_up(&self) -> bool {
+    /// Gives up the messages that the handler has not begun with: it never gets them. Returns their number.
+    pub(super) fn give_up(&self) -> usize {
         let mut state = self.state();
         let waiting = state.pending - u32::from(state.is_handling);
         state.pending -= waiting;
         state.given_up += waiting;
         state.waker = None;
-        waiting > 0
+        waiting as usize
     }
 }
 

@@ -8,7 +8,7 @@
 //!
 //! Binary messages are sent as base64, both in a line of a POST and in the response to a poll. The response marks them
 //! as binary, as Phoenix does since 1.8.17. Unlike Phoenix, the server sends the messages of a lost response again,
-//! ignores empty lines, and limits the memory of each session.
+//! handles a repeated POST only once, ignores empty lines, and limits the memory of each session.
 
 mod answer;
 mod batch;
@@ -16,13 +16,16 @@ mod handler;
 mod intake;
 mod opener;
 mod options;
+mod posts;
 mod session;
 mod sessions;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::{Method, StatusCode, Uri};
+use http::{HeaderMap, Method, StatusCode, Uri};
+use http_body::Body as _;
+use tokio::time::Instant;
 use wingbeat_transport::{
     BodyError, HttpAnswer, HttpMount, OpenError, Request, RequestBody, note_limit, refuse, timeout,
 };
@@ -32,7 +35,8 @@ use self::batch::FrameError;
 pub(crate) use self::handler::SessionHandler;
 pub(crate) use self::opener::{Opened, Opener, RawOpener, SocketHooks};
 pub use self::options::LongPollOptions;
-use self::session::Session;
+use self::posts::{Post, PostId};
+use self::session::{PostPermit, Session};
 use self::sessions::{SessionId, Sessions};
 use crate::params::{Params, ParamsError};
 use crate::token::Tokens;
@@ -127,6 +131,7 @@ impl<O: Opener> Polling<O> {
             token: &token,
         };
         let response = polled.respond();
+        session.handle_response(response.body().size_hint().lower());
         if is_empty || counted.is_some() {
             return response;
         }
@@ -171,12 +176,30 @@ impl<O: Opener> Polling<O> {
 
     async fn publish(&self, request: &Request, params: &Params, body: RequestBody) -> Response {
         let Some((session, _)) = self.find(request, params) else { return answer::status(Status::Gone) };
+        let begun_at = Instant::now();
         // Wait before reading the body, so that a session has only one body in memory, however many requests the client
         // sends.
         let Some(permit) = session.post_permit(self.options.window).await else {
             return answer::status(Status::Timeout);
         };
-        let body = match body.read(self.options.max_body_bytes, self.options.body_timeout).await {
+        tokio::select! {
+            biased;
+            response = self.post(&session, permit, &request.head.headers, body, begun_at) => response,
+            never = session.attend_post(self.options.window) => match never {},
+        }
+    }
+
+    /// Reads the body of a POST, and passes its messages to the session.
+    async fn post(
+        &self,
+        session: &Session,
+        permit: PostPermit<'_>,
+        headers: &HeaderMap,
+        body: RequestBody,
+        begun_at: Instant,
+    ) -> Response {
+        let body = body.with_max_pause(self.options.body_timeout);
+        let body = match body.read(self.options.max_body_bytes, self.options.max_body_time()).await {
             Ok(body) => body,
             Err(error) => {
                 tracing::debug!(%error, "cannot read the body of a request");
@@ -187,22 +210,24 @@ impl<O: Opener> Polling<O> {
             }
         };
         // Decode all lines first, so that an error means that none was handled.
-        let mut lines = batch::frames(&request.head.headers, &body);
-        match lines.by_ref().take(self.options.max_lines.max(1)).collect::<Result<Vec<_>, _>>() {
-            Ok(frames) => answer::status(match session.publish(permit, &frames, self.options.window).await {
-                Status::Ok if lines.next().is_some() => {
-                    note_limit("long_poll_lines", None);
-                    Status::Timeout
-                }
-                Status::Timeout => {
-                    note_limit("long_poll_timeout", None);
-                    Status::Timeout
-                }
-                status => status,
-            }),
-            Err(FrameError::Base64) => answer::not_base64(),
-            Err(FrameError::Utf8) => answer::failed(StatusCode::BAD_REQUEST),
-        }
+        let mut lines = batch::frames(headers, &body);
+        let frames = match lines.by_ref().take(self.options.max_lines.max(1)).collect::<Result<Vec<_>, _>>() {
+            Ok(frames) => frames,
+            Err(FrameError::Base64) => return answer::not_base64(),
+            Err(FrameError::Utf8) => return answer::failed(StatusCode::BAD_REQUEST),
+        };
+        let post = Post { id: PostId::of(headers, &body), begun_at, frames: &frames };
+        answer::status(match session.publish(permit, &post, self.options.window).await {
+            Status::Ok if lines.next().is_some() => {
+                note_limit("long_poll_lines", None);
+                Status::Timeout
+            }
+            Status::Timeout => {
+                note_limit("long_poll_timeout", None);
+                Status::Timeout
+            }
+            status => status,
+        })
     }
 }
 

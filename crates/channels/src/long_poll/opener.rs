@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::Response;
+use wingbeat_phoenix::Serializer;
 use wingbeat_transport::{Accept, CheckOrigin, Context, Handler, Request, SocketOptions};
 
 use super::options::LongPollOptions;
@@ -31,6 +32,8 @@ pub(crate) struct Opened {
     pub(crate) options: Arc<SocketOptions>,
     /// `None` for raw handlers.
     pub(crate) hooks: Option<SocketHooks>,
+    /// Decodes the client's messages. `None` for raw handlers.
+    pub(crate) serializer: Option<Arc<dyn Serializer>>,
 }
 
 /// The functions with which a session calls the handler of a socket with channels.
@@ -66,6 +69,6 @@ where
     async fn open(&self, request: &Request, _: Params) -> Result<Opened, Response<Bytes>> {
         let (handler, options) = (self.open)(request)?.into_parts();
         let own = options.map(|options| Arc::new(self.longpoll.socket_options(&options)));
-        Ok(Opened { handler, options: own.unwrap_or_else(|| self.options.clone()), hooks: None })
+        Ok(Opened { handler, options: own.unwrap_or_else(|| self.options.clone()), hooks: None, serializer: None })
     }
 }

@@ -4,6 +4,18 @@ use std::time::Duration;
 
 use wingbeat_transport::{CheckOrigin, SocketOptions};
 
+/// The slowest link on which a session outlasts a large response, in bytes per second.
+const MIN_BYTES_PER_SECOND: u64 = 2_000;
+
+/// The longest time for one body, in either direction. A message on a WebSocket may take as long.
+const MAX_TRANSFER_TIME: Duration = Duration::from_secs(5 * 60);
+
+/// How long a response of this size may take to arrive. `None` if that is less than a second.
+pub(super) fn transfer_time(bytes: u64) -> Option<Duration> {
+    let seconds = bytes / MIN_BYTES_PER_SECOND;
+    (seconds > 0).then(|| Duration::from_secs(seconds).min(MAX_TRANSFER_TIME))
+}
+
 /// The options for long polling. All other options are those of the mount's [`MountOptions`](crate::MountOptions).
 ///
 /// A session exists only in the process that opened it. Behind a load balancer, all requests of a client must reach the
@@ -22,11 +34,13 @@ pub struct LongPollOptions {
     /// has to wait if too many messages for the client are queued; the client must poll them first.
     ///
     /// A session ends if the client sends no request for 1.5 times `window`. The client then has the same time again to
-    /// poll the session's last messages.
+    /// poll the session's last messages. After a large response, the server first waits as long as the response takes
+    /// at 2,000 bytes per second, but at most 5 min.
     pub window: Duration,
     /// The largest body of a POST, in bytes. Default: 8,000,000. Beyond it: 400.
     pub max_body_bytes: usize,
-    /// How long a body may take to arrive. Default: 15 s. Beyond it: 400.
+    /// How long the client may send nothing in the middle of a body. Default: 15 s. The whole body may take 5 min, or
+    /// this time if it is longer. Beyond either limit: 400.
     pub body_timeout: Duration,
     /// The number of lines of a body that are read. Default: 100, the most that `phoenix.js` sends. The rest is
     /// dropped, and the status is 408.
@@ -70,7 +84,7 @@ impl LongPollOptions {
         Self { window, ..self }
     }
 
-    /// Sets how large a body may be, and how long it may take to arrive.
+    /// Sets how large a body may be, and how long the client may pause while it sends one.
     #[must_use]
     pub fn with_body_limits(self, max_body_bytes: usize, body_timeout: Duration) -> Self {
         Self { max_body_bytes, body_timeout, ..self }
@@ -108,6 +122,11 @@ impl LongPollOptions {
     /// other clients send heartbeats.
     pub(super) fn position_interval(&self) -> Duration {
         self.window * 3
+    }
+
+    /// How long a whole body may take to arrive.
+    pub(super) fn max_body_time(&self) -> Duration {
+        self.body_timeout.max(MAX_TRANSFER_TIME)
     }
 
     /// Silence after which a session ends.

@@ -8,17 +8,21 @@
 //! In the other direction, only one POST at a time may send messages, so that those of two requests do not mix.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::MutexGuard as AsyncMutexGuard;
+use wingbeat_phoenix::Serializer;
 use wingbeat_transport::{MemoryClient, Message, OwnedMessage, SendError, timeout};
 
 use super::answer::Status;
-use super::batch::Frame;
 use super::intake::Intake;
+use super::options::transfer_time;
+use super::posts::{Post, Posts};
 
 /// No message is added to a response that has reached this size. The next response has the rest.
 const MAX_BATCH_BYTES: usize = 256 << 10;
@@ -29,7 +33,7 @@ pub(super) struct Session {
     delivery: Mutex<Delivery>,
     pub(super) intake: Intake,
     /// Locked by one POST at a time.
-    posting: tokio::sync::Mutex<()>,
+    posts: tokio::sync::Mutex<Posts>,
 }
 
 #[derive(Default)]
@@ -44,7 +48,7 @@ struct Delivery {
 }
 
 /// Allows one POST to send messages to the session. The next POST waits until this is dropped.
-pub(super) struct PostPermit<'a>(#[allow(dead_code, reason = "held, not read")] AsyncMutexGuard<'a, ()>);
+pub(super) struct PostPermit<'a>(AsyncMutexGuard<'a, Posts>);
 
 /// The result of a poll.
 pub(super) struct Batch {
@@ -81,8 +85,8 @@ impl Delivery {
 }
 
 impl Session {
-    pub(super) fn new(client: MemoryClient) -> Self {
-        Self { client, delivery: Mutex::default(), intake: Intake::default(), posting: tokio::sync::Mutex::default() }
+    pub(super) fn new(client: MemoryClient, serializer: Option<Arc<dyn Serializer>>) -> Self {
+        Self { client, delivery: Mutex::default(), intake: Intake::default(), posts: Posts::new(serializer).into() }
     }
 
     fn delivery(&self) -> MutexGuard<'_, Delivery> {
@@ -109,6 +113,7 @@ impl Session {
         // A poll shows that the client is there, both when it begins and when it ends. The Ping restarts the idle
         // timeout.
         let _ = self.client.ping();
+        self.client.set_transfer(None);
         let batch = timeout(window, poll_fn(|cx| self.poll_batch(poll, cx))).await;
         let _ = self.client.ping();
         // An empty result keeps the old cursor, because another poll may have got new messages meanwhile.
@@ -135,6 +140,14 @@ impl Session {
         Poll::Ready(Some(delivery.batch()))
     }
 
+    /// A response of this size begins its way to the client, which polls again only when it has all of it. The server
+    /// cannot see that progress, because the kernel or a proxy takes the whole response at once.
+    pub(super) fn handle_response(&self, bytes: u64) {
+        if let Some(time) = transfer_time(bytes) {
+            self.client.set_transfer(Some(time));
+        }
+    }
+
     /// The first `cursor` messages have arrived.
     pub(super) fn acknowledge(&self, cursor: u64) {
         self.delivery().acknowledge(cursor);
@@ -142,20 +155,34 @@ impl Session {
 
     /// Waits for earlier POSTs to end. `None` if that takes longer than `window`.
     pub(super) async fn post_permit(&self, window: Duration) -> Option<PostPermit<'_>> {
-        timeout(window, self.posting.lock()).await.ok().map(PostPermit)
+        timeout(window, self.posts.lock()).await.ok().map(PostPermit)
     }
 
-    /// Sends frames to the connection in order, and waits until its handler has accepted them. After any status but
-    /// [`Status::Ok`], the frames that it has not accepted are never handled.
-    pub(super) async fn publish(&self, _permit: PostPermit<'_>, frames: &[Frame<'_>], window: Duration) -> Status {
+    /// Runs while a POST is under way, for the sake of slow links. A client that still sends its body is not silent. And
+    /// if the client still receives a response, it cannot make space in the output before the POST times out.
+    pub(super) async fn attend_post(&self, window: Duration) -> Infallible {
+        loop {
+            tokio::time::sleep(window / 4).await;
+            let _ = self.client.ping();
+            self.client.read_during_transfer();
+        }
+    }
+
+    /// Sends the frames of `post` to the connection in order, and waits until its handler has accepted them. After any
+    /// status but [`Status::Ok`], the frames that it has not accepted are dropped. If `post` repeats an earlier one, no
+    /// frame is handled a second time, even if the earlier call was cancelled.
+    pub(super) async fn publish(&self, mut permit: PostPermit<'_>, post: &Post<'_>, window: Duration) -> Status {
         if self.intake.has_ended() || self.client.closed().is_some() {
             return Status::Gone;
         }
-        let mut unsent = frames.len();
+        let unsent = match permit.0.begin(post) {
+            Ok(unsent) => unsent,
+            Err(status) => return status,
+        };
         let publish = async {
-            for frame in frames {
+            for frame in post.frames.iter().skip(post.frames.len().saturating_sub(*unsent)) {
                 self.send(frame.as_message()).await?;
-                unsent -= 1;
+                *unsent -= 1;
             }
             self.wait_for_replies().await
         };
@@ -164,7 +191,10 @@ impl Session {
             () = poll_fn(|cx| self.intake.poll_ended(cx)) => {}
             _ = timeout(window, publish) => {}
         }
-        if self.intake.give_up() || unsent > 0 { Status::Timeout } else { Status::Ok }
+        let given_up = self.intake.give_up();
+        // Frames of an earlier POST that was cancelled may be among them.
+        *unsent = post.frames.len().min(*unsent + given_up);
+        if given_up > 0 || *unsent > 0 { Status::Timeout } else { Status::Ok }
     }
 
     /// Waits until there is space. This may take several attempts, because the Ping of a poll can take the space first.
@@ -190,19 +220,19 @@ impl Session {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use tokio::io::AsyncWriteExt as _;
     use tokio::time::Instant;
     use wingbeat_transport::{EncodedMessage, MemoryLimits, MemoryStream, memory};
 
+    use super::super::batch::Frame;
+    use super::super::posts::PostId;
     use super::*;
 
     const WINDOW: Duration = Duration::from_secs(10);
 
     fn session() -> (MemoryStream, Arc<Session>) {
         let (stream, client) = memory(MemoryLimits::default().with_max_waiting(1 << 20, 1 << 20));
-        (stream, Arc::new(Session::new(client)))
+        (stream, Arc::new(Session::new(client, None)))
     }
 
     /// Sends messages from the connection.
@@ -221,7 +251,8 @@ mod tests {
     /// Publishes one message.
     async fn publish(session: &Session) -> Status {
         let permit = session.post_permit(WINDOW).await.expect("nobody else says anything");
-        session.publish(permit, &[Frame::Text("[]")], WINDOW).await
+        let post = Post { id: PostId::BodyHash(0), begun_at: Instant::now(), frames: &[Frame::Text("[]")] };
+        session.publish(permit, &post, WINDOW).await
     }
 
     fn expected(texts: &[&str], cursor: u64) -> (Vec<String>, u64) {
@@ -334,6 +365,6 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn a_session_is_small() {
-        assert!(size_of::<Session>() <= 160, "{} bytes", size_of::<Session>());
+        assert!(size_of::<Session>() <= 216, "{} bytes", size_of::<Session>());
     }
 }

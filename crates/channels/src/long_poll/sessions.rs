@@ -80,10 +80,10 @@ impl Sessions {
         opened: Opened,
         position_interval: Duration,
     ) -> Result<SessionId, OpenError> {
-        let Opened { handler, options, hooks } = opened;
+        let Opened { handler, options, hooks, serializer } = opened;
         let id = random();
         let (stream, client) = memory(MemoryLimits::default());
-        let owned = Arc::new(Session::new(client));
+        let owned = Arc::new(Session::new(client, serializer));
         let session = Arc::downgrade(&owned);
         self.shard(id).insert(id, owned);
         // From here on the handler removes the session from the table when it is dropped.
@@ -144,7 +144,7 @@ mod tests {
         let sessions = Arc::new(Sessions::new(MAX_WAIT));
         let (mut stream, client) = memory(MemoryLimits::default());
         stream.write_all(EncodedMessage::text("last").as_frame()).await.expect("space");
-        sessions.shard(1).insert(1, Arc::new(Session::new(client)));
+        sessions.shard(1).insert(1, Arc::new(Session::new(client, None)));
         drop(stream);
         sessions.handle_end(1, &Handle::current());
         let is_there = || sessions.shard(1).contains_key(&1);

@@ -161,7 +161,8 @@ impl<S: Socket> Opener for SocketMount<S> {
                 let options = mounted.polled_options.clone();
                 let handler = Box::new(Multiplexer::new(accepted));
                 let (send_positions, has_ended) = (Multiplexer::<S>::send_positions, Multiplexer::<S>::has_ended);
-                Ok(Opened { handler, options, hooks: Some(SocketHooks { send_positions, has_ended }) })
+                let serializer = Some(mounted.serializers.get(serializer).clone());
+                Ok(Opened { handler, options, hooks: Some(SocketHooks { send_positions, has_ended }), serializer })
             }
             // As in Phoenix, the error handler is only for WebSockets.
             Some(Err(refusal)) => Err(plain_response(&refusal)),

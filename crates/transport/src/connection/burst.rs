@@ -35,9 +35,12 @@ impl ConnectionMut<'_> {
         }
         self.probe_progress();
         let queued_bytes = self.connection.output.lasting_bytes();
+        let is_in_transfer = self.connection.stream.transfer().is_some();
         let Some(burst) = self.connection.output.burst_mut() else { return };
         burst.check_at = self.turn.deadlines.after(CHECK_INTERVAL);
-        if !burst.check(queued_bytes) {
+        // A long-poll client that still receives its last response cannot have taken more output.
+        let can_be_judged = burst.has_read || !is_in_transfer;
+        if can_be_judged && !burst.check(queued_bytes) {
             self.close_as_too_slow();
         }
     }

@@ -212,9 +212,14 @@ impl Connection {
     /// Whether the connection receives messages now.
     #[inline]
     pub(crate) fn receives_messages(&self) -> bool {
-        matches!(self.phase, Phase::Open | Phase::Closing)
-            && !self.paused
-            && (self.has_space() || self.options.reads_during_bursts && self.output.burst().is_some())
+        matches!(self.phase, Phase::Open | Phase::Closing) && !self.paused && (self.has_space() || self.must_read())
+    }
+
+    /// Whether to read although much output is queued, because a POST of long polling cannot wait until it is sent.
+    #[cold]
+    fn must_read(&self) -> bool {
+        self.options.reads_during_bursts && self.output.burst().is_some()
+            || self.stream.transfer().is_some_and(|transfer| transfer.has_urgent_input)
     }
 
     /// Whether input waits because reading is paused.

@@ -169,7 +169,7 @@ impl ConnectionMut<'_> {
     /// peer's system has acknowledged nothing for `within`.
     #[cold]
     fn takes_output(&mut self, within: Tick) -> bool {
-        if self.writes_more() {
+        if self.writes_more() || self.connection.stream.transfer().is_some() {
             return true;
         }
         let connection = &mut *self.connection;

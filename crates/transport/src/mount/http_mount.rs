@@ -51,6 +51,7 @@ pub struct RequestBody {
     announced: u64,
     /// The client sends, or is about to. It does not while it waits for `100 Continue`.
     is_arriving: bool,
+    max_pause: Option<Duration>,
 }
 
 /// The body was not read to its end. Respond with 400. The connection may be closed after the response.
@@ -76,7 +77,16 @@ impl RequestBody {
         let announced = body.size_hint().lower();
         let to_bytes = |frame: Frame<B::Data>| frame.map_data(|mut data| data.copy_to_bytes(data.remaining()));
         let is_arriving = !body.is_end_stream() && !head.headers.contains_key(http::header::EXPECT);
-        Self { body: body.map_frame(to_bytes).map_err(Into::into).boxed_unsync(), announced, is_arriving }
+        let body = body.map_frame(to_bytes).map_err(Into::into).boxed_unsync();
+        Self { body, announced, is_arriving, max_pause: None }
+    }
+
+    /// Makes [`read`](Self::read) fail with [`BodyError::TooSlow`] if the client sends nothing for `max_pause`. With
+    /// this limit on silence, the limit on the whole body can be long enough for slow links.
+    #[must_use]
+    pub fn with_max_pause(mut self, max_pause: Duration) -> Self {
+        self.max_pause = Some(max_pause);
+        self
     }
 
     /// Reads the whole body. If the request head already announces more than `max_bytes`, nothing is read.
@@ -88,7 +98,8 @@ impl RequestBody {
             return Err(BodyError::TooLarge(max_bytes));
         }
         self.is_arriving = true;
-        let read = timeout(within, gather(&mut self.body, max_bytes)).await.unwrap_or(Err(BodyError::TooSlow));
+        let gathering = gather(&mut self.body, max_bytes, self.max_pause.unwrap_or(within));
+        let read = timeout(within, gathering).await.unwrap_or(Err(BodyError::TooSlow));
         self.is_arriving = matches!(read, Err(BodyError::TooLarge(_) | BodyError::TooSlow));
         read
     }
@@ -108,9 +119,9 @@ async fn discard(mut body: Body) {
     while let Ok(Some(Ok(_))) = timeout(DISCARD_PAUSE, body.frame()).await {}
 }
 
-async fn gather(body: &mut Body, max_bytes: usize) -> Result<Bytes, BodyError> {
+async fn gather(body: &mut Body, max_bytes: usize, max_pause: Duration) -> Result<Bytes, BodyError> {
     let mut gathered = Bytes::new();
-    while let Some(frame) = body.frame().await {
+    while let Some(frame) = timeout(max_pause, body.frame()).await.map_err(|_| BodyError::TooSlow)? {
         let Ok(data) = frame.map_err(BodyError::Broken)?.into_data() else { continue };
         if gathered.len() + data.len() > max_bytes {
             return Err(BodyError::TooLarge(max_bytes));

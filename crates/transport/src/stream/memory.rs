@@ -11,11 +11,13 @@ use std::mem;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use wingbeat_websocket::{self as websocket, CloseCode, CloseFrame, Limits, Message, OwnedMessage, Received, Role};
 
+use crate::clock;
 use crate::send_error::SendError;
 use crate::stream::memory_limits::MemoryLimits;
 
@@ -67,6 +69,7 @@ pub fn memory(limits: MemoryLimits) -> (MemoryStream, MemoryClient) {
         closed: None,
         has_hung_up: false,
         is_over: false,
+        transfer: None,
         worker: None,
         receiver: None,
         sender: None,
@@ -109,9 +112,19 @@ struct State {
     has_hung_up: bool,
     /// The worker has dropped its end.
     is_over: bool,
+    transfer: Option<Transfer>,
     worker: Option<Waker>,
     receiver: Option<Waker>,
     sender: Option<Waker>,
+}
+
+/// The client passes on its messages over a link whose progress the server cannot see, as long polling does.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Transfer {
+    /// When the messages have arrived at the latest.
+    until: Instant,
+    /// The client's own messages cannot wait for the end of the transfer.
+    pub(crate) has_urgent_input: bool,
 }
 
 /// The tasks to wake after a change. They are woken when this is dropped.
@@ -357,6 +370,33 @@ impl MemoryClient {
         let state = self.0.lock();
         let lost = || state.is_over.then(|| CloseFrame::new(CloseCode::ABNORMAL, ""));
         state.closed.clone().or_else(lost)
+    }
+}
+
+/// For long polling.
+#[doc(hidden)]
+impl MemoryClient {
+    /// The messages that were received last are on their way to a peer, which may take `time`. Meanwhile, the worker
+    /// treats the client like one that reads slowly: it is neither silent nor stuck. `None` ends the transfer.
+    pub fn set_transfer(&self, time: Option<Duration>) {
+        self.0.lock().transfer = time.map(|time| Transfer { until: clock::now() + time, has_urgent_input: false });
+    }
+
+    /// Until the current transfer ends, the worker reads the client's messages even if much output is queued.
+    pub fn read_during_transfer(&self) {
+        change(&self.0, |state, woken| {
+            if let Some(transfer) = &mut state.transfer {
+                transfer.has_urgent_input = true;
+                woken.worker = state.worker.take();
+            }
+        });
+    }
+}
+
+impl MemoryStream {
+    /// The client's transfer, while it may still be under way.
+    pub(crate) fn transfer(&self) -> Option<Transfer> {
+        self.0.lock().transfer.filter(|transfer| clock::now() < transfer.until)
     }
 }
 

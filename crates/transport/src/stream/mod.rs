@@ -16,6 +16,7 @@ use std::net::SocketAddr;
 use std::task::Waker;
 
 pub(crate) use self::asynchronous::AsyncStream;
+use self::memory::Transfer;
 pub(crate) use self::polled::Polled;
 pub(crate) use self::tls::TlsStream;
 use crate::system::{Delivery, Input, Poller, Socket};
@@ -124,6 +125,15 @@ impl Stream {
             Self::Plain(socket) => socket.delivery(),
             Self::Tls(stream) => stream.socket.delivery(),
             Self::Polled(_) => None,
+        }
+    }
+
+    /// The transfer of written data that a long-poll client has under way.
+    #[cold]
+    pub(crate) fn transfer(&self) -> Option<Transfer> {
+        match self {
+            Self::Plain(_) | Self::Tls(_) => None,
+            Self::Polled(stream) => stream.transfer(),
         }
     }
 

@@ -4,6 +4,7 @@
 //! task and no buffer in between: unread data stays in the stream, and a paused handler thus delays the WINDOW_UPDATE
 //! of its HTTP/2 stream (RFC 8441).
 
+use std::any::Any;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -12,13 +13,14 @@ use std::task::{Context, Poll, Waker};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::stream::memory::{MemoryStream, Transfer};
 use crate::system::Input;
 
 /// The maximum size of one write. hyper buffers up to three writes for each HTTP/2 stream, whatever their size.
 const MAX_PIECE_BYTES: usize = 16 << 10;
 
 /// A stream that can be polled.
-pub(crate) trait Io: AsyncRead + AsyncWrite + Send + 'static {}
+pub(crate) trait Io: AsyncRead + AsyncWrite + Send + Any {}
 impl<T: AsyncRead + AsyncWrite + Send + 'static> Io for T {}
 
 /// A stream that its worker polls.
@@ -84,6 +86,12 @@ impl Polled {
     /// `false`, call it again after the waker was called.
     pub(crate) fn shutdown_write(&mut self) -> bool {
         self.poll(AsyncWrite::poll_shutdown).is_ready()
+    }
+
+    /// The transfer that the client of a stream in memory has under way.
+    pub(super) fn transfer(&self) -> Option<Transfer> {
+        let io: &dyn Any = &*self.io;
+        io.downcast_ref().and_then(MemoryStream::transfer)
     }
 
     /// Polls the stream. If its code panics, only this connection ends, not the worker.

@@ -1,0 +1,204 @@
+//! Recognizes a POST that arrives twice. If the connection of a request breaks, a browser or a proxy may send the request
+//! again, and the page cannot see that. The messages of the request must still be handled at most once.
+//!
+//! Wingbeat's clients number their POSTs. The POSTs of other clients are compared by their bodies.
+
+use std::collections::VecDeque;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::num::NonZeroU64;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::HeaderMap;
+use http::header::ACCEPT;
+use tokio::time::Instant;
+use wingbeat_phoenix::{Serializer, events};
+
+use super::answer::Status;
+use super::batch::Frame;
+
+/// The number of POSTs that a session remembers. A client sends one POST at a time, but a copy can be delayed.
+const MAX_POSTS: usize = 4;
+
+/// How long a body counts as a repeat. Clients give up on a request after 20 s.
+const MAX_AGE: Duration = Duration::from_secs(30);
+
+/// What a POST has in common with its repeats.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PostId {
+    Number(NonZeroU64),
+    BodyHash(u64),
+}
+
+impl PostId {
+    /// The number is a parameter of the field `Accept`, as in `application/json; post=7`. With a number in the URL, a
+    /// page of another origin would need a CORS preflight for each POST.
+    pub(super) fn of(headers: &HeaderMap, body: &[u8]) -> Self {
+        let number = || {
+            let mut parameters = headers.get(ACCEPT)?.to_str().ok()?.split(';');
+            parameters.find_map(|parameter| parameter.trim().strip_prefix("post=")?.parse().ok())
+        };
+        let hash = || Self::BodyHash(BuildHasherDefault::<DefaultHasher>::new().hash_one(body));
+        number().map_or_else(hash, Self::Number)
+    }
+}
+
+/// One POST whose body has been read.
+pub(super) struct Post<'a> {
+    pub(super) id: PostId,
+    /// When its head arrived.
+    pub(super) begun_at: Instant,
+    pub(super) frames: &'a [Frame<'a>],
+}
+
+/// The latest POSTs of one session.
+pub(super) struct Posts {
+    /// `None` for a raw handler, whose messages have no refs.
+    serializer: Option<Arc<dyn Serializer>>,
+    highest_number: u64,
+    /// The newest is last.
+    recent: VecDeque<Seen>,
+}
+
+struct Seen {
+    id: PostId,
+    read_at: Instant,
+    /// The number of frames at the end of the body that the handler has not got.
+    unsent: usize,
+}
+
+impl Posts {
+    pub(super) const fn new(serializer: Option<Arc<dyn Serializer>>) -> Self {
+        Self { serializer, highest_number: 0, recent: VecDeque::new() }
+    }
+
+    /// Returns how many frames at the end of `post` must be sent. The caller keeps this number up to date, so that a
+    /// repeat continues where its original has stopped.
+    ///
+    /// # Errors
+    /// The status for a repeat that a newer POST has overtaken. Its frames would be out of order, so none is sent.
+    pub(super) fn begin(&mut self, post: &Post<'_>) -> Result<&mut usize, Status> {
+        let mut original = self.recent.iter().rposition(|seen| seen.id == post.id);
+        match post.id {
+            PostId::Number(number) if original.is_none() && number.get() <= self.highest_number => {
+                // The client has sent a later POST, so it has seen this one succeed.
+                return Err(Status::Ok);
+            }
+            PostId::Number(number) => self.highest_number = self.highest_number.max(number.get()),
+            PostId::BodyHash(_) => {
+                let is_recent = |at: &usize| post.begun_at <= self.recent[*at].read_at + MAX_AGE;
+                original = original.filter(is_recent).filter(|_| self.is_unique(post.frames));
+            }
+        }
+        match original {
+            Some(at) if at + 1 < self.recent.len() => {
+                return Err(if self.recent[at].unsent == 0 { Status::Ok } else { Status::Timeout });
+            }
+            Some(_) => {}
+            None => {
+                if self.recent.len() == MAX_POSTS {
+                    self.recent.pop_front();
+                }
+                self.recent.push_back(Seen { id: post.id, read_at: Instant::now(), unsent: post.frames.len() });
+            }
+        }
+        Ok(&mut self.recent.back_mut().expect("the POST is the newest").unsent)
+    }
+
+    /// Whether a client would never send these frames a second time on purpose, because each has a ref. Heartbeats
+    /// alone do not count: simple clients give them all the same ref, and a repeat does no harm.
+    fn is_unique(&self, frames: &[Frame<'_>]) -> bool {
+        let Some(serializer) = &self.serializer else { return false };
+        let (mut scratch, mut has_push) = (Vec::new(), false);
+        let have_refs = frames.iter().all(|frame| {
+            let message = match frame {
+                Frame::Text(text) => serializer.decode_text(text, &mut scratch),
+                Frame::Binary(bytes) => serializer.decode_binary(bytes, &mut scratch),
+            };
+            message.is_ok_and(|message| {
+                let name = (message.topic.as_str(), message.event.as_str());
+                has_push |= name != (Some(events::PHOENIX), Some(events::HEARTBEAT));
+                // A binary frame has no null, so it has an empty ref instead.
+                !message.message_ref.is_null() && !message.message_ref.to_text().is_empty()
+            })
+        });
+        have_refs && has_push
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wingbeat_phoenix::V2Json;
+
+    use super::*;
+
+    const PUSH: &str = r#"["1","2","t","add",{}]"#;
+    const OTHER: &str = r#"["1","3","t","add",{}]"#;
+
+    fn posts() -> Posts {
+        Posts::new(Some(Arc::new(V2Json)))
+    }
+
+    /// Begins a POST, and sends at most `most` of its lines. Returns how many it has sent.
+    fn post(posts: &mut Posts, accept: &str, body: &str, most: usize) -> Result<usize, Status> {
+        let headers = [(ACCEPT, accept.parse().expect("a value"))].into_iter().collect();
+        let frames: Vec<_> = body.lines().map(Frame::Text).collect();
+        let id = PostId::of(&headers, body.as_bytes());
+        let unsent = posts.begin(&Post { id, begun_at: Instant::now(), frames: &frames })?;
+        let sent = most.min(*unsent);
+        *unsent -= sent;
+        Ok(sent)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_number_is_sent_once_whatever_the_body_and_however_late() {
+        let mut posts = Posts::new(None);
+        for number in 1..=9 {
+            assert_eq!(post(&mut posts, &format!("application/json; post={number}"), "same", 1), Ok(1));
+        }
+        tokio::time::advance(10 * MAX_AGE).await;
+        for (number, expected) in [(9, Ok(0)), (8, Err(Status::Ok)), (1, Err(Status::Ok)), (10, Ok(1))] {
+            assert_eq!(post(&mut posts, &format!("application/json;post={number}"), "same", 1), expected, "{number}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn without_a_number_only_a_body_with_refs_is_a_repeat() {
+        let heartbeat = r#"[null,"1","phoenix","heartbeat",{}]"#;
+        let without_ref = r#"["1",null,"t","add",{}]"#;
+        for (body, sent_again) in [
+            (PUSH.to_owned(), 0),
+            (format!("{heartbeat}\n{PUSH}"), 0),
+            (heartbeat.to_owned(), 1),
+            (without_ref.to_owned(), 1),
+            (format!("{PUSH}\n{without_ref}"), 2),
+            ("[no message".to_owned(), 1),
+        ] {
+            for accept in ["*/*", "application/json; post=0", "application/json; post=x"] {
+                let mut posts = posts();
+                assert_eq!(post(&mut posts, accept, &body, 9), Ok(body.lines().count()));
+                assert_eq!(post(&mut posts, accept, &body, 9), Ok(sent_again), "{body}");
+            }
+        }
+        let mut raw = Posts::new(None);
+        assert_eq!([(); 2].map(|()| post(&mut raw, "*/*", PUSH, 9)), [Ok(1), Ok(1)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_body_is_a_repeat_only_while_it_is_recent() {
+        let mut posts = posts();
+        assert_eq!([PUSH, OTHER].map(|body| post(&mut posts, "*/*", body, 9)), [Ok(1), Ok(1)]);
+        tokio::time::advance(MAX_AGE).await;
+        assert_eq!(post(&mut posts, "*/*", PUSH, 9), Err(Status::Ok));
+        tokio::time::advance(Duration::from_secs(1)).await;
+        assert_eq!([PUSH, PUSH].map(|body| post(&mut posts, "*/*", body, 9)), [Ok(1), Ok(0)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_repeat_continues_its_original_unless_a_newer_post_has_come() {
+        let (mut posts, body) = (posts(), [PUSH; 5].join("\n"));
+        assert_eq!([2, 1].map(|most| post(&mut posts, "*/*", &body, most)), [Ok(2), Ok(1)]);
+        assert_eq!(post(&mut posts, "*/*", OTHER, 9), Ok(1));
+        assert_eq!(post(&mut posts, "*/*", &body, 9), Err(Status::Timeout));
+    }
+}
