@@ -72,7 +72,8 @@ pub struct ClientSocketOptions {
     /// Tells other sockets that long poll was necessary. Default: not shared, so each socket first tries a WebSocket.
     pub fallback_memory: FallbackMemory,
     /// How long a long-poll request may wait for its response, and then for each further part of it. Servers hold a
-    /// request for 10 s if they have no messages. Default: 20 s.
+    /// request for 10 s if they have no messages. Default: 20 s. A request with messages may wait 1 s longer for each
+    /// 2,000 bytes, up to 5 min, so that large messages cross a slow link.
     pub long_poll_timeout: Duration,
     pub(crate) params: ParamSource<Value>,
     pub(crate) auth_token: Option<ParamSource<String>>,

@@ -219,3 +219,32 @@ async fn a_long_poll_survives_a_pause_and_a_slow_response() {
     }
     assert_eq!(events.recv().await.unwrap(), "news");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_post_has_a_number_and_the_time_that_its_body_needs_on_a_slow_link() {
+    let (mut server, options) = Server::start();
+    let socket = connect(options.with_transport(Transport::LongPoll));
+    let (tell, mut ends) = mpsc::unbounded_channel();
+    socket.on_close(move |end| _ = tell.send(end.reason.clone()));
+    let mut first = server.next_stream().await;
+    let channel = socket.channel("room:1", json!({ "x": "x".repeat(20_000) }));
+    let _joining = channel.join();
+    respond(&mut first, "200 OK", NEW_SESSION).await;
+    let begun = Instant::now();
+    let mut streams = [first, server.next_stream().await];
+    let mut accepted = Vec::new();
+    for stream in &mut streams {
+        let (request, _) = read_request(stream).await;
+        accepted.push(request.headers()["accept"].to_str().unwrap().to_owned());
+        if request.method() == "GET" {
+            stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n").await.unwrap();
+        }
+    }
+    let poll = accepted.iter().position(|accept| accept == "application/json").unwrap();
+    assert_eq!(accepted[1 - poll], "application/json; post=1");
+    // The server never answers the POST, but it is not silent.
+    sleep(15 * SECOND).await;
+    streams[poll].write_all(b" ").await.unwrap();
+    assert_eq!(ends.recv().await.unwrap(), "a message was not taken");
+    assert_eq!(begun.elapsed().as_secs(), 20 + 10);
+}

@@ -16,7 +16,7 @@ use base64::engine::general_purpose::STANDARD;
 use wingbeat_websocket::{CloseCode, Message, Received};
 
 pub(crate) use self::request::NoSession;
-use self::request::{Answer, PolledMessage, Requester};
+use self::request::{Answer, PolledMessage, Requester, numbered_post};
 use crate::error::{BoxError, PushError};
 use crate::options::ClientSocketOptions;
 use crate::state::ConnectionEnd;
@@ -24,8 +24,8 @@ use crate::system::{BoxFuture, sleep, timeout};
 
 /// The maximum number of messages in one request. Phoenix ignores all messages after the first 100.
 const MAX_BATCH_LINES: usize = 100;
-/// The maximum size of a request body, in bytes. Servers wait 15 s for a body, so this needs a link of 5 kB a second. A
-/// single message may be larger.
+/// The maximum size of a request body, in bytes. Phoenix waits 15 s for a body, so this needs a link of 5 kB a second.
+/// A single message may be larger.
 const MAX_BATCH_BYTES: usize = 64 << 10;
 /// The largest body that Phoenix and Wingbeat servers accept by default, in bytes. A larger message is still sent,
 /// because a server may have a higher limit.
@@ -55,6 +55,8 @@ pub(crate) struct LongPoll {
     polling: Option<BoxFuture<'static, Option<Answer>>>,
     /// The request that carries messages to the server.
     posting: Option<BoxFuture<'static, Option<Answer>>>,
+    /// The number of POSTs so far.
+    posts: u64,
     /// Messages that wait to be sent, and their size.
     lines: VecDeque<BatchLine>,
     waiting_bytes: usize,
@@ -98,6 +100,7 @@ impl LongPoll {
             failures: 0,
             polling: None,
             posting: None,
+            posts: 0,
             lines: VecDeque::new(),
             waiting_bytes: 0,
             posted_bytes: 0,
@@ -251,8 +254,9 @@ impl LongPoll {
         self.posted_bytes = body.len();
         let (requester, token) = (self.requester.clone(), self.token.clone());
         let content_type = if is_alone { "application/json" } else { "application/x-ndjson" };
-        self.posting =
-            Some(Box::pin(async move { requester.request(Some(&token), None, Some((content_type, body))).await.ok() }));
+        self.posts += 1;
+        let post = numbered_post(self.posts, content_type, body);
+        self.posting = Some(Box::pin(async move { requester.request(Some(&token), None, Some(post)).await.ok() }));
     }
 
     fn end(&mut self, code: CloseCode, reason: &str) {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer};
 
 use crate::error::BoxError;
 use crate::options::ClientSocketOptions;
-use crate::system::{HttpClient, HttpResponse};
+use crate::system::{HttpClient, HttpPost, HttpResponse};
 
 /// The query param with the number of received messages. The application owns the other params, so ours carry the name
 /// of the project.
@@ -17,6 +17,19 @@ const CURSOR: &str = "_wingbeat_cursor";
 /// Tells a Wingbeat server that this client expects binary messages as `{"binary": "<base64>"}`. Without it, the server
 /// uses the older format, in which text and base64 look alike.
 const BINARY: &str = "_wingbeat_binary=object";
+
+/// The slowest link on which a POST succeeds, in bytes per second. A client cannot see how much of a body has arrived.
+/// If the server falls silent meanwhile, the poll notices that.
+const MIN_BYTES_PER_SECOND: u64 = 2_000;
+/// Wingbeat servers wait this long for a whole body.
+const MAX_UPLOAD_TIME: Duration = Duration::from_secs(5 * 60);
+
+/// The POST with this number, counted from 1. By the number, a Wingbeat server recognizes a POST that a browser or a
+/// proxy has sent again.
+pub(super) fn numbered_post(number: u64, content_type: &'static str, body: String) -> HttpPost {
+    let upload_time = Duration::from_millis(body.len() as u64 * 1000 / MIN_BYTES_PER_SECOND).min(MAX_UPLOAD_TIME);
+    HttpPost { content_type, accept: format!("application/json; post={number}"), body, upload_time }
+}
 
 /// The server's response to a poll or a batch.
 #[derive(Default, Deserialize)]
@@ -70,12 +83,12 @@ impl Requester {
         Ok(Self { client: HttpClient::new(options.network(), url, &fields)?, timeout: options.long_poll_timeout })
     }
 
-    /// Sends one request, a POST if it has a `body`, and parses the response. Dropping the future cancels the request.
+    /// Sends one request, a poll unless there is a `post`, and parses the response. Dropping the future cancels the request.
     pub(super) async fn request(
         &self,
         token: Option<&str>,
         cursor: Option<u64>,
-        body: Option<(&'static str, String)>,
+        post: Option<HttpPost>,
     ) -> Result<Answer, BoxError> {
         let mut query = String::new();
         if let Some(token) = token {
@@ -84,7 +97,7 @@ impl Requester {
                 query = format!("{query}&{CURSOR}={cursor}&{BINARY}");
             }
         }
-        let HttpResponse { status, retry_after, body } = self.client.request(&query, body, self.timeout).await?;
+        let HttpResponse { status, retry_after, body } = self.client.request(&query, post, self.timeout).await?;
         match serde_json::from_slice(&body) {
             Ok(answer) => Ok(Answer { retry_after, ..answer }),
             Err(_) if retry_after.is_some() && status >= 400 => Ok(Answer { status, retry_after, ..Answer::default() }),

@@ -8,12 +8,14 @@
 
 #[cfg(all(target_family = "wasm", target_os = "unknown"))]
 mod browser;
+mod http_post;
 mod http_response;
 #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
 mod native;
 
 #[cfg(all(target_family = "wasm", target_os = "unknown"))]
 use self::browser as platform;
+pub(crate) use self::http_post::HttpPost;
 pub(crate) use self::http_response::HttpResponse;
 #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
 use self::native as platform;

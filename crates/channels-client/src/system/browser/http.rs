@@ -5,12 +5,16 @@ use std::time::Duration;
 use js_sys::{Date, Uint8Array};
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen_futures::JsFuture;
-use web_sys::{AbortController, Headers, RequestCache, RequestInit, Response};
+use web_sys::{
+    AbortController, Headers, ReadableStreamDefaultReader, ReadableStreamReadResult, RequestCache, RequestInit,
+    Response,
+};
 
 use super::global::{fetch, to_error};
 use super::network::Network;
 use super::time::timeout;
 use crate::error::BoxError;
+use crate::system::http_post::HttpPost;
 use crate::system::http_response::HttpResponse;
 
 pub(crate) struct HttpClient {
@@ -32,19 +36,21 @@ impl HttpClient {
         Ok(Self { url: url.to_owned(), headers })
     }
 
-    /// Appends `query` to the URL, and sends a POST with the content type and text of `body`, or else a GET. The
-    /// head and the body of the response may each take `limit`. Dropping the future aborts the request.
+    /// Appends `query` to the URL, and sends `post`, or else a GET. Fails if the server sends nothing for `limit`.
+    /// Dropping the future aborts the request.
     pub(crate) async fn request(
         &self,
         query: &str,
-        body: Option<(&'static str, String)>,
+        post: Option<HttpPost>,
         limit: Duration,
     ) -> Result<HttpResponse, BoxError> {
         let abort = AbortOnDrop(AbortController::new().map_err(to_error)?);
         let headers = Headers::new_with_headers(&self.headers).map_err(to_error)?;
-        let init = RequestInit::new();
-        if let Some((content_type, body)) = body {
+        let (init, mut head_limit) = (RequestInit::new(), limit);
+        if let Some(HttpPost { content_type, accept, body, upload_time }) = post {
             headers.set("content-type", content_type).map_err(to_error)?;
+            headers.set("accept", &accept).map_err(to_error)?;
+            head_limit = limit.saturating_add(upload_time);
             init.set_method("POST");
             init.set_body(&body.into());
         }
@@ -53,10 +59,24 @@ impl HttpClient {
         // Two polls can have the same URL, but never the same response.
         init.set_cache(RequestCache::NoStore);
         let response = JsFuture::from(fetch(&format!("{}{query}", self.url), &init));
-        let response: Response = timeout(limit, response).await?.map_err(to_error)?.unchecked_into();
-        let body = JsFuture::from(response.array_buffer().map_err(to_error)?);
-        let body = Uint8Array::new(&timeout(limit, body).await?.map_err(to_error)?).to_vec();
+        let response: Response = timeout(head_limit, response).await?.map_err(to_error)?.unchecked_into();
+        let body = read_body(&response, limit).await?;
         Ok(HttpResponse { status: response.status(), retry_after: retry_after(&response), body })
+    }
+}
+
+/// Each part of the body restarts the timeout, so that large messages arrive on a slow link.
+async fn read_body(response: &Response, limit: Duration) -> Result<Vec<u8>, BoxError> {
+    let mut bytes = Vec::new();
+    let Some(body) = response.body() else { return Ok(bytes) };
+    let reader: ReadableStreamDefaultReader = body.get_reader().unchecked_into();
+    loop {
+        let read = timeout(limit, JsFuture::from(reader.read())).await?.map_err(to_error)?;
+        let read: ReadableStreamReadResult = read.unchecked_into();
+        if read.get_done() == Some(true) {
+            return Ok(bytes);
+        }
+        bytes.extend(read.get_value().unchecked_into::<Uint8Array>().to_vec());
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, HOST};
+use http::header::{ACCEPT, CONTENT_TYPE, HOST};
 use http::{HeaderMap, HeaderValue, Method, Request, Response};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
@@ -17,6 +17,7 @@ use super::network::Network;
 use super::time::timeout;
 use crate::error::BoxError;
 use crate::lock::lock;
+use crate::system::http_post::HttpPost;
 use crate::system::http_response::HttpResponse;
 
 /// How many idle connections are kept: one for the poll and one for sending.
@@ -45,24 +46,25 @@ impl HttpClient {
         Ok(Self { url: url.to_owned(), target: uri.resource().to_owned(), headers, network, idle: Mutex::default() })
     }
 
-    /// Appends `query` to the URL, and sends a POST with the content type and text of `body`, or else a GET. Fails
-    /// if the server sends nothing for `limit`. Dropping the future closes the connection, so a late response cannot be
-    /// taken for that of the next request.
+    /// Appends `query` to the URL, and sends `post`, or else a GET. Fails if the server sends nothing for `limit`.
+    /// Dropping the future closes the connection, so a late response cannot be taken for that of the next request.
     pub(crate) async fn request(
         &self,
         query: &str,
-        body: Option<(&'static str, String)>,
+        post: Option<HttpPost>,
         limit: Duration,
     ) -> Result<HttpResponse, BoxError> {
-        let (content_type, body) = body.unzip();
-        let mut request = Request::new(Full::from(body.unwrap_or_default()));
+        let (mut request, mut head_limit) = (Request::new(Full::default()), limit);
         *request.uri_mut() = format!("{}{query}", self.target).parse()?;
         *request.headers_mut() = self.headers.clone();
-        if let Some(content_type) = content_type {
+        if let Some(HttpPost { content_type, accept, body, upload_time }) = post {
             *request.method_mut() = Method::POST;
             request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+            request.headers_mut().insert(ACCEPT, accept.parse()?);
+            *request.body_mut() = body.into();
+            head_limit = limit.saturating_add(upload_time);
         }
-        let (sender, response) = timeout(limit, self.send(request)).await??;
+        let (sender, response) = timeout(head_limit, self.send(request)).await??;
         let (head, body) = response.into_parts();
         let body = self.read_body(body, limit).await;
         let status = head.status.as_u16();
