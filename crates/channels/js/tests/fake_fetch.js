@@ -11,6 +11,7 @@ import { mock } from "node:test";
  * @property {boolean} keepalive
  * @property {AbortSignal} signal
  * @property {(answer: any) => Promise<void>} answer with this JSON
+ * @property {() => Promise<ReadableStreamDefaultController>} begin answers with a body that the test writes in parts
  * @property {() => Promise<void>} lose as if the network were down
  */
 
@@ -21,13 +22,13 @@ import { mock } from "node:test";
 export function fakeFetch(t) {
   /** @type {FakeRequest[]} the oldest first */
   const requests = [];
-  t.mock.method(globalThis, "fetch", (/** @type {URL} */ url, /** @type {any} */ init) => {
+  t.mock.method(globalThis, "fetch", (/** @type {string} */ address, /** @type {any} */ init) => {
     const { method, headers, body = "", keepalive, signal } = init;
     return new Promise((resolve, reject) => {
       signal.addEventListener("abort", () => reject(signal.reason));
       requests.push({
         method,
-        url,
+        url: new URL(address),
         headers,
         lines: body.split("\n"),
         keepalive,
@@ -36,6 +37,16 @@ export function fakeFetch(t) {
           resolve({ json: async () => answer });
           return settle();
         },
+        begin: () =>
+          new Promise((start) => {
+            const body = new ReadableStream({
+              start(parts) {
+                signal.addEventListener("abort", () => parts.error(signal.reason));
+                settle().then(() => start(parts));
+              },
+            });
+            resolve({ body });
+          }),
         lose: () => {
           reject(new TypeError("fetch failed"));
           return settle();

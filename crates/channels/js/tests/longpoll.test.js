@@ -441,3 +441,67 @@ test("a message that is too big for the server closes with 1009", async (t) => {
     assert.deepEqual(heard.at(-1).slice(0, 2), ["close", code]);
   }
 });
+
+test("each POST has the next number, and a poll has none", async (t) => {
+  const { server, transport } = await open(t);
+  for (const number of [1, 2, 3]) {
+    transport.send("[1]");
+    await settle();
+    assert.equal(server.post.headers["Accept"], `application/json; post=${number}`);
+    await server.post.answer({ status: 200 });
+  }
+  await server.poll.answer({ status: 204, token: "S", messages: [] });
+  assert.equal(server.poll.headers["Accept"], "application/json");
+});
+
+test("a response may take any time while its bytes keep coming", async (t) => {
+  const { server, heard } = await open(t);
+  const parts = await server.poll.begin();
+  for (const byte of Buffer.from(JSON.stringify({ status: 200, token: "S", messages: ['["ż🐦"]'] }))) {
+    mock.timers.tick(19_999);
+    parts.enqueue(Uint8Array.of(byte));
+    await settle();
+  }
+  parts.close();
+  await settle();
+  assert.deepEqual(heard.splice(0), [["message", '["ż🐦"]']]);
+
+  (await server.poll.begin()).enqueue(Buffer.from("{"));
+  await settle();
+  mock.timers.tick(20_000);
+  await settle();
+  assert.deepEqual(heard.map(([what]) => what), ["error", "close"]);
+});
+
+test("a POST has the time that its body needs on a slow link, up to five minutes", async (t) => {
+  for (const [letters, ms] of /** @type {const} */ ([[49_999, 50_000], [1_000_000, 300_000]])) {
+    const { server, transport } = await open(t);
+    const polled = await server.poll.begin();
+    transport.send(`[${"ż".repeat(letters)}]`);
+    await settle();
+    for (let waited = 0; waited < 20_000 + ms; waited += 10_000) {
+      assert.ok(!server.post.signal.aborted, `after ${waited} ms`);
+      polled.enqueue(Buffer.from(" "));
+      await settle();
+      mock.timers.tick(10_000);
+    }
+    assert.ok(server.post.signal.aborted);
+    t.mock.restoreAll();
+  }
+});
+
+test("the token of the session replaces only the param with that name", async (t) => {
+  const server = fakeFetch(t);
+  for (const [query, expected] of /** @type {const} */ ([
+    ["", []],
+    ["?token=mine", []],
+    ["?a=1&token=mine&vsn=2", ["a=1", "vsn=2"]],
+    ["?my_token=1&token%5Bid%5D=2", ["my_token=1", "token[id]=2"]],
+  ])) {
+    new LongPoll(`ws://server/socket/websocket${query}`);
+    await settle();
+    await server.poll.answer({ status: 410, token: "a+b=&", messages: [] });
+    const pairs = [...server.poll.url.searchParams].map((pair) => pair.join("="));
+    assert.deepEqual(pairs, [...expected, "token=a+b=&", "_wingbeat_cursor=0", "_wingbeat_binary=object"]);
+  }
+});

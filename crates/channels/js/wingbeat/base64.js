@@ -1,13 +1,29 @@
-// Converts bytes to text and back.
+// Converts bytes to text and back. React Native has no TextDecoder, and its older versions and jsdom have no TextEncoder.
+
+/** One letter for each byte. @param {Uint8Array} bytes */
+const toLetters = (bytes) => Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
+
+/** @param {string} letters */
+const toBytes = (letters) => Uint8Array.from(letters, (letter) => letter.charCodeAt(0));
 
 /** @param {Uint8Array} bytes */
 export function encodeBase64(bytes) {
-  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+  return btoa(toLetters(bytes));
 }
 
 /** @param {string} text base64; throws if it is invalid */
 export function decodeBase64(text) {
-  return Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
+  return toBytes(atob(text));
+}
+
+/** @param {string} text half of a surrogate pair becomes U+FFFD */
+export function encodeUtf8(text) {
+  return toBytes(unescape(encodeURIComponent(text.replace(/[\ud800-\udfff]/gu, "\ufffd"))));
+}
+
+/** @param {Uint8Array} bytes throws if they are not UTF-8 */
+export function decodeUtf8(bytes) {
+  return decodeURIComponent(escape(toLetters(bytes)));
 }
 
 /**
@@ -16,8 +32,6 @@ export function decodeBase64(text) {
  * @param {string} text is encoded as UTF-8
  */
 export function encodeToken(text) {
-  // Older versions of React Native and jsdom have no TextEncoder.
-  const utf8 = encodeURIComponent(text).replace(/%(..)/g, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16)));
-  const base64 = btoa(utf8).replace(/=/g, "");
+  const base64 = encodeBase64(encodeUtf8(String(text))).replace(/=/g, "");
   return base64.includes("/") ? base64.replace(/\+/g, "-").replace(/\//g, "_") : base64;
 }

@@ -4,6 +4,7 @@
 import { decodeBase64, encodeBase64 } from "./base64.js";
 import { callSafely } from "./callbacks.js";
 import { Deadline } from "./deadline.js";
+import { request } from "./request.js";
 import { bytesOf } from "./serializer.js";
 import { BEARER, CLOSED, CLOSING, CONNECTING, OPEN } from "./transport.js";
 
@@ -15,6 +16,10 @@ const MAX_BATCH_LENGTH = 1024 * 1024;
 const USUAL_BODY_LIMIT = 8_000_000;
 /** In bytes. If the page is closed, browsers finish a request only if it has at most 64 KiB, including its head. */
 const MAX_KEPT_ALIVE = 60_000;
+/** The slowest link on which a POST succeeds. A page cannot see how much of a body has arrived. */
+const MIN_BYTES_PER_MS = 2;
+/** Wingbeat servers wait this long for a whole body. */
+const MAX_UPLOAD_MS = 300_000;
 /** Milliseconds before each retry of a poll, if the server can send lost messages again. */
 const RETRY_DELAYS = [100, 500, 2000];
 /** How many messages have been received. The prefix keeps it apart from the application's own params. */
@@ -46,7 +51,7 @@ export class LongPoll {
   bufferedAmount = 0;
   /** @type {BinaryType} binary messages are always an ArrayBuffer */
   binaryType = "arraybuffer";
-  /** How many milliseconds a request may take. A server answers a poll after ten seconds at the latest. */
+  /** How many milliseconds the server may be silent. It answers a poll after ten seconds at the latest. */
   timeout = 20_000;
   /** @type {((event: any) => void) | null} */
   onopen = null;
@@ -69,6 +74,8 @@ export class LongPoll {
   _cursor = 0;
   /** Whether the server sends lost messages again. @internal */
   _repeats = false;
+  /** The number of POSTs so far. @internal */
+  _posts = 0;
   /** @type {Line[]} not yet sent @internal */
   _lines = [];
   /** @type {Promise<void> | null} done when all lines are sent @internal */
@@ -81,7 +88,7 @@ export class LongPoll {
    * @param {string[]} [protocols] ignored, except for a token
    */
   constructor(address, protocols) {
-    this._address = new URL(address.replace(/^ws/, "http").replace(/\/websocket(?=\?|$)/, "/longpoll"));
+    this._address = address.replace(/^ws/, "http").replace(/\/websocket(?=\?|$)/, "/longpoll");
     const bearer = protocols?.find((protocol) => protocol.startsWith(BEARER));
     if (bearer) {
       const token = bearer.slice(BEARER.length).replace(/-/g, "+").replace(/_/g, "/");
@@ -200,31 +207,40 @@ export class LongPoll {
    */
   async _request(body, contentType) {
     const waits = body === undefined;
-    const address = new URL(this._address);
-    if (this._token !== null) {
-      address.searchParams.set("token", this._token);
-      // With the cursor, the server sends only new messages. The request that opens a session has only the
-      // application's params.
-      if (waits && this._cursor !== undefined) {
-        address.searchParams.set(CURSOR, String(this._cursor));
-        address.searchParams.set(BINARY, "object");
-      }
-    }
-    const headers = { ...this._headers, ...(contentType && { "Content-Type": contentType }) };
+    const headers = { ...this._headers };
     const controller = new AbortController();
     if (waits) this._waiting = controller;
+    // By its number, a Wingbeat server recognizes a POST that the browser or a proxy has sent again.
+    else Object.assign(headers, { Accept: `application/json; post=${++this._posts}`, "Content-Type": contentType });
+    const size = waits ? 0 : new Blob([body]).size;
     const deadline = new Deadline();
-    deadline.start(this.timeout, () => controller.abort());
+    const wait = (ms = 0) => deadline.start(this.timeout + ms, () => controller.abort());
+    wait(Math.min(size / MIN_BYTES_PER_MS, MAX_UPLOAD_MS));
     // The last messages must arrive even if they are sent because the page is being closed.
-    const keepalive = this.readyState === CLOSING && new Blob([body ?? ""]).size < MAX_KEPT_ALIVE;
+    const keepalive = this.readyState === CLOSING && size < MAX_KEPT_ALIVE;
     try {
-      const response = await fetch(address, { method: waits ? "GET" : "POST", headers, body, signal: controller.signal, keepalive });
-      return (await response.json()) ?? NO_ANSWER;
+      const init = { method: waits ? "GET" : "POST", headers, body, signal: controller.signal, keepalive };
+      return (await request(this._addressOf(waits), init, () => wait())) ?? NO_ANSWER;
     } catch {
       return NO_ANSWER;
     } finally {
       deadline.cancel();
     }
+  }
+
+  /**
+   * Builds the address as text, because the `URL` of React Native lacks the methods for that.
+   * @internal
+   * @param {boolean} isPoll
+   */
+  _addressOf(isPoll) {
+    // The request that opens a session has only the application's params.
+    if (this._token === null) return this._address;
+    // The session's token replaces one of the application.
+    const address = this._address.replace(/([?&])token=[^&]*&?/, "$1");
+    // With the cursor, the server sends only new messages.
+    const cursor = isPoll && this._cursor !== undefined ? `&${CURSOR}=${this._cursor}&${BINARY}=object` : "";
+    return `${address}${address.includes("?") ? "&" : "?"}token=${encodeURIComponent(this._token)}${cursor}`;
   }
 
   /**

@@ -1,6 +1,7 @@
 // The two versions of the protocol. 2.0.0: text frames contain `[join_ref, ref, topic, event, payload]`, and binary
 // frames have a short header. 1.0.0: text frames contain objects, and there are no binary frames.
 
+import { decodeUtf8, encodeUtf8 } from "./base64.js";
 import { classOf, stringify } from "./json.js";
 
 /**
@@ -100,8 +101,7 @@ export function bytesOf(payload) {
  * @param {Uint8Array} payload
  */
 function encodePush({ join_ref, ref, topic, event }, payload) {
-  const encoder = new TextEncoder();
-  const fields = [join_ref ?? "", ref ?? "", topic, event].map((field) => encoder.encode(field));
+  const fields = [join_ref ?? "", ref ?? "", topic, event].map((field) => encodeUtf8(String(field)));
   const lengths = fields.map((field) => field.length);
   if (Math.max(...lengths) > 255) {
     throw new RangeError(`join_ref, ref, topic and event of a binary message have at most 255 bytes each, not ${lengths}`);
@@ -120,11 +120,10 @@ function encodePush({ join_ref, ref, topic, event }, payload) {
  */
 function decodeBinary(frame) {
   const bytes = new Uint8Array(frame);
-  const decoder = new TextDecoder();
   /** After the kind come `count` lengths of one byte each, then the fields with these lengths, then the payload. */
   const split = (/** @type {number} */ count) => {
     let at = 1 + count;
-    const fields = Array.from(bytes.slice(1, at), (length) => decoder.decode(bytes.subarray(at, (at += length))));
+    const fields = Array.from(bytes.slice(1, at), (length) => decodeUtf8(bytes.subarray(at, (at += length))));
     if (at > bytes.length) throw new RangeError("binary message is cut");
     return [...fields, frame.slice(at)];
   };

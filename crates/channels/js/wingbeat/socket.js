@@ -29,7 +29,8 @@ import { CLOSED, CONNECTING, OPEN } from "./transport.js";
  * @property {number} [longPollFallbackMs] switches to long polling if the transport fails, or takes longer than this
  *   many milliseconds to open, or again for the first message; default: never
  * @property {Store} [sessionStorage] stores that long polling is needed; default: that of the page
- * @property {number} [longpollerTimeout] how many milliseconds a long-poll request may take; default 20,000
+ * @property {number} [longpollerTimeout] how many milliseconds the server may be silent during a long-poll request;
+ *   default 20,000
  * @property {import("./params.js").Given<Params>} [params] for `connect` on the server; a function is called for each
  *   connection, and to renew one that expires
  * @property {import("./params.js").Given<string>} [authToken] sent as a subprotocol, or as a header field with long

@@ -16,7 +16,7 @@
  * @property {(code?: number, reason?: string) => void} close
  * @property {boolean} [skipHeartbeat] whether it needs no heartbeats, because it notices by itself that the server is
  *   gone
- * @property {number} [timeout] how many milliseconds a long-poll request may take
+ * @property {number} [timeout] how many milliseconds the server may be silent during a long-poll request
  */
 
 /** @typedef {new (address: string, protocols?: string[]) => Connection} Transport */

@@ -24,6 +24,7 @@ pub const MODULES: &[(&str, &str)] = &[
     ("/wingbeat/params.js", include_str!("../../js/wingbeat/params.js")),
     ("/wingbeat/presence.js", include_str!("../../js/wingbeat/presence.js")),
     ("/wingbeat/push.js", include_str!("../../js/wingbeat/push.js")),
+    ("/wingbeat/request.js", include_str!("../../js/wingbeat/request.js")),
     ("/wingbeat/serializer.js", include_str!("../../js/wingbeat/serializer.js")),
     ("/wingbeat/socket.js", include_str!("../../js/wingbeat/socket.js")),
     ("/wingbeat/timer.js", include_str!("../../js/wingbeat/timer.js")),

@@ -19,6 +19,7 @@
     ("wingbeat/params.d.ts", include_str!("wingbeat/params.d.ts")),
     ("wingbeat/presence.d.ts", include_str!("wingbeat/presence.d.ts")),
     ("wingbeat/push.d.ts", include_str!("wingbeat/push.d.ts")),
+    ("wingbeat/request.d.ts", include_str!("wingbeat/request.d.ts")),
     ("wingbeat/serializer.d.ts", include_str!("wingbeat/serializer.d.ts")),
     ("wingbeat/socket.d.ts", include_str!("wingbeat/socket.d.ts")),
     ("wingbeat/timer.d.ts", include_str!("wingbeat/timer.d.ts")),

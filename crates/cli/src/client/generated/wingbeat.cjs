@@ -301,6 +301,25 @@ var Push = class {
 		for (const hook of this._hooks) callSafely(hook, answer);
 	}
 };
+// crates/channels/js/wingbeat/base64.js
+const toLetters = (bytes) => Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");
+const toBytes = (letters) => Uint8Array.from(letters, (letter) => letter.charCodeAt(0));
+function encodeBase64(bytes) {
+	return btoa(toLetters(bytes));
+}
+function decodeBase64(text) {
+	return toBytes(atob(text));
+}
+function encodeUtf8(text) {
+	return toBytes(unescape(encodeURIComponent(text.replace(/[\ud800-\udfff]/gu, "�"))));
+}
+function decodeUtf8(bytes) {
+	return decodeURIComponent(escape(toLetters(bytes)));
+}
+function encodeToken(text) {
+	const base64 = encodeBase64(encodeUtf8(String(text))).replace(/=/g, "");
+	return base64.includes("/") ? base64.replace(/\+/g, "-").replace(/\//g, "_") : base64;
+}
 // crates/channels/js/wingbeat/json.js
 const OPAQUE = /^((Shared)?ArrayBuffer|DataView|Blob|File|FormData|URLSearchParams|Headers|ReadableStream|RegExp|Map|Set|Promise)$/;
 const classOf = (value) => Object.prototype.toString.call(value).slice(8, -1);
@@ -369,13 +388,12 @@ function bytesOf(payload) {
 	return classOf(payload) === "ArrayBuffer" ? new Uint8Array(payload) : void 0;
 }
 function encodePush({ join_ref, ref, topic, event }, payload) {
-	const encoder = new TextEncoder();
 	const fields = [
 		join_ref ?? "",
 		ref ?? "",
 		topic,
 		event
-	].map((field) => encoder.encode(field));
+	].map((field) => encodeUtf8(String(field)));
 	const lengths = fields.map((field) => field.length);
 	if (Math.max(...lengths) > 255) throw new RangeError(`join_ref, ref, topic and event of a binary message have at most 255 bytes each, not ${lengths}`);
 	const header = [
@@ -390,10 +408,9 @@ function encodePush({ join_ref, ref, topic, event }, payload) {
 }
 function decodeBinary(frame) {
 	const bytes = new Uint8Array(frame);
-	const decoder = new TextDecoder();
 	const split = (count) => {
 		let at = 1 + count;
-		const fields = Array.from(bytes.slice(1, at), (length) => decoder.decode(bytes.subarray(at, at += length)));
+		const fields = Array.from(bytes.slice(1, at), (length) => decodeUtf8(bytes.subarray(at, at += length)));
 		if (at > bytes.length) throw new RangeError("binary message is cut");
 		return [...fields, frame.slice(at)];
 	};
@@ -425,17 +442,30 @@ function decodeBinary(frame) {
 	];
 	throw new TypeError(`unknown kind of binary message: ${bytes[0]}`);
 }
-// crates/channels/js/wingbeat/base64.js
-function encodeBase64(bytes) {
-	return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+// crates/channels/js/wingbeat/request.js
+async function request(address, init, handleProgress) {
+	if (globalThis.navigator?.product === "ReactNative") return JSON.parse(await byXhr(address, init, handleProgress));
+	const response = await fetch(address, init);
+	const reader = globalThis.TextDecoder && response.body?.getReader?.();
+	if (!reader) return response.json();
+	const decoder = new TextDecoder();
+	for (let text = "";;) {
+		handleProgress();
+		const { done, value } = await reader.read();
+		if (done) return JSON.parse(text);
+		text += decoder.decode(value, { stream: true });
+	}
 }
-function decodeBase64(text) {
-	return Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
-}
-function encodeToken(text) {
-	const utf8 = encodeURIComponent(text).replace(/%(..)/g, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16)));
-	const base64 = btoa(utf8).replace(/=/g, "");
-	return base64.includes("/") ? base64.replace(/\+/g, "-").replace(/\//g, "_") : base64;
+function byXhr(address, { method, headers, body, signal }, handleProgress) {
+	return new Promise((resolve) => {
+		const xhr = new XMLHttpRequest();
+		xhr.open(method, address);
+		for (const [name, value] of Object.entries(headers)) xhr.setRequestHeader(name, value);
+		xhr.onprogress = handleProgress;
+		xhr.onloadend = () => resolve(xhr.responseText);
+		signal.onabort = () => xhr.abort();
+		xhr.send(body);
+	});
 }
 // crates/channels/js/wingbeat/transport.js
 const BEARER = "base64url.bearer.phx.";
@@ -444,6 +474,8 @@ const MAX_BATCH_LINES = 100;
 const MAX_BATCH_LENGTH = 1048576;
 const USUAL_BODY_LIMIT = 8e6;
 const MAX_KEPT_ALIVE = 6e4;
+const MIN_BYTES_PER_MS = 2;
+const MAX_UPLOAD_MS = 3e5;
 const RETRY_DELAYS = [
 	100,
 	500,
@@ -467,11 +499,12 @@ var LongPoll = class {
 	_token = null;
 	_cursor = 0;
 	_repeats = false;
+	_posts = 0;
 	_lines = [];
 	_flushing = null;
 	_waiting;
 	constructor(address, protocols) {
-		this._address = new URL(address.replace(/^ws/, "http").replace(/\/websocket(?=\?|$)/, "/longpoll"));
+		this._address = address.replace(/^ws/, "http").replace(/\/websocket(?=\?|$)/, "/longpoll");
 		const bearer = protocols?.find((protocol) => protocol.startsWith(BEARER));
 		if (bearer) {
 			const token = bearer.slice(21).replace(/-/g, "+").replace(/_/g, "/");
@@ -552,36 +585,38 @@ var LongPoll = class {
 	}
 	async _request(body, contentType) {
 		const waits = body === void 0;
-		const address = new URL(this._address);
-		if (this._token !== null) {
-			address.searchParams.set("token", this._token);
-			if (waits && this._cursor !== void 0) {
-				address.searchParams.set(CURSOR, String(this._cursor));
-				address.searchParams.set(BINARY, "object");
-			}
-		}
-		const headers = {
-			...this._headers,
-			...contentType && { "Content-Type": contentType }
-		};
+		const headers = { ...this._headers };
 		const controller = new AbortController();
 		if (waits) this._waiting = controller;
+		else Object.assign(headers, {
+			Accept: `application/json; post=${++this._posts}`,
+			"Content-Type": contentType
+		});
+		const size = waits ? 0 : new Blob([body]).size;
 		const deadline = new Deadline();
-		deadline.start(this.timeout, () => controller.abort());
-		const keepalive = this.readyState === 2 && new Blob([body ?? ""]).size < MAX_KEPT_ALIVE;
+		const wait = (ms = 0) => deadline.start(this.timeout + ms, () => controller.abort());
+		wait(Math.min(size / MIN_BYTES_PER_MS, MAX_UPLOAD_MS));
+		const keepalive = this.readyState === 2 && size < MAX_KEPT_ALIVE;
 		try {
-			return await (await fetch(address, {
+			const init = {
 				method: waits ? "GET" : "POST",
 				headers,
 				body,
 				signal: controller.signal,
 				keepalive
-			})).json() ?? NO_ANSWER;
+			};
+			return await request(this._addressOf(waits), init, () => wait()) ?? NO_ANSWER;
 		} catch {
 			return NO_ANSWER;
 		} finally {
 			deadline.cancel();
 		}
+	}
+	_addressOf(isPoll) {
+		if (this._token === null) return this._address;
+		const address = this._address.replace(/([?&])token=[^&]*&?/, "$1");
+		const cursor = isPoll && this._cursor !== void 0 ? `&${CURSOR}=${this._cursor}&${BINARY}=object` : "";
+		return `${address}${address.includes("?") ? "&" : "?"}token=${encodeURIComponent(this._token)}${cursor}`;
 	}
 	_fail(status, code = 1011, reason = "internal server error") {
 		if (this.readyState > 1) return;

@@ -32,7 +32,7 @@ export declare class LongPoll {
     bufferedAmount: number;
     /** @type {BinaryType} binary messages are always an ArrayBuffer */
     binaryType: BinaryType;
-    /** How many milliseconds a request may take. A server answers a poll after ten seconds at the latest. */
+    /** How many milliseconds the server may be silent. It answers a poll after ten seconds at the latest. */
     timeout: number;
     /** @type {((event: any) => void) | null} */
     onopen: ((event: any) => void) | null;

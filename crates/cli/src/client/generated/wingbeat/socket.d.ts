@@ -25,7 +25,8 @@ export type SocketOptions = {
      */
     sessionStorage?: Store;
     /**
-     * how many milliseconds a long-poll request may take; default 20,000
+     * how many milliseconds the server may be silent during a long-poll request;
+     * default 20,000
      */
     longpollerTimeout?: number;
     /**

@@ -18,7 +18,7 @@ export type Connection = {
      */
     skipHeartbeat?: boolean;
     /**
-     * how many milliseconds a long-poll request may take
+     * how many milliseconds the server may be silent during a long-poll request
      */
     timeout?: number;
 };
@@ -43,7 +43,7 @@ export type Closed = {
  * @property {(code?: number, reason?: string) => void} close
  * @property {boolean} [skipHeartbeat] whether it needs no heartbeats, because it notices by itself that the server is
  *   gone
- * @property {number} [timeout] how many milliseconds a long-poll request may take
+ * @property {number} [timeout] how many milliseconds the server may be silent during a long-poll request
  */
 /** @typedef {new (address: string, protocols?: string[]) => Connection} Transport */
 /** @typedef {{code: number, reason: string, wasClean: boolean}} Closed how a connection ended */

@@ -1,0 +1,50 @@
+// Sends one HTTP request of long polling, and reports the progress of its response.
+
+/**
+ * @typedef {object} Init
+ * @property {string} method
+ * @property {Record<string, string>} headers
+ * @property {string | undefined} body
+ * @property {AbortSignal} signal
+ * @property {boolean} keepalive
+ */
+
+/**
+ * @param {string} address
+ * @param {Init} init
+ * @param {() => void} handleProgress called when a part of the response arrives
+ * @returns {Promise<any>} the JSON of the response
+ */
+export async function request(address, init, handleProgress) {
+  // The `fetch` of React Native has no streams, so it hides the progress.
+  if (globalThis.navigator?.product === "ReactNative") return JSON.parse(await byXhr(address, init, handleProgress));
+  const response = await fetch(address, init);
+  // Polyfills and mocks may have no streams either.
+  const reader = globalThis.TextDecoder && response.body?.getReader?.();
+  if (!reader) return response.json();
+  const decoder = new TextDecoder();
+  for (let text = ""; ; ) {
+    handleProgress();
+    const { done, value } = await reader.read();
+    if (done) return JSON.parse(text);
+    text += decoder.decode(value, { stream: true });
+  }
+}
+
+/**
+ * @param {string} address
+ * @param {Init} init
+ * @param {() => void} handleProgress
+ * @returns {Promise<string>} the body of the response, which is no JSON if the request has failed
+ */
+function byXhr(address, { method, headers, body, signal }, handleProgress) {
+  return new Promise((resolve) => {
+    const xhr = new XMLHttpRequest();
+    xhr.open(method, address);
+    for (const [name, value] of Object.entries(headers)) xhr.setRequestHeader(name, value);
+    xhr.onprogress = handleProgress;
+    xhr.onloadend = () => resolve(xhr.responseText);
+    signal.onabort = () => xhr.abort();
+    xhr.send(body);
+  });
+}
