@@ -13,6 +13,7 @@ pub(crate) const RELEASES: &[&str] = &[
     "1d4bedf97319c4f3f154553f9f4c10630f770498",
     "8addc16330a0c62e9a4551fbaed70e12e27224bc",
     "c077ef258ba6d720bbc70723fb51a302e16c52e0",
+    "2dd2c2ecc06ea965534d232e1f2a760a9553f7bb",
 ];
 
 const DOC: [&str; 6] = ["doc", "--workspace", "--lib", "--no-deps", "--all-features", "--locked"];
