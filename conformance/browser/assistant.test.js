@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { BROKERS, Broker } from "../nodes/brokers.js";
+import { BROKERS, Broker } from "../kit/brokers.js";
 import { Relay } from "../nodes/relay.js";
 import { Character, launch, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";

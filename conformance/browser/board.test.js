@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { BROKERS, Broker } from "../nodes/brokers.js";
+import { BROKERS, Broker } from "../kit/brokers.js";
 import { Character, launch, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
 

@@ -5,7 +5,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { holdAddress } from "../port.mjs";
+import { holdAddress } from "../kit/port.js";
 
 const CHAT = process.env.WINGBEAT_CHAT ?? fileURLToPath(new URL("../../target/debug/wingbeat-chat", import.meta.url));
 const SECRET = "a secret of the tests, long enough to be taken, and known to nobody else in this world";

@@ -9,7 +9,7 @@ import { test } from "node:test";
 import { promisify } from "node:util";
 
 import { chromium } from "../browser/node_modules/playwright-core/index.mjs";
-import { Broker } from "../nodes/brokers.js";
+import { Broker } from "../kit/brokers.js";
 
 const PROGRAM = process.env.WINGBEAT_DEFAULTS;
 /** What the guide promises to a client that reads, in one message or in thousands. */

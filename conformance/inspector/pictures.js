@@ -6,7 +6,7 @@ import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { App } from "./app.js";
 import { launchBrowser, NARROW, Onlooker } from "./onlooker.js";
-import { RawClient } from "./raw.js";
+import { RawClient } from "../kit/raw.js";
 
 const FOLDER = fileURLToPath(new URL("../../docs/guide/images/inspector", import.meta.url));
 

@@ -5,7 +5,7 @@ import { readFile } from "node:fs/promises";
 import { after, test } from "node:test";
 import { App } from "./app.js";
 import { launch, Onlooker, WIDE } from "./onlooker.js";
-import { RawClient } from "./raw.js";
+import { RawClient } from "../kit/raw.js";
 
 const browser = await launch();
 after(() => browser.close());

@@ -7,8 +7,8 @@ import { connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { holdAddress } from "../port.mjs";
-import { optionOf } from "./brokers.js";
+import { holdAddress } from "../kit/port.js";
+import { optionOf } from "../kit/brokers.js";
 
 const binary = process.env.WINGBEAT_REFERENCE_APP;
 

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
 import { CuttingProxy } from "../phoenix/cutting-proxy.js";
-import { skipIfChosen } from "./brokers.js";
+import { skipIfChosen } from "../kit/brokers.js";
 import { Node } from "./cluster.js";
 import { Listener, RustListener, Speaker } from "./fleet.js";
 

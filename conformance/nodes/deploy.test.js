@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { brokersFor } from "./brokers.js";
+import { brokersFor } from "../kit/brokers.js";
 import { Load } from "./load.js";
 
 /** How many nodes are replaced, and how many messages each topic gets between two of them. */

@@ -5,7 +5,7 @@ import { spawn } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
 
-import { client } from "../phoenix/clients.js";
+import { client } from "../kit/clients.js";
 
 // The types of the npm clients differ, but the parts that are used here are the same.
 /** @typedef {any} Channel */

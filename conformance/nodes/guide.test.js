@@ -10,9 +10,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
-import { pathOf } from "../installed.mjs";
-import { holdPort } from "../port.mjs";
-import { BROKERS, Broker, skipIfChosen, untilListening } from "./brokers.js";
+import { pathOf } from "../kit/installed.js";
+import { holdPort } from "../kit/port.js";
+import { BROKERS, Broker, skipIfChosen, untilListening } from "../kit/brokers.js";
 import { Listener, Speaker } from "./fleet.js";
 
 const page = await readFile(new URL("../../docs/guide/deploy.md", import.meta.url), "utf8");

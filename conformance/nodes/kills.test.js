@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { brokersFor } from "./brokers.js";
+import { brokersFor } from "../kit/brokers.js";
 import { Load } from "./load.js";
 
 /** How many messages each topic gets before and after a kill. */

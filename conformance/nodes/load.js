@@ -5,7 +5,7 @@ import { EventEmitter, once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 
 import { Cluster } from "./cluster.js";
-import { Broker } from "./brokers.js";
+import { Broker } from "../kit/brokers.js";
 import { Listener, Speaker } from "./fleet.js";
 
 /** @typedef {import("./cluster.js").Node} Node */
@@ -34,7 +34,7 @@ export class Load {
   #speaking;
   #isOver = false;
 
-  /** @param {Broker | import("./brokers.js").Database} broker @param {Cluster} cluster */
+  /** @param {Broker | import("../kit/brokers.js").Database} broker @param {Cluster} cluster */
   constructor(broker, cluster) {
     this.broker = broker;
     this.cluster = cluster;
@@ -46,7 +46,7 @@ export class Load {
   /**
    * Starts a broker, its nodes and their clients, which stop when the test ends.
    * @param {import("node:test").TestContext} t
-   * @param {import("./brokers.js").Name} name
+   * @param {import("../kit/brokers.js").Name} name
    */
   static async start(t, name) {
     const broker = await Broker.start(t, name);

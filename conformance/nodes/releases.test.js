@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { client } from "../phoenix/clients.js";
+import { client } from "../kit/clients.js";
 import { next } from "../phoenix/suite.js";
 import { Cluster } from "./cluster.js";
-import { BROKERS, Broker } from "./brokers.js";
+import { BROKERS, Broker } from "../kit/brokers.js";
 import { answered, connect, Listener, Speaker } from "./fleet.js";
 import { Relay } from "./relay.js";
 import { Boards } from "./rooms/boards.js";

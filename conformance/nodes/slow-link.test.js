@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
 import { Cluster } from "./cluster.js";
-import { Broker, brokersFor } from "./brokers.js";
+import { Broker, brokersFor } from "../kit/brokers.js";
 import { Listener, Speaker } from "./fleet.js";
 import { Relay } from "./relay.js";
 

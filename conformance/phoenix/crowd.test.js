@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { client } from "./clients.js";
+import { client } from "../kit/clients.js";
 import { start } from "./server.js";
 
 const MANY = 1000;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { client, NAMES } from "./clients.js";
+import { client, NAMES } from "../kit/clients.js";
 import { start } from "./server.js";
 import { answer, join, limit, next, socketMaker } from "./suite.js";
 import { WebSocketBlocker } from "./websocket-blocker.js";

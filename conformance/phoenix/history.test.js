@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { client } from "./clients.js";
+import { client } from "../kit/clients.js";
 import { CuttingProxy } from "./cutting-proxy.js";
 import { keepPlace } from "./guide.js";
 import { HoldingProxy } from "./holding-proxy.js";

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 
-import { client } from "./clients.js";
+import { client } from "../kit/clients.js";
 import { start } from "./server.js";
 import { join, limit, socketMaker } from "./suite.js";
 import { WebSocketBlocker } from "./websocket-blocker.js";

@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 
-import { holdAddress } from "../port.mjs";
+import { holdAddress } from "../kit/port.js";
 
 const binary = process.env.WINGBEAT_REFERENCE_APP;
 

@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 
-import { holdPort } from "../port.mjs";
+import { holdPort } from "../kit/port.js";
 
 /** The line that a program prints when it listens, on standard output or in its log. */
 const LISTENING = /listening (?:on http:\/\/|address=)(\S+:\d+)/;

@@ -10,8 +10,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 
-import { pathOf } from "../installed.mjs";
-import { holdAddress } from "../port.mjs";
+import { pathOf } from "../kit/installed.js";
+import { holdAddress } from "../kit/port.js";
 
 const folderOfThis = import.meta.dirname;
 

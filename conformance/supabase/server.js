@@ -5,7 +5,7 @@ import { createHmac } from "node:crypto";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 
-import { holdAddress } from "../port.mjs";
+import { holdAddress } from "../kit/port.js";
 
 const binary = process.env.WINGBEAT_SUPABASE_APP;
 const SECRET = "a secret of the conformance tests, long enough";

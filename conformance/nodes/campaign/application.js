@@ -1,7 +1,7 @@
 // An application that sends messages of a campaign from its transactions, with `wingbeat.broadcast`.
 
 import { SCHEMA } from "../cluster.js";
-import { Session, sql } from "../postgres.js";
+import { Session, sql } from "../../kit/postgres.js";
 import { eventually } from "./server.js";
 
 /** @typedef {import("./ledger.js").Message} Message */

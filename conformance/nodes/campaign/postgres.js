@@ -3,7 +3,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 
 import { SCHEMA } from "../cluster.js";
-import { Postgres, urlOf } from "../postgres.js";
+import { Postgres, urlOf } from "../../kit/postgres.js";
 import { Relay } from "../relay.js";
 import { eventually } from "./server.js";
 

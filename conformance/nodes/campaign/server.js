@@ -8,9 +8,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { pathOf } from "../../installed.mjs";
-import { holdPort } from "../../port.mjs";
-import { untilListening } from "../brokers.js";
+import { pathOf } from "../../kit/installed.js";
+import { holdPort } from "../../kit/port.js";
+import { untilListening } from "../../kit/brokers.js";
 import { Relay } from "../relay.js";
 
 /** The timeout of one command, and of all attempts of `eventually`, in milliseconds. */

@@ -10,13 +10,13 @@ import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 
 import { Cluster } from "../cluster.js";
-import { Broker } from "../brokers.js";
+import { Broker } from "../../kit/brokers.js";
 import { Relay } from "../relay.js";
 import { Ledger } from "./ledger.js";
 import { connect, Member } from "./member.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
-/** @typedef {import("../brokers.js").Database} Database */
+/** @typedef {import("../../kit/brokers.js").Database} Database */
 /** @typedef {import("../cluster.js").Node} Node */
 /** @typedef {{ ledger: Ledger, owner: Node, writers: Member[], quiet: Member }} Board */
 
@@ -71,7 +71,7 @@ export class Boards {
   /**
    * Starts a broker, its nodes and the members of `count` boards, which stop when the test ends.
    * @param {TestContext} t
-   * @param {import("../brokers.js").Name} name
+   * @param {import("../../kit/brokers.js").Name} name
    * @param {{ count: number, hasRelay?: boolean, program?: string }} options the relay is between the nodes and the broker
    */
   static async start(t, name, { count, hasRelay, program }) {

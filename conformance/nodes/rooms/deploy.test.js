@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { brokersFor } from "../brokers.js";
+import { brokersFor } from "../../kit/brokers.js";
 import { Boards } from "./boards.js";
 
 const count = process.env.WINGBEAT_ALL ? 300 : 30;

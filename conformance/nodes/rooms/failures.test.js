@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { ALL_BROKERS, brokersFor } from "../brokers.js";
+import { ALL_BROKERS, brokersFor } from "../../kit/brokers.js";
 import { Boards } from "./boards.js";
 
 const isLarge = Boolean(process.env.WINGBEAT_ALL);

@@ -2,7 +2,7 @@
 
 import { EventEmitter, once } from "node:events";
 
-import { client } from "../../phoenix/clients.js";
+import { client } from "../../kit/clients.js";
 
 /** @typedef {import("../fleet.js").Socket} Socket */
 /** @typedef {import("./ledger.js").Ledger} Ledger */

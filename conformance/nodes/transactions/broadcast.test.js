@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Broker, brokersFor } from "../brokers.js";
+import { Broker, brokersFor } from "../../kit/brokers.js";
 import { eventually } from "../campaign/server.js";
 import { Cluster } from "../cluster.js";
 import { Listener } from "../fleet.js";

@@ -5,7 +5,7 @@ import { setTimeout as pause } from "node:timers/promises";
 
 import { eventually } from "../campaign/server.js";
 import { SCHEMA } from "../cluster.js";
-import { Session, sql } from "../postgres.js";
+import { Session, sql } from "../../kit/postgres.js";
 
 /**
  * @typedef {object} Transaction

@@ -10,8 +10,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { pathOf, skipWithout } from "../installed.mjs";
-import { holdPort } from "../port.mjs";
+import { pathOf, skipWithout } from "./installed.js";
+import { holdPort } from "./port.js";
 import { Postgres, skipWithoutPostgres, startPgBouncer, urlOf } from "./postgres.js";
 
 /** @typedef {"nats" | "redis" | "postgres" | "pgbouncer"} Name */

@@ -9,8 +9,8 @@ import { delimiter, dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 
-import { pathOf } from "../installed.mjs";
-import { holdPort } from "../port.mjs";
+import { pathOf } from "./installed.js";
+import { holdPort } from "./port.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
 
