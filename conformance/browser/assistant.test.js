@@ -8,8 +8,9 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { BROKERS, Broker } from "../kit/brokers.js";
-import { Relay } from "../nodes/relay.js";
+
+import { Broker, BROKERS } from "../kit/brokers.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { Character, launch, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
 
@@ -167,7 +168,7 @@ for (const { name, skip } of BROKERS) {
 
   test(`a rolling deploy cuts no answer of 3 s: ${name}`, { skip }, async (t) => {
     const [first, second] = await startTwoNodes(t, name);
-    const balancer = await Relay.start(t, portOf(first));
+    const balancer = await FaultyProxy.start(portOf(first), t);
     const tab = await open({ url: `http://${balancer.address}` });
     for (const [index, [node, next]] of [[first, second], [second, first]].entries()) {
       const recorded = await record(tab);
@@ -191,7 +192,7 @@ for (const { name, skip } of BROKERS) {
 
 test("a tab follows and stops an answer of a draining node; a question delays no drain", { skip: broker.skip }, async (t) => {
   const [first, second] = await startTwoNodes(t, broker.name);
-  const balancer = await Relay.start(t, portOf(first));
+  const balancer = await FaultyProxy.start(portOf(first), t);
   const [tab, asked] = [await open({ url: `http://${balancer.address}` }), await open(first, "#guest:2")];
   await asked.say("Delete my drafts");
   await reaches(asked, 0, "question");

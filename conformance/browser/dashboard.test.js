@@ -4,10 +4,11 @@ import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { skipWithout } from "../kit/installed.js";
+
 import { Broker } from "../kit/brokers.js";
+import { skipWithout } from "../kit/installed.js";
 import { Session, skipWithoutPostgres } from "../kit/postgres.js";
-import { Relay } from "../nodes/relay.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { Character, launch, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
 
@@ -42,7 +43,7 @@ class Tab extends EventEmitter {
   held = {};
 
   static async open(t, node, held = {}) {
-    const tab = Object.assign(new Tab(), { held, relay: await Relay.start(t, portOf(node)) });
+    const tab = Object.assign(new Tab(), { held, relay: await FaultyProxy.start(portOf(node), t) });
     tab.page = await browser.newPage({ viewport: NARROW, reducedMotion: "reduce" });
     tab.user = new Character(tab.page);
     await tab.page.routeWebSocket(/socket/, (client) => {
@@ -75,10 +76,10 @@ class Tab extends EventEmitter {
   }
 
   async isAwayDuring(action) {
-    this.relay.cut();
+    this.relay.refuse();
     await this.user.lost();
     await action();
-    this.relay.open();
+    this.relay.restore();
   }
 }
 

@@ -10,12 +10,13 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { WebSocket } from "ws";
+
 import * as encoding from "../../examples/editor/node_modules/lib0/encoding.js";
 import { Socket } from "../../examples/editor/node_modules/phoenix/priv/static/phoenix.mjs";
 import { PhoenixChannelProvider } from "../../examples/editor/node_modules/y-phoenix-channel/dist/y-phoenix-channel.js";
 import * as Y from "../../examples/editor/node_modules/yjs/dist/yjs.mjs";
 import { allOrOnly, Broker } from "../kit/brokers.js";
-import { WebSocket } from "../phoenix/node_modules/ws/wrapper.mjs";
 import { Character, launch, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
 

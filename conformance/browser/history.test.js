@@ -7,10 +7,11 @@ import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
 import { after, test } from "node:test";
+
+import { FaultyProxy } from "../kit/proxy.js";
 import { Character, launch } from "./character.js";
 import { Server } from "./server.js";
 
-const { CuttingProxy } = await import(String(new URL("../phoenix/cutting-proxy.js", import.meta.url)));
 
 const browser = await launch();
 after(() => browser.close());
@@ -32,7 +33,7 @@ async function start(t) {
   /** Returns the address at the end of the next line. @returns {Promise<string>} */
   const address = async () => String((await lines.next()).value).replace(/.* /, "");
   const [url, metrics] = [await address(), await address()];
-  return { url, metrics, proxy: await CuttingProxy.before(t, new URL(url).host) };
+  return { url, metrics, proxy: await FaultyProxy.start(new URL(url).host, t) };
 }
 
 /** Returns the texts of all messages on the page. @param {Character} reader */
@@ -64,7 +65,7 @@ test("who was offline reads all that others wrote, once and in order", async (t)
   await ada.reads("Before.");
 
   await ada.page.context().setOffline(true);
-  proxy.cutAll();
+  proxy.cut();
   await ada.lost();
   const missed = Array.from({ length: 25 }, (_, n) => `missed ${n}`);
   await sayAll(bert, missed);

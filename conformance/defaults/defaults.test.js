@@ -7,8 +7,8 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { promisify } from "node:util";
+import { chromium } from "playwright-core";
 
-import { chromium } from "../browser/node_modules/playwright-core/index.mjs";
 import { Broker } from "../kit/brokers.js";
 
 const PROGRAM = process.env.WINGBEAT_DEFAULTS;

@@ -2,38 +2,26 @@
 // NATS and PostgreSQL then still have the shared log. Redis has lost everything, because it writes nothing to disk; a
 // test expects this.
 
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as pause } from "node:timers/promises";
 
 import { pathOf, skipWithout } from "./installed.js";
 import { holdPort } from "./port.js";
 import { Postgres, skipWithoutPostgres, startPgBouncer, urlOf } from "./postgres.js";
+import { Program } from "./program.js";
 
 /** @typedef {"nats" | "redis" | "postgres" | "pgbouncer"} Name */
-/** @typedef {{ program: string, scheme: string, arguments: (port: number, folder: string) => string[] }} Kind */
 
-const KINDS = {
-  /** @type {Kind} */
-  nats: {
-    program: "nats-server",
-    scheme: "nats",
-    arguments: (port, folder) => ["-a", "127.0.0.1", "-p", `${port}`, "-js", "-sd", folder],
-  },
-  /** @type {Kind} */
-  redis: {
-    program: "redis-server",
-    scheme: "redis",
-    arguments: (port, folder) => ["--bind", "127.0.0.1", "--port", `${port}`, "--dir", folder, "--save", ""],
-  },
+/** The command of each broker besides PostgreSQL. @satisfies {Record<string, (port: string, folder: string) => string[]>} */
+const COMMANDS = {
+  nats: (port, folder) => ["nats-server", "-a", "127.0.0.1", "-p", port, "-js", "-sd", folder],
+  redis: (port, folder) => ["redis-server", "--bind", "127.0.0.1", "--port", port, "--dir", folder, "--save", ""],
 };
 
 /** NATS and Redis. Outside CI, tests skip those that are not installed. */
-export const BROKERS = Object.entries(KINDS).map(([name, { program }]) => ({ name, skip: skipWithout(program) }));
+export const BROKERS = Object.keys(COMMANDS).map((name) => ({ name, skip: skipWithout(`${name}-server`) }));
 
 /** PostgreSQL, directly and behind PgBouncer in transaction mode. */
 const DATABASES = [
@@ -67,32 +55,17 @@ export const optionOf = (name) => (name === "pgbouncer" ? "--postgres" : `--${na
 
 /**
  * NATS and Redis, for a scenario that is the same on each. With FEW_BROKERS, it runs only on the one with this name.
- * @param {keyof typeof KINDS} name
+ * @param {keyof typeof COMMANDS} name
  */
 export const allOrOnly = (name) => BROKERS.filter((broker) => !process.env.FEW_BROKERS || broker.name === name);
 
-/** @param {number} port */
-export async function untilListening(port) {
-  for (;;) {
-    const socket = connect(port, "127.0.0.1");
-    const isOpen = await new Promise((resolve) => {
-      socket.once("connect", () => resolve(true)).once("error", () => resolve(false));
-    });
-    socket.destroy();
-    if (isOpen) return;
-    await pause(20);
-  }
-}
-
+/** One server of NATS or Redis. */
 export class Broker {
-  /** @type {import("node:child_process").ChildProcess | undefined} */
-  #child;
-  /** @type {Kind} */
-  #kind;
-  /** @type {number} */
-  #port;
-  /** @type {string} */
-  #folder;
+  /** @type {string[]} the name of the program, and its arguments */
+  command = [];
+  /** @type {Program | undefined} */
+  #program;
+  #isRemoved = false;
 
   /**
    * Starts a broker, which stops when the test ends.
@@ -101,59 +74,71 @@ export class Broker {
    */
   static async start(t, name) {
     if (name === "postgres" || name === "pgbouncer") return Database.start(t, name);
-    const broker = new Broker(KINDS[name], await holdPort(), await mkdtemp(join(tmpdir(), `wingbeat-${name}-`)));
-    t.after(async () => {
-      if (broker.#child?.exitCode) t.diagnostic(`${name} has crashed, with the status ${broker.#child.exitCode}`);
-      await broker.kill();
-      await rm(broker.#folder, { recursive: true });
-    });
+    const broker = await Broker.prepare(t, name);
+    broker.command = COMMANDS[name](`${broker.port}`, broker.folder);
     await broker.start();
     return broker;
   }
 
   /**
-   * @param {Kind} kind
-   * @param {number} port
-   * @param {string} folder
+   * Chooses the port and folder of a server, which is removed when the test ends. Set its `command` before `start`.
+   * @param {import("node:test").TestContext} t
+   * @param {keyof typeof COMMANDS} name
    */
-  constructor(kind, port, folder) {
-    this.#kind = kind;
-    this.#port = port;
-    this.#folder = folder;
+  static async prepare(t, name) {
+    const broker = new Broker(name, await holdPort(), await mkdtemp(join(tmpdir(), `wingbeat-${name}-`)));
+    t.after(async () => {
+      const status = broker.#program?.child.exitCode;
+      if (status) t.diagnostic(`${name} has crashed, with the status ${status}`);
+      broker.#isRemoved = true;
+      await broker.kill();
+      await rm(broker.folder, { recursive: true, maxRetries: 3 });
+    });
+    return broker;
   }
 
-  get url() {
-    return `${this.#kind.scheme}://127.0.0.1:${this.#port}`;
+  /** @param {string} name @param {number} port @param {string} folder */
+  constructor(name, port, folder) {
+    this.name = name;
+    this.port = port;
+    this.folder = folder;
+    this.url = `${name}://127.0.0.1:${port}`;
   }
 
+  get exited() {
+    return this.#program?.exited ?? Promise.resolve();
+  }
+
+  /** Starts the server with the files that it has left. */
   async start() {
-    const program = pathOf(this.#kind.program);
-    this.#child = spawn(program, this.#kind.arguments(this.#port, this.#folder), { stdio: "ignore" });
-    await untilListening(this.#port);
+    if (this.#isRemoved) return;
+    const [name = "", ...args] = this.command;
+    this.#program = new Program([pathOf(name), ...args], { cwd: this.folder, isQuiet: true });
+    await this.#program.untilAccepts(this.port);
   }
 
   /** Deletes the files of a broker that does not run. */
   async erase() {
-    await rm(this.#folder, { recursive: true });
-    await mkdir(this.#folder);
+    await rm(this.folder, { recursive: true });
+    await mkdir(this.folder);
   }
 
   /** Restarts the broker in an orderly way, so that it keeps its data. */
   async restart() {
-    const child = /** @type {import("node:child_process").ChildProcess} */ (this.#child);
-    const exited = once(child, "exit");
-    if (this.#kind === KINDS.redis) connect(this.#port, "127.0.0.1").on("error", () => {}).write("SHUTDOWN SAVE\r\n");
-    else child.kill("SIGTERM");
-    await exited;
+    if (this.name === "redis") connect(this.port, "127.0.0.1").on("error", () => {}).write("SHUTDOWN SAVE\r\n");
+    else this.signal("SIGTERM");
+    await this.exited;
     await this.start();
+  }
+
+  /** @param {NodeJS.Signals} signal */
+  signal(signal) {
+    this.#program?.child.kill(signal);
   }
 
   /** Kills the broker, as a power failure would. */
   async kill() {
-    if (!this.#child || this.#child.exitCode !== null || this.#child.signalCode !== null) return;
-    const exited = once(this.#child, "exit");
-    this.#child.kill("SIGKILL");
-    await exited;
+    await this.#program?.stop();
   }
 }
 
@@ -174,6 +159,7 @@ export class Database {
   /** @param {Postgres} server @param {number} port the port for the nodes */
   constructor(server, port) {
     this.#server = server;
+    this.port = port;
     this.url = urlOf(`127.0.0.1:${port}`);
   }
 

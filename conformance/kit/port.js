@@ -23,3 +23,11 @@ export async function holdPort() {
 
 /** The same as `holdPort`, but returns HOST:PORT. */
 export const holdAddress = async () => `127.0.0.1:${await holdPort()}`;
+
+/** Whether a server accepts connections at this port of 127.0.0.1. @param {number} port */
+export async function isListening(port) {
+  const socket = connect(port, "127.0.0.1");
+  const isOpen = await once(socket, "connect").then(Boolean, () => false);
+  socket.destroy();
+  return isOpen;
+}

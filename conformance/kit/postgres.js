@@ -1,16 +1,15 @@
 // Runs PostgreSQL and PgBouncer as child processes, and sends SQL to them with psql.
 
 import { execFile, spawn } from "node:child_process";
-import { once } from "node:events";
 import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { appendFile, chown, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
-import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 
 import { pathOf } from "./installed.js";
 import { holdPort } from "./port.js";
+import { Program } from "./program.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
 
@@ -30,6 +29,7 @@ const OWNER = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : undefined;
 
 /** The programs inherit no variable such as PGHOSTADDR, which would lead them to another database. */
 const PROCESS = { ...OWNER, cwd: "/", env: { PATH: process.env.PATH, PGCLIENTENCODING: "UTF8" } };
+const SERVER = { ...PROCESS, isQuiet: true };
 
 const SETTINGS = `
 listen_addresses = '127.0.0.1'
@@ -43,14 +43,11 @@ wal_keep_size = 256MB
 wal_retrieve_retry_interval = 200ms
 `;
 
-/** How much of a server's log an error shows, in characters. */
-const LOG_TAIL = 2_000;
-
 /** @param {string[]} addresses each as HOST:PORT */
 export const urlOf = (...addresses) => `postgres://postgres@${addresses.join()}/postgres`;
 
 export class Postgres {
-  /** @type {Daemon | undefined} */
+  /** @type {Program | undefined} */
   #daemon;
   #isRemoved = false;
 
@@ -87,8 +84,8 @@ export class Postgres {
       await appendFile(join(this.folder, "postgresql.conf"), SETTINGS);
     }
     if (this.#isRemoved) return;
-    this.#daemon = new Daemon(programOf("postgres"), ["-D", this.folder, "-p", `${this.port}`]);
-    await this.#daemon.untilAnswers(this.url);
+    this.#daemon = new Program([programOf("postgres"), "-D", this.folder, "-p", `${this.port}`], SERVER);
+    await untilAnswers(this.#daemon, this.url);
   }
 
   /**
@@ -160,13 +157,9 @@ export async function startPgBouncer(t, server) {
   const file = join(folder, "pgbouncer.ini");
   await writeFile(file, `${config.join("\n")}\n`);
   if (OWNER) await chown(file, OWNER.uid, OWNER.gid);
-  const daemon = new Daemon(program, [file]);
-  t.after(async () => {
-    daemon.child.kill("SIGKILL");
-    await daemon.exited;
-    await rm(folder, { recursive: true });
-  });
-  await daemon.untilAnswers(urlOf(`127.0.0.1:${port}`));
+  const daemon = new Program([program, file], { ...SERVER, t });
+  t.after(() => rm(folder, { recursive: true }));
+  await untilAnswers(daemon, urlOf(`127.0.0.1:${port}`));
   return port;
 }
 
@@ -233,28 +226,8 @@ export class Session {
   }
 }
 
-/** The main process of a server. */
-class Daemon {
-  #log = "";
-
-  /** @param {string} program @param {string[]} options */
-  constructor(program, options) {
-    this.child = spawn(program, options, { ...PROCESS, stdio: ["ignore", "ignore", "pipe"] });
-    this.exited = once(this.child, "exit");
-    this.child.stderr.on("data", (data) => {
-      this.#log = (this.#log + data).slice(-LOG_TAIL);
-    });
-  }
-
-  /** @param {string} url */
-  async untilAnswers(url) {
-    while (!(await sql(url, "SELECT 1").catch(() => false))) {
-      const { exitCode, signalCode, spawnfile } = this.child;
-      if (exitCode !== null || signalCode !== null) throw new Error(`${spawnfile} ended before it answered: ${this.#log}`);
-      await pause(50);
-    }
-  }
-}
+/** Waits until a server answers at `url`. @param {Program} server @param {string} url */
+const untilAnswers = (server, url) => server.until(() => sql(url, "SELECT 1"));
 
 /** All programs come from the folder of initdb, so that they have one version. @param {string} name */
 function programOf(name) {

@@ -4,24 +4,29 @@
 const OPENED = 1;
 const DONE = 4;
 
-class XMLHttpRequest {
+export class XMLHttpRequest {
   readyState = 0;
   responseText = "";
   timeout = 0;
+  method = "";
+  url = "";
+  /** @type {(() => void) | null} */
   onreadystatechange = null;
-  onerror = null;
-  ontimeout = null;
+  /** @type {Record<string, string>} */
   #headers = {};
   #controller = new AbortController();
 
+  /** @param {string} method @param {string} url */
   open(method, url) {
     Object.assign(this, { method, url, readyState: OPENED });
   }
 
+  /** @param {string} name @param {string} value */
   setRequestHeader(name, value) {
     this.#headers[name] = value;
   }
 
+  /** @param {string | null} body */
   send(body) {
     const overdue = this.timeout && setTimeout(() => this.#end("ontimeout"), this.timeout);
     const { signal } = this.#controller;
@@ -41,14 +46,14 @@ class XMLHttpRequest {
     this.#end("onabort");
   }
 
-  /** Ends the request, once. Reports the new state first, as browsers do. */
+  /** Ends the request, once. Reports the new state first, as browsers do. @param {string} how the name of a callback */
   #end(how) {
     if (this.readyState !== OPENED) return;
     this.readyState = DONE;
     this.#controller.abort();
     this.onreadystatechange?.();
-    this[how]?.();
+    /** @type {any} */ (this)[how]?.();
   }
 }
 
-globalThis.self = Object.assign(globalThis, { XMLHttpRequest });
+Object.assign(globalThis, { XMLHttpRequest, self: globalThis });

@@ -1,16 +1,12 @@
 // Runs several nodes of the reference app, and a load balancer in front of them.
 
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { readFile } from "node:fs/promises";
-import { connect, createServer } from "node:net";
-import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { holdAddress } from "../kit/port.js";
 import { optionOf } from "../kit/brokers.js";
-
-const binary = process.env.WINGBEAT_REFERENCE_APP;
+import { holdAddress } from "../kit/port.js";
+import { Program, variable } from "../kit/program.js";
+import { FaultyProxy } from "../kit/proxy.js";
 
 /** The name of the cluster. */
 export const CLUSTER = `deploy-${process.pid}`;
@@ -19,43 +15,20 @@ export const CLUSTER = `deploy-${process.pid}`;
 export const SCHEMA = `"wingbeat_${CLUSTER}"`;
 
 /** One node. */
-export class Node {
-  /**
-   * @param {import("node:child_process").ChildProcess} child
-   * @param {string} address
-   */
-  constructor(child, address) {
-    this.child = child;
-    this.address = address;
-    this.exited = once(child, "exit");
-  }
-
+export class Node extends Program {
   /** Starts a node, and waits until it is ready. @param {string[]} options @param {string} [program] */
-  static async start(options, program) {
-    const node = await Node.launch(options, program);
-    await node.untilReady();
-    return node;
+  static async run(options, program) {
+    return (await Node.launch(options, program)).untilReady();
   }
 
   /** Starts a node, and waits until it listens. @param {string[]} options */
-  static async launch(options, program = binary) {
-    if (!program) throw new Error("WINGBEAT_REFERENCE_APP must name the reference app; `cargo xtask conformance nodes` does");
+  static async launch(options, program = variable("WINGBEAT_REFERENCE_APP")) {
     // The clients of a node that was killed keep trying its address. They must not reach the node of another test.
-    const address = await holdAddress();
-    const child = spawn(program, ["--listen", address, ...options], { stdio: ["ignore", "pipe", "inherit"] });
-    for await (const line of createInterface({ input: child.stdout })) {
-      if (!line.startsWith("listening on ")) continue;
-      child.stdout.resume();
-      return new Node(child, address);
-    }
-    throw new Error("a node ended before it listened");
+    return new Node([program, "--listen", await holdAddress(), ...options]).untilListening();
   }
 
-  async untilReady() {
-    while (!(await this.isReady())) {
-      if (this.child.exitCode !== null || this.child.signalCode !== null) throw new Error("a node ended before it was ready");
-      await pause(20);
-    }
+  untilReady() {
+    return this.until(() => this.isReady());
   }
 
   /** Whether the node is ready for clients, as a load balancer checks it. */
@@ -73,8 +46,7 @@ export class Node {
   /** Stops the node, which then drains, or kills it. Returns how long that took, in milliseconds. */
   async stop(/** @type {NodeJS.Signals} */ signal = "SIGTERM") {
     const since = performance.now();
-    this.child.kill(signal);
-    await this.exited;
+    await super.stop(signal);
     return performance.now() - since;
   }
 }
@@ -86,22 +58,13 @@ export class Cluster {
   /** @type {Node[]} also those that the load balancer does not use */
   #launched = [];
   #options;
-  #balancer = createServer((client) => {
-    const node = this.nodes[Math.floor(Math.random() * this.nodes.length)];
-    if (!node) {
-      client.destroy();
-      return;
-    }
-    const [host, port] = node.address.split(":");
-    const server = connect(Number(port), host);
-    client.pipe(server).pipe(client);
-    client.on("error", () => {}).on("close", () => server.destroy());
-    server.on("error", () => {}).on("close", () => client.destroy());
-  });
+  #balancer;
 
-  /** @param {string[]} options */
-  constructor(options) {
+  /** @param {string[]} options @param {FaultyProxy} balancer */
+  constructor(options, balancer) {
     this.#options = options;
+    this.#balancer = balancer;
+    balancer.target = () => this.nodes[Math.floor(Math.random() * this.nodes.length)]?.port;
   }
 
   /**
@@ -113,19 +76,17 @@ export class Cluster {
    * @param {string[]} options more options for each node
    */
   static async start(t, count, broker, url, options = []) {
-    const cluster = new Cluster([optionOf(broker), url, "--cluster", CLUSTER, ...options]);
+    const balancer = await FaultyProxy.start(0, t);
+    const cluster = new Cluster([optionOf(broker), url, "--cluster", CLUSTER, ...options], balancer);
     t.after(async () => {
-      cluster.#balancer.close();
       await Promise.all(cluster.#launched.map((node) => node.stop("SIGKILL")));
     });
     for (let index = 0; index < count; index += 1) await cluster.add();
-    await once(cluster.#balancer.listen(0, "127.0.0.1"), "listening");
     return cluster;
   }
 
   get address() {
-    const { port } = /** @type {import("node:net").AddressInfo} */ (this.#balancer.address());
-    return `127.0.0.1:${port}`;
+    return this.#balancer.address;
   }
 
   /** Starts a node, and adds it to the load balancer. @param {string} [program] */

@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { CuttingProxy } from "../phoenix/cutting-proxy.js";
 import { skipIfChosen } from "../kit/brokers.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { Node } from "./cluster.js";
 import { Listener, RustListener, Speaker } from "./fleet.js";
 
@@ -22,9 +22,9 @@ const CUT_WITHIN = 4_000;
 const PATIENCE = 30_000;
 
 test("clients that are cut off at random miss nothing", { skip: skipIfChosen, timeout: 300_000 }, async (t) => {
-  const node = await Node.start([]);
+  const node = await Node.run([]);
   t.after(() => node.stop("SIGKILL"));
-  const proxy = await CuttingProxy.before(t, node.address);
+  const proxy = await FaultyProxy.start(node.address, t);
   const names = Array.from({ length: topics }, (_, index) => `log:${index}`);
   const program = process.env.WINGBEAT_BINARY;
   if (!program) throw new Error("WINGBEAT_BINARY must name the program wingbeat; `cargo xtask test nodes` does");

@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { client } from "../kit/clients.js";
-import { next } from "../phoenix/suite.js";
-import { Cluster } from "./cluster.js";
 import { Broker, brokersFor } from "../kit/brokers.js";
-import { answered, connect, Listener, Speaker } from "./fleet.js";
+import { answered, next } from "../kit/channel.js";
+import { client } from "../kit/clients.js";
+import { Cluster } from "./cluster.js";
+import { connect, Listener, Speaker } from "./fleet.js";
 
 const { Presence } = await client("phoenix");
 

@@ -2,21 +2,15 @@
 // each topic the numbers count up from 1, so a listener notices if a message is lost, repeated or out of order.
 
 import { spawn } from "node:child_process";
-import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
+import { WebSocket } from "ws";
 
-import { client } from "../kit/clients.js";
+import { answered } from "../kit/channel.js";
+import { client, keepPlace } from "../kit/clients.js";
 
 // The types of the npm clients differ, but the parts that are used here are the same.
 /** @typedef {any} Channel */
 /** @typedef {any} Socket */
-
-// `keepPlace`, with which users of the npm package `phoenix` get missed messages, comes from the text of the guide.
-const guide = await readFile(new URL("../../docs/guide/history-clients.md", import.meta.url), "utf8");
-const helper = guide.split("```").find((block) => block.includes("export function keepPlace")) ?? "";
-const { keepPlace } = await import(`data:text/javascript,${encodeURIComponent(helper.replace(/^js/, ""))}`);
-
-const { WebSocket } = await import(import.meta.resolve("../phoenix/node_modules/ws/wrapper.mjs"));
 
 /** The client libraries of the listeners. `isOurs` selects how a client requests missed messages. */
 const KINDS = await Promise.all(
@@ -47,15 +41,6 @@ export function connect(index, address, uid) {
   });
   socket.connect();
   return socket;
-}
-
-/** Waits for the reply `ok` to a push or a join. @param {any} push */
-export function answered(push) {
-  return new Promise((resolve, reject) => {
-    const fail = (/** @type {string} */ status) => (/** @type {unknown} */ response) =>
-      reject(new Error(`${status}: ${JSON.stringify(response)}`));
-    push.receive("ok", resolve).receive("error", fail("error")).receive("timeout", fail("timeout"));
-  });
 }
 
 /** The numbers that one client has received in a topic, and the states of the history that the server has reported. */

@@ -10,9 +10,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
+import { Broker, BROKERS, skipIfChosen } from "../kit/brokers.js";
 import { pathOf } from "../kit/installed.js";
-import { holdPort } from "../kit/port.js";
-import { BROKERS, Broker, skipIfChosen, untilListening } from "../kit/brokers.js";
+import { holdPort, isListening } from "../kit/port.js";
+import { eventually } from "../kit/wait.js";
 import { Listener, Speaker } from "./fleet.js";
 
 const page = await readFile(new URL("../../docs/guide/deploy.md", import.meta.url), "utf8");
@@ -83,7 +84,7 @@ async function startProxy(t, name, ports) {
     await ended;
     await rm(folder, { recursive: true });
   });
-  await untilListening(port);
+  await eventually("the proxy listens", () => isListening(port));
   return `127.0.0.1:${port}`;
 }
 

@@ -4,12 +4,12 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 
+import { Broker, BROKERS } from "../kit/brokers.js";
+import { answered, next } from "../kit/channel.js";
 import { client } from "../kit/clients.js";
-import { next } from "../phoenix/suite.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { Cluster } from "./cluster.js";
-import { BROKERS, Broker } from "../kit/brokers.js";
-import { answered, connect, Listener, Speaker } from "./fleet.js";
-import { Relay } from "./relay.js";
+import { connect, Listener, Speaker } from "./fleet.js";
 import { Boards } from "./rooms/boards.js";
 
 const { Presence } = await client("phoenix");
@@ -84,7 +84,7 @@ for (const { name, skip } of BROKERS) {
   for (const first of ["earlier", "new"]) {
     test(`clients move between two releases on ${name}, in a log of the ${first} one`, options, async (t) => {
       const nodes = await startNodes(t, name, first);
-      const relay = await Relay.start(t, portOf(nodes[0]));
+      const relay = await FaultyProxy.start(portOf(nodes[0]), t);
       const listeners = [0, 1, 2].map((index) => new Listener(index, relay.address, TOPIC));
       const speakers = await Promise.all(nodes.map((node) => Speaker.start(node.address, [TOPIC])));
       t.after(() => {
@@ -100,10 +100,10 @@ for (const { name, skip } of BROKERS) {
 
       // The first move has the position of a join, the others that of a message.
       for (const node of [nodes[1], nodes[0], nodes[1]]) {
-        relay.cut();
+        relay.refuse();
         await sayThroughBoth();
         relay.target = portOf(node);
-        relay.open();
+        relay.restore();
         await untilHeard();
         await sayThroughBoth();
         await untilHeard();

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { Cluster } from "./cluster.js";
 import { Broker, brokersFor } from "../kit/brokers.js";
+import { FaultyProxy } from "../kit/proxy.js";
+import { Cluster } from "./cluster.js";
 import { Listener, Speaker } from "./fleet.js";
-import { Relay } from "./relay.js";
 
 /** 2 Mbit/s. */
 const BYTES_PER_SECOND = 250_000;
@@ -17,8 +17,8 @@ const limit = { timeout: 120_000 };
 /** Starts a node with a fast link and one with a slow link. Each has a speaker and a listener. */
 async function start(t, name) {
   const broker = await Broker.start(t, name);
-  const relay = await Relay.start(t, Number(new URL(broker.url).port));
-  relay.bytesPerSecond = BYTES_PER_SECOND;
+  const relay = await FaultyProxy.start(broker.port, t);
+  relay.slow(BYTES_PER_SECOND);
   const side = async (url) => {
     const { address } = (await Cluster.start(t, 1, name, url)).nodes[0];
     const [listener, speaker] = [new Listener(0, address, TOPIC), await Speaker.start(address, [TOPIC])];

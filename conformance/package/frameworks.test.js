@@ -6,9 +6,9 @@ import { readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { createServer } from "vite";
 
 import { launch } from "../browser/character.js";
-import { createServer } from "../browser/node_modules/vite/dist/node/index.js";
 import { start } from "../phoenix/server.js";
 import { installFolder } from "./application.js";
 
@@ -76,7 +76,7 @@ before(async () => {
   await writeFile(join(home, "renderer.js"), RENDERER);
   await writeFile(join(home, "index.html"), '<div id="react"></div><div id="vue"></div><script type="module" src="/app.js"></script>');
   for (const name of ["react", "react-dom", "vue"]) {
-    await symlink(beside(`../phoenix/node_modules/${name}`), join(home, "node_modules", name));
+    await symlink(beside(`../node_modules/${name}`), join(home, "node_modules", name));
   }
   const proxy = { "/socket/": { target: `http://${server.address}`, ws: true } };
   vite = await createServer({ root: home, logLevel: "error", server: { host: "127.0.0.1", port: 0, proxy } });

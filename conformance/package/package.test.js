@@ -58,7 +58,7 @@ function namesOf(value) {
 }
 
 for (const name of ["phoenix", "phoenix17"]) {
-  const folder = beside(`../phoenix/node_modules/${name}/`);
+  const folder = beside(`../node_modules/${name}/`);
   const file = join(folder, "priv/static/phoenix.mjs");
   const { version } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
 
@@ -110,11 +110,11 @@ test("with a path but no page, reports one error and lets the process end", asyn
 });
 
 test("types what a topic declares, and nothing else", async () => {
-  await cp(beside("../phoenix/node_modules/@types/phoenix"), join(home, "node_modules/@types/phoenix"), { recursive: true });
+  await cp(beside("../node_modules/@types/phoenix"), join(home, "node_modules/@types/phoenix"), { recursive: true });
   await cp(beside("app.ts"), join(home, "app.ts"));
   const guide = await readFile(beside("../../docs/guide/browser-client.md"), "utf8");
   await writeFile(join(home, "guide.ts"), /^```ts\n(.*?)^```/ms.exec(guide)[1]);
-  const tsc = beside("../browser/node_modules/.bin/tsc");
+  const tsc = beside("../node_modules/.bin/tsc");
   const options = ["--noEmit", "--strict", "--target", "es2022", "--skipLibCheck", "false", "--types", ""];
   for (const [module, resolution] of [["nodenext", "nodenext"], ["esnext", "bundler"]]) {
     const modules = ["--module", module, "--moduleResolution", resolution];
@@ -146,13 +146,13 @@ test("knows the generated types, and agrees with the server on which values fit 
   ];
   await writeFile(join(home, "values.ts"), lines.join("\n"));
   const options = ["--noEmit", "--strict", "--target", "es2022", "--module", "nodenext", "--types", ""];
-  const tsc = run(beside("../browser/node_modules/.bin/tsc"), [...options, "routes.ts", "values.ts"], { cwd: home });
+  const tsc = run(beside("../node_modules/.bin/tsc"), [...options, "routes.ts", "values.ts"], { cwd: home });
   await tsc.catch(({ stdout }) => assert.fail(stdout));
 });
 
 test("is small, and needs nothing", async (t) => {
   const file = join(home, "bundle.js");
-  await run(beside("../browser/node_modules/.bin/rolldown"), [entry, "--format", "esm", "--minify", "--no-comments", "--file", file]);
+  await run(beside("../node_modules/.bin/rolldown"), [entry, "--format", "esm", "--minify", "--no-comments", "--file", file]);
   const bundle = await readFile(file);
   const [brotli, gzip] = [brotliCompressSync(bundle).length, gzipSync(bundle).length];
   t.diagnostic(`${bundle.length} bytes, ${brotli} by brotli, ${gzip} by gzip`);

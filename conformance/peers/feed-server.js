@@ -39,4 +39,4 @@ function serve(socket, request) {
 
 const server = new WebSocketServer({ host: "127.0.0.1", port: 0, verifyClient });
 server.on("connection", serve);
-server.on("listening", () => console.log(`listening ${server.address().port}`));
+server.on("listening", () => console.log(`listening ${/** @type {import("node:net").AddressInfo} */ (server.address()).port}`));

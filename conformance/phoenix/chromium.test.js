@@ -6,8 +6,8 @@ import { after, before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { chromium } from "playwright-core";
 
+import { limit } from "../kit/wait.js";
 import { start } from "./server.js";
-import { limit } from "./suite.js";
 import { WebSocketBlocker } from "./websocket-blocker.js";
 
 /** The server itself serves our client. The others come from the folders of npm. */
@@ -41,7 +41,7 @@ async function pageOf(t, address, { file }) {
   page.faults = [];
   page.on("pageerror", (error) => page.faults.push(String(error)));
   if (file) {
-    const path = fileURLToPath(new URL(`node_modules/${file}/priv/static/phoenix.mjs`, import.meta.url));
+    const path = fileURLToPath(new URL(`../node_modules/${file}/priv/static/phoenix.mjs`, import.meta.url));
     await page.route("**/wingbeat.js", (route) => route.fulfill({ path, contentType: "text/javascript" }));
   }
   await page.goto(`http://${address}/health`);

@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { WebSocket } from "ws";
 
+import { answer, join } from "../kit/channel.js";
 import { client, NAMES } from "../kit/clients.js";
+import { limit } from "../kit/wait.js";
 import { start } from "./server.js";
-import { answer, join, limit } from "./suite.js";
 
 /** A token of `/expiring_socket` is the time of its expiry. */
 const LIFETIME_MS = 3000;

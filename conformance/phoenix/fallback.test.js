@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { WebSocket } from "ws";
 
+import { answer, join, next, socketMaker } from "../kit/channel.js";
 import { client, NAMES } from "../kit/clients.js";
+import { limit } from "../kit/wait.js";
 import { start } from "./server.js";
-import { answer, join, limit, next, socketMaker } from "./suite.js";
 import { WebSocketBlocker } from "./websocket-blocker.js";
 
 let server;

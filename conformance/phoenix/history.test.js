@@ -5,12 +5,12 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { WebSocket } from "ws";
 
-import { client } from "../kit/clients.js";
-import { CuttingProxy } from "./cutting-proxy.js";
-import { keepPlace } from "./guide.js";
+import { answer, socketMaker } from "../kit/channel.js";
+import { client, keepPlace } from "../kit/clients.js";
+import { FaultyProxy } from "../kit/proxy.js";
+import { limit } from "../kit/wait.js";
 import { HoldingProxy } from "./holding-proxy.js";
 import { start } from "./server.js";
-import { answer, limit, socketMaker } from "./suite.js";
 
 /** The number of messages while connections are cut. */
 const COUNT = 500;
@@ -147,7 +147,7 @@ for (const { name, channelOf, options } of CLIENTS) {
 
     test("hears each message once and in order, however often it is cut off", limit, async (t) => {
       const topic = `log:cut ${title}`;
-      const proxy = await CuttingProxy.before(t, server.address);
+      const proxy = await FaultyProxy.start(server.address, t);
       // Frequent heartbeats, because their replies also carry positions.
       const often = { heartbeatIntervalMs: 30, reconnectAfterMs: () => 2 };
       const listeners = [1, 2, 3].map(() => new Listener(channelOf(connect(proxy.address, often), topic, {})));

@@ -4,9 +4,10 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 
+import { join, socketMaker } from "../kit/channel.js";
 import { client } from "../kit/clients.js";
+import { limit } from "../kit/wait.js";
 import { start } from "./server.js";
-import { join, limit, socketMaker } from "./suite.js";
 import { WebSocketBlocker } from "./websocket-blocker.js";
 
 const { Socket, LongPoll } = await client("wingbeat");

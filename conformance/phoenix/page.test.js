@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { chromium } from "playwright-core";
 
+import { limit } from "../kit/wait.js";
 import { start } from "./server.js";
-import { limit } from "./suite.js";
 
 let server;
 let browser;

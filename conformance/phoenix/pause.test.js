@@ -6,8 +6,9 @@ import { setImmediate } from "node:timers/promises";
 import { WebSocket } from "ws";
 
 import { LongPoll, Socket } from "../../crates/channels/js/wingbeat.js";
+import { answer, join, socketMaker } from "../kit/channel.js";
+import { limit } from "../kit/wait.js";
 import { start } from "./server.js";
-import { answer, join, limit, socketMaker } from "./suite.js";
 
 const TIMEOUT_MS = 500;
 const socketTo = socketMaker(Socket, WebSocket);

@@ -2,56 +2,13 @@
 // one server, which the last test stops and starts again.
 
 import assert from "node:assert/strict";
-import { after, afterEach, before, describe, test } from "node:test";
+import { after, before, describe, test } from "node:test";
 import { WebSocket } from "ws";
 
+import { answer, join, next, socketMaker } from "../kit/channel.js";
+import { limit } from "../kit/wait.js";
 import { presence } from "./presence.js";
 import { start } from "./server.js";
-
-/** Longer than any test takes. A message that has not arrived by then is lost. */
-export const limit = { timeout: 20_000 };
-
-/** Returns the reply to a push or a join: its status and response. */
-export function answer(push) {
-  return new Promise((resolve) => {
-    for (const status of ["ok", "error", "timeout"]) push.receive(status, (response) => resolve({ status, response }));
-  });
-}
-
-/** Returns the payload of the next message with this event. */
-export function next(channel, event) {
-  return new Promise((resolve) => {
-    const ref = channel.on(event, (payload) => {
-      channel.off(event, ref);
-      resolve(payload);
-    });
-  });
-}
-
-export async function join(socket, topic, params = {}) {
-  const channel = socket.channel(topic, params);
-  assert.deepEqual(await answer(channel.join()), { status: "ok", response: {} });
-  return channel;
-}
-
-/** Creates sockets that reconnect at once, and disconnects them after each test. */
-export function socketMaker(Socket, transport) {
-  let sockets = [];
-  afterEach(() => {
-    for (const socket of sockets) socket.disconnect();
-    sockets = [];
-  });
-  return (url, options = {}) => {
-    const socket = new Socket(url, {
-      transport,
-      reconnectAfterMs: () => 20,
-      rejoinAfterMs: () => 20,
-      ...options,
-    });
-    sockets.push(socket);
-    return socket;
-  };
-}
 
 /** The tests of one client over one transport. */
 export function suite({ name, misses, Socket, LongPoll, Presence }, over) {

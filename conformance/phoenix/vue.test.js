@@ -5,10 +5,10 @@ import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { chromium } from "playwright-core";
 
+import { limit } from "../kit/wait.js";
 import { start } from "./server.js";
-import { limit } from "./suite.js";
 
-const VUE = fileURLToPath(new URL("node_modules/vue/dist/vue.esm-browser.js", import.meta.url));
+const VUE = fileURLToPath(new URL("../node_modules/vue/dist/vue.esm-browser.js", import.meta.url));
 
 let server;
 let browser;

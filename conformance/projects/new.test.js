@@ -4,7 +4,8 @@
 import assert from "node:assert/strict";
 import { basename } from "node:path";
 import { after, test } from "node:test";
-import axe from "../browser/node_modules/axe-core/axe.js";
+import axe from "axe-core";
+
 import { launch, NARROW, WIDE } from "../browser/character.js";
 import { Program } from "./program.js";
 import { enter, reads, say, shows } from "./user.js";

@@ -34,7 +34,7 @@ function servePages() {
     }
     const name = /\.m?js$/.test(pathname) ? pathname : `${pathname}.js`;
     response.setHeader("content-type", "text/javascript");
-    response.end(await readFile(fileURLToPath(new URL(`node_modules${name}`, import.meta.url))));
+    response.end(await readFile(fileURLToPath(new URL(`../node_modules${name}`, import.meta.url))));
   });
   return new Promise((resolve) => pages.listen(0, "127.0.0.1", () => resolve(pages)));
 }

@@ -5,8 +5,8 @@ import { createRequire } from "node:module";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import { CuttingProxy } from "../phoenix/cutting-proxy.js";
-import { keepPlace } from "../phoenix/guide.js";
+import { keepPlace } from "../kit/clients.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { anon, start } from "./server.js";
 import { limit, subscribe } from "./suite.js";
 
@@ -19,7 +19,7 @@ for (const vsn of ["1.0.0", "2.0.0"]) {
   test(`realtime-js misses nothing, with version ${vsn}`, limit, async (t) => {
     const server = await start();
     t.after(() => server.stop());
-    const proxy = await CuttingProxy.before(t, server.address);
+    const proxy = await FaultyProxy.start(server.address, t);
     const connect = (/** @type {string} */ address) => {
       const options = { vsn, transport: WebSocket, reconnectAfterMs: () => 2, params: { apikey: anon() } };
       const client = new RealtimeClient(`ws://${address}/realtime/v1`, options);

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { Relay } from "../nodes/relay.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { app, limit, openProbe, TRANSPORTS } from "./chromium.js";
 
 for (const [name, options] of TRANSPORTS) {
@@ -69,7 +69,7 @@ for (const [name, options] of TRANSPORTS) {
     });
 
     test("after lost connections each missed message arrives once and in order", limit, async (t) => {
-      const relay = await Relay.start(t, app.port);
+      const relay = await FaultyProxy.start(app.port, t);
       const page = await openProbe(t);
       await page.exposeFunction("relay", (command) => relay[command]());
       const { numbers, states, ends } = await page.evaluate(async ({ options, url, topic }) => {
@@ -88,10 +88,10 @@ for (const [name, options] of TRANSPORTS) {
         };
         await hear(5);
         for (const missed of [20, 30]) {
-          await globalThis.relay("cut");
+          await globalThis.relay("refuse");
           heard.ends.push(await client.next("channel error"));
           await say(missed);
-          await globalThis.relay("open");
+          await globalThis.relay("restore");
           heard.states.push(await client.next("history"));
           await hear(5);
         }

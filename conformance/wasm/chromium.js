@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { start } from "../phoenix/server.js";
 
 /** Loads a package of the suite `phoenix`, whose server and proxies these tests use, too. */
-export const requirePackage = createRequire(new URL("../phoenix/package.json", import.meta.url));
+export const requirePackage = createRequire(new URL("../package.json", import.meta.url));
 
 export const limit = { timeout: 30_000 };
 
@@ -20,7 +20,7 @@ export const app = { address: "", port: 0 };
 
 /** @type {Awaited<ReturnType<typeof start>> | undefined} */
 let server;
-/** @type {import("../browser/node_modules/playwright-core").Browser} */
+/** @type {import("playwright-core").Browser} */
 let browser;
 
 before(async () => {

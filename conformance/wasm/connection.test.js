@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 
-import { Relay } from "../nodes/relay.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { WebSocketBlocker } from "../phoenix/websocket-blocker.js";
 import { app, limit, openProbe, requirePackage } from "./chromium.js";
 
@@ -89,7 +89,7 @@ test("if the server does not read, pushes fail and disconnect gives up", limit, 
 });
 
 test("heartbeats detect a silent server, and the client rejoins", limit, async (t) => {
-  const relay = await Relay.start(t, app.port);
+  const relay = await FaultyProxy.start(app.port, t);
   const page = await openProbe(t);
   await page.exposeFunction("relay", (command) => relay[command]());
   const heard = await page.evaluate(async (url) => {
@@ -98,7 +98,7 @@ test("heartbeats detect a silent server, and the client rejoins", limit, async (
     await room.join();
     await globalThis.relay("silence");
     const error = await client.next("channel error");
-    await globalThis.relay("open");
+    await globalThis.relay("restore");
     return [error, await room.push("echo", { n: 1 })];
   }, `ws://${relay.address}/socket`);
   assert.deepEqual(heard, ["the server did not answer a heartbeat", { n: 1 }]);

@@ -5,7 +5,7 @@ import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 
-import { Relay } from "../nodes/relay.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { app, limit, openPage } from "./chromium.js";
 
 const read = (path) => readFile(new URL(path, import.meta.url));
@@ -26,11 +26,11 @@ async function openExample(t, address) {
 const status = (page, text) => page.getByRole("status").getByText(text).waitFor();
 
 test("two pages of the example see each other's messages, also after a lost connection", limit, async (t) => {
-  const relay = await Relay.start(t, app.port);
+  const relay = await FaultyProxy.start(app.port, t);
   const [ann, bob] = [await openExample(t, relay.address), await openExample(t, app.address)];
-  relay.cut();
+  relay.refuse();
   await status(ann, "the connection was closed");
-  relay.open();
+  relay.restore();
   await status(ann, "joined");
   for (const [page, text] of [[ann, "Hello <b>"], [bob, "Hi 🐦"]]) {
     await page.getByLabel("Message").fill(text);

@@ -9,6 +9,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use crate::conformance::npm_tool;
 use crate::workspace::{Failure, Workspace};
 
 const FOLDER: &str = "crates/cli/src/client/generated";
@@ -40,14 +41,13 @@ pub(crate) fn check(workspace: &Workspace) -> Result<(), Failure> {
 }
 
 fn generate(workspace: &Workspace) -> Result<Files, Failure> {
-    let tools = workspace.root.join("conformance/browser");
     let output = workspace.target.join("npm/types");
     if output.exists() {
         fs::remove_dir_all(&output)?;
     }
-    let mut tsc = workspace.command(tools.join("node_modules/.bin/tsc"));
+    let mut tsc = npm_tool(workspace, "tsc");
     workspace.run(tsc.args(["--project", "crates/channels/js/tsconfig.package.json", "--outDir"]).arg(&output))?;
-    let mut rolldown = workspace.command(tools.join("node_modules/.bin/rolldown"));
+    let mut rolldown = npm_tool(workspace, "rolldown");
     rolldown.args(["crates/channels/js/wingbeat.js", "--format", "cjs", "--strict", "--no-comments", "--file"]);
     workspace.run(rolldown.arg(output.join("wingbeat.cjs")).args(["--banner", BANNER]))?;
     let mut files = read(&output)?;

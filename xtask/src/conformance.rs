@@ -2,7 +2,6 @@
 //! clients of other projects, and pages in Chromium. The suites find the programs in environment variables such as
 //! `WINGBEAT_REFERENCE_APP`.
 
-use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -129,11 +128,29 @@ pub(crate) fn transcripts(workspace: &Workspace, url: Option<&str>, names: &[Str
     Ok(Tally::of(&output))
 }
 
-/// A command that runs these test files in `folder`, with the options of its `package.json`.
-fn npm_test<I: IntoIterator<Item: AsRef<OsStr>>>(workspace: &Workspace, folder: &str, files: I) -> Command {
-    let mut npm = workspace.command("npm");
-    npm.args(["test", "--silent", "--"]).args(files).current_dir(workspace.root.join(folder));
-    npm
+/// A command that runs the tests in a folder of `conformance`. Further arguments select files.
+pub(crate) fn node_test(workspace: &Workspace, suite: &str) -> Command {
+    // After a failure, the timers of clients could keep Node.js running.
+    let options: &[&str] = match suite {
+        "nodes" | "promises" | "wasm" => &["--test-force-exit", "--test-concurrency=1"],
+        "phoenix" | "supabase" => &["--test-force-exit", "--test-concurrency=2"],
+        "peers" | "proxies" => &["--test-force-exit"],
+        _ => &[],
+    };
+    let mut node = workspace.command("node");
+    node.arg("--test").args(options).current_dir(workspace.root.join("conformance").join(suite));
+    node
+}
+
+/// A command that runs a program of the npm packages in `conformance`.
+pub(crate) fn npm_tool(workspace: &Workspace, name: &str) -> Command {
+    workspace.command(workspace.root.join("conformance/node_modules/.bin").join(name))
+}
+
+/// Checks the types of the JavaScript that the `tsconfig.json` in `folder` names.
+pub(crate) fn check_types(workspace: &Workspace, folder: &str) -> Result<(), Failure> {
+    let arguments = ["--project", folder, "--typeRoots", "conformance/node_modules/@types"];
+    workspace.run(npm_tool(workspace, "tsc").args(arguments)).map(drop)
 }
 
 /// The test files in `folder`, except the named ones.
@@ -151,8 +168,9 @@ fn tests_except(workspace: &Workspace, folder: &str, names: &[&str]) -> Result<V
 
 /// Runs npm's phoenix, unmodified, over WebSocket and long poll.
 pub(crate) fn npm_phoenix(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut npm = npm_test(workspace, "conformance/phoenix", NPM_PHOENIX_TESTS);
-    Ok(Tally::of(&workspace.run(npm.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?))?))
+    let mut node = node_test(workspace, "phoenix");
+    node.args(NPM_PHOENIX_TESTS);
+    Ok(Tally::of(&workspace.run(node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?))?))
 }
 
 /// Runs the other tests of clients for Phoenix channels, in Node, Chromium and Python.
@@ -162,9 +180,9 @@ pub(crate) fn phoenix(workspace: &Workspace) -> Result<Tally, Failure> {
     let run =
         |command: &mut Command| workspace.try_run(command.current_dir(&folder).env("WINGBEAT_REFERENCE_APP", &app));
     let files = tests_except(workspace, "conformance/phoenix", &NPM_PHOENIX_TESTS)?;
-    let npm = run(&mut npm_test(workspace, "conformance/phoenix", files))?;
+    let node = run(node_test(workspace, "phoenix").args(files))?;
     let python = run(workspace.command(folder.join(".venv/bin/python")).arg("python_client.py"))?;
-    together([npm, python])
+    together([node, python])
 }
 
 /// Tests with many clients in Node.js: cut connections, several nodes. `--all` uses as many clients as a real server
@@ -172,20 +190,26 @@ pub(crate) fn phoenix(workspace: &Workspace) -> Result<Tally, Failure> {
 /// brokers, and leaves out that repetition.
 pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
     let (app, binary) = (workspace.build(REFERENCE_APP)?, workspace.build("wingbeat")?);
-    let mut npm = workspace.command("npm");
-    npm.args(["test", "--silent"]).current_dir(workspace.root.join("conformance/nodes"));
-    npm.env("WINGBEAT_REFERENCE_APP", app).env("WINGBEAT_BINARY", binary);
-    if !workspace.is_thorough {
-        return Ok(Tally::of(&workspace.run(npm.env("FEW_BROKERS", "1"))?));
+    let command = |suite: &str| {
+        let mut node = node_test(workspace, suite);
+        node.env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_BINARY", &binary);
+        node
+    };
+    let size = if workspace.is_thorough { "WINGBEAT_ALL" } else { "FEW_BROKERS" };
+    let mut outcomes = Vec::new();
+    for suite in ["kit", "nodes", "promises"] {
+        if workspace.root.join("conformance").join(suite).exists() {
+            outcomes.push(workspace.try_run(command(suite).env(size, "1"))?);
+        }
     }
-    let output = workspace.run(npm.env("WINGBEAT_ALL", "1"))?;
-    if std::env::var_os("WINGBEAT_BROKERS").is_some() {
-        return Ok(Tally::of(&output));
+    if workspace.is_thorough && std::env::var_os("WINGBEAT_BROKERS").is_none() {
+        let mut node = command("nodes");
+        // PostgreSQL has no routing by topic.
+        node.env("WINGBEAT_ROUTING", "by-topic").env("WINGBEAT_BROKERS", "nats,redis");
+        node.args(["deploy.test.js", "failures.test.js", "rooms/deploy.test.js", "rooms/joins.test.js"]);
+        outcomes.push(workspace.try_run(&mut node)?);
     }
-    // PostgreSQL has no routing by topic.
-    npm.env_remove("WINGBEAT_ALL").env("WINGBEAT_ROUTING", "by-topic").env("WINGBEAT_BROKERS", "nats,redis");
-    npm.args(["--", "deploy.test.js", "failures.test.js", "rooms/deploy.test.js", "rooms/joins.test.js"]);
-    Ok(Tally::of(&(output + &workspace.run(&mut npm)?)))
+    together(outcomes)
 }
 
 /// Runs nodes of the newest release in one cluster with current ones. Its reference app is built once, and kept in
@@ -214,10 +238,10 @@ pub(crate) fn supabase(workspace: &Workspace) -> Result<Tally, Failure> {
     let (binary, replay) = (workspace.build("wingbeat")?, workspace.build_example("replay")?);
     let run =
         |command: &mut Command| workspace.try_run(command.current_dir(&folder).env("WINGBEAT_SUPABASE_APP", &app));
-    let mut npm = workspace.command("npm");
-    let npm = run(npm.args(["test", "--silent"]).env("WINGBEAT_BINARY", binary).env("REPLAY_EXAMPLE", replay))?;
+    let mut node = node_test(workspace, "supabase");
+    let node = run(node.env("WINGBEAT_BINARY", binary).env("REPLAY_EXAMPLE", replay))?;
     let python = run(workspace.command(folder.join(".venv/bin/python")).arg("python_client.py"))?;
-    together([npm, python])
+    together([node, python])
 }
 
 /// Tests the HTTP API of `wingbeat serve` with Schemathesis, curl and Python. `--all` fuzzes for longer.
@@ -231,34 +255,29 @@ pub(crate) fn api(workspace: &Workspace) -> Result<Tally, Failure> {
     Ok(Tally::of(&workspace.run(&mut python)?))
 }
 
-/// Combines the results of two test runners. Both have already run, even if the first one failed.
-fn together(outcomes: [(bool, String); 2]) -> Result<Tally, Failure> {
-    let succeeded = outcomes.iter().all(|(succeeded, _)| *succeeded);
-    let output = outcomes.map(|(_, output)| output).concat();
+/// Combines the results of test runners. All have already run, even if one failed.
+fn together(outcomes: impl IntoIterator<Item = (bool, String)>) -> Result<Tally, Failure> {
+    let (successes, output): (Vec<bool>, String) = outcomes.into_iter().unzip();
+    let succeeded = !successes.contains(&false);
     if succeeded { Ok(Tally::of(&output)) } else { Err(Failure(output)) }
 }
 
 /// Crosses our clients, in Rust and in Chromium, with a raw handler, a channel, and a room on another node.
 pub(crate) fn defaults(workspace: &Workspace) -> Result<Tally, Failure> {
-    let mut node = workspace.command("node");
-    node.arg("--test").current_dir(workspace.root.join("conformance/defaults"));
+    let mut node = node_test(workspace, "defaults");
     node.env("WINGBEAT_DEFAULTS", workspace.build("defaults")?).envs(install::browser_for_pages());
     Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// Tests the browser client: its types, its modules in Node, and its npm package.
 pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
-    let browser = workspace.root.join("conformance/browser");
-    workspace.run(workspace.command("npm").args(["run", "--silent", "types"]).current_dir(browser))?;
+    check_types(workspace, "crates/channels/js")?;
+    check_types(workspace, "conformance/browser")?;
     client_types::check(workspace)?;
-    let node = |folder: &str| {
-        let mut node = workspace.command("node");
-        node.arg("--test").current_dir(workspace.root.join(folder));
-        node
-    };
-    let modules = workspace.try_run(&mut node("crates/channels/js"))?;
+    let sources = workspace.root.join("crates/channels/js");
+    let modules = workspace.try_run(workspace.command("node").arg("--test").current_dir(sources))?;
     let tarball = pack::run(workspace)?;
-    let mut package = node("conformance/package");
+    let mut package = node_test(workspace, "package");
     package.env("WINGBEAT_PACKAGE", tarball).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
     package.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?).envs(install::browser_for_pages());
     together([modules, workspace.try_run(&mut package)?])
@@ -267,9 +286,10 @@ pub(crate) fn client(workspace: &Workspace) -> Result<Tally, Failure> {
 /// Tests the chat in a browser, with the program that `cargo run` builds.
 pub(crate) fn chat(workspace: &Workspace) -> Result<Tally, Failure> {
     let files = tests_except(workspace, "conformance/browser", &EXAMPLE_TESTS)?;
-    let mut npm = npm_test(workspace, "conformance/browser", files);
-    npm.env("WINGBEAT_CHAT", workspace.build("wingbeat-chat")?).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
-    Ok(Tally::of(&workspace.run(npm.envs(install::browser_for_pages()))?))
+    let mut node = node_test(workspace, "browser");
+    node.args(files);
+    node.env("WINGBEAT_CHAT", workspace.build("wingbeat-chat")?).env("WINGBEAT_BINARY", workspace.build("wingbeat")?);
+    Ok(Tally::of(&workspace.run(node.envs(install::browser_for_pages()))?))
 }
 
 /// Tests the pages of the examples in a browser.
@@ -277,23 +297,24 @@ pub(crate) fn browser(workspace: &Workspace) -> Result<Tally, Failure> {
     let editor = workspace.root.join("examples/editor");
     workspace.run(workspace.command("npm").args(["run", "--silent", "build"]).current_dir(editor))?;
     // After a failure, the timers of Yjs clients could keep Node.js running.
-    let mut npm = npm_test(workspace, "conformance/browser", ["--test-force-exit"].iter().chain(&EXAMPLE_TESTS));
-    npm.env("ASSISTANT_EXAMPLE", workspace.build("assistant")?).env("EDITOR_EXAMPLE", workspace.build("editor")?);
-    npm.env("DASHBOARD_EXAMPLE", workspace.build("dashboard")?);
-    npm.env("BOARD_EXAMPLE", workspace.build_example("board")?).env("HELLO_EXAMPLE", workspace.build_example("hello")?);
-    Ok(Tally::of(&workspace.run(npm.envs(install::browser_for_pages()))?))
+    let mut node = node_test(workspace, "browser");
+    node.arg("--test-force-exit").args(EXAMPLE_TESTS);
+    node.env("ASSISTANT_EXAMPLE", workspace.build("assistant")?).env("EDITOR_EXAMPLE", workspace.build("editor")?);
+    node.env("DASHBOARD_EXAMPLE", workspace.build("dashboard")?);
+    node.env("BOARD_EXAMPLE", workspace.build_example("board")?)
+        .env("HELLO_EXAMPLE", workspace.build_example("hello")?);
+    Ok(Tally::of(&workspace.run(node.envs(install::browser_for_pages()))?))
 }
 
 /// Tests the inspector's page: its types, its modules in Node, and the page in Chromium.
 pub(crate) fn inspector(workspace: &Workspace) -> Result<Tally, Failure> {
-    let folder = workspace.root.join("conformance/inspector");
-    workspace.run(workspace.command("npm").args(["run", "--silent", "types"]).current_dir(&folder))?;
+    check_types(workspace, "conformance/inspector")?;
     let page = workspace.root.join("crates/inspector/src/ui");
     let modules = workspace.try_run(workspace.command("node").arg("--test").current_dir(page))?;
     let app = workspace.build("inspected-app")?;
-    let mut npm = workspace.command("npm");
-    npm.args(["test", "--silent"]).current_dir(folder).env("WINGBEAT_INSPECTED_APP", app);
-    together([modules, workspace.try_run(npm.envs(install::browser_for_pages()))?])
+    let mut node = node_test(workspace, "inspector");
+    node.env("WINGBEAT_INSPECTED_APP", app);
+    together([modules, workspace.try_run(node.envs(install::browser_for_pages()))?])
 }
 
 /// Repeats tests through the inspector's proxy: they must pass as they do without it.
@@ -301,10 +322,8 @@ pub(crate) fn watched(workspace: &Workspace) -> Result<Tally, Failure> {
     let app = workspace.build(REFERENCE_APP)?;
     let client = workspace.build("peer-client")?;
     let node = |folder: &str, tests: &[&str]| {
-        let folder = workspace.root.join("conformance").join(folder);
-        let mut node = workspace.command("node");
-        node.args(["--test", "--test-force-exit"]).args(tests).current_dir(folder);
-        node.env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_PEER_CLIENT", &client);
+        let mut node = node_test(workspace, folder);
+        node.args(tests).env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_PEER_CLIENT", &client);
         workspace.try_run(node.env("WINGBEAT_THROUGH_PROXY", "true"))
     };
     together([node("phoenix", &["phoenix.test.js"])?, node("peers", &["ws.test.js", "chromium.test.js"])?])
@@ -312,12 +331,10 @@ pub(crate) fn watched(workspace: &Workspace) -> Result<Tally, Failure> {
 
 /// Tests our server behind proxies, and our clients through proxies.
 pub(crate) fn proxies(workspace: &Workspace) -> Result<Tally, Failure> {
-    let folder = workspace.root.join("conformance/proxies");
     let app = workspace.build("proxied-app")?;
     let client = workspace.build("peer-client")?;
-    let mut npm = workspace.command("npm");
-    npm.args(["test", "--silent"]).current_dir(folder);
-    let output = workspace.run(npm.env("WINGBEAT_PROXIED_APP", app).env("WINGBEAT_PEER_CLIENT", client))?;
+    let mut node = node_test(workspace, "proxies");
+    let output = workspace.run(node.env("WINGBEAT_PROXIED_APP", app).env("WINGBEAT_PEER_CLIENT", client))?;
     Ok(Tally::of(&output))
 }
 
@@ -332,15 +349,16 @@ pub(crate) fn peers(workspace: &Workspace) -> Result<Tally, Failure> {
         workspace.try_run(command.env("WINGBEAT_HTTP2_APP", &http2))
     };
     let files = tests_except(workspace, "conformance/peers", &FEED_TESTS)?;
-    let npm = run(&mut npm_test(workspace, "conformance/peers", files))?;
+    let node = run(node_test(workspace, "peers").args(files))?;
     let python = run(workspace.command(folder.join(".venv/bin/python")).arg("peers.py"))?;
-    together([npm, python])
+    together([node, python])
 }
 
 /// Runs the guide's reader of a feed behind a faulty proxy. Without `seconds`, `--all` runs it for ten minutes.
 pub(crate) fn feed(workspace: &Workspace, seconds: Option<u32>) -> Result<Tally, Failure> {
     let seconds = seconds.unwrap_or(if workspace.is_thorough { 600 } else { 10 });
-    let mut npm = npm_test(workspace, "conformance/peers", FEED_TESTS);
-    npm.env("WINGBEAT_FEED_READER", workspace.build("feed-reader")?).env("FEED_SECONDS", seconds.to_string());
-    Ok(Tally::of(&workspace.run(&mut npm)?))
+    let mut node = node_test(workspace, "peers");
+    node.args(FEED_TESTS);
+    node.env("WINGBEAT_FEED_READER", workspace.build("feed-reader")?).env("FEED_SECONDS", seconds.to_string());
+    Ok(Tally::of(&workspace.run(&mut node)?))
 }

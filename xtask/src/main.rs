@@ -162,7 +162,7 @@ fn run(command: Command) -> Result<bool, Failure> {
             Ok(true)
         }
         Command::ClientTypes => {
-            install::tools(&workspace, steps::WEB_TOOLS)?;
+            install::tools(&workspace, steps::NPM)?;
             client_types::renew(&workspace).map(|()| true)
         }
     }

@@ -11,6 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::conformance::check_types;
 use crate::install;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
@@ -24,9 +25,7 @@ const DEPENDENCIES: &str = "conformance/projects/dependencies.txt";
 
 /// Builds and tests all projects.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
-    let tools = workspace.root.join("conformance/browser");
-    let types = tools.join("node_modules/.bin/tsc");
-    workspace.run(workspace.command(types).args(["--project", "conformance/projects"]))?;
+    check_types(workspace, "conformance/projects")?;
     let binary = workspace.build("wingbeat")?;
     let projects = ProjectsFolder::new(workspace)?;
     let url = projects.make_repository()?;

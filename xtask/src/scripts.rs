@@ -7,6 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use crate::conformance::npm_tool;
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
@@ -21,7 +22,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let lints = workspace.root.join("xtask/lints");
     let (scripts, python) = (files(workspace, JAVASCRIPT)?, files(workspace, PYTHON)?);
 
-    let mut biome = workspace.command(lints.join("node_modules/.bin/biome"));
+    let mut biome = npm_tool(workspace, "biome");
     biome.args(["lint", "--colors=off", "--error-on-warnings", "--no-errors-on-unmatched"]).args(&scripts);
     let mut ruff = workspace.command(lints.join(".venv/bin/ruff"));
     ruff.args(["check", "--force-exclude"]).args(&python);
@@ -52,14 +53,13 @@ fn types(workspace: &Workspace, scripts: &[PathBuf]) -> Result<Option<String>, F
     if names.is_empty() {
         return Ok(None);
     }
-    let browser = workspace.root.join("conformance/browser");
     // The compiler takes either files or a configuration, so the files have to be in one.
     let paths: Vec<PathBuf> = names.iter().map(|name| workspace.root.join(name)).collect();
     let base = workspace.root.join("xtask/lints/tsconfig.json");
     let project = workspace.target.join("lints/tsconfig.json");
     fs::create_dir_all(workspace.target.join("lints"))?;
     fs::write(&project, format!("{{ \"extends\": {base:?}, \"files\": {paths:?} }}"))?;
-    let mut tsc = workspace.command(browser.join("node_modules/.bin/tsc"));
+    let mut tsc = npm_tool(workspace, "tsc");
     let (_, output) = workspace.try_run(tsc.args(["--pretty", "false", "--project"]).arg(project))?;
     Ok(type_errors(&output, &names))
 }

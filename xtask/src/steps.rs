@@ -70,16 +70,13 @@ impl Step {
 pub(crate) const BROKERS: &[Tool] = &[program("nats-server"), program("redis-server")];
 pub(crate) const POSTGRES: &[Tool] = &[Tool::Postgres, program("pgbouncer")];
 pub(crate) const VALGRIND: &[Tool] = &[program("valgrind")];
-/// TypeScript, the bundlers and Playwright.
-pub(crate) const WEB_TOOLS: &[Tool] = &[Tool::Npm("conformance/browser")];
-/// npm's phoenix and ws, which several suites import.
-const NPM_PHOENIX: &[Tool] = &[Tool::Npm("conformance/phoenix")];
-const PAGES: &[Tool] = &[Tool::AnyBrowser, Tool::Npm("conformance/browser")];
+/// The npm packages of all suites: clients, Playwright, TypeScript, the bundlers and Biome.
+pub(crate) const NPM: &[Tool] = &[Tool::Npm("conformance")];
+const PAGES: &[Tool] = &[Tool::AnyBrowser, Tool::Npm("conformance")];
 /// The packages of the page of the example `editor`.
 const EDITOR: &[Tool] = &[Tool::Npm("examples/editor")];
 const CHROMIUM: &[Tool] = &[program("chromium")];
 const AUTOBAHN: &[Tool] = &[Tool::Python("conformance/autobahn")];
-const PEERS: &[Tool] = &[Tool::Npm("conformance/peers")];
 /// nginx and haproxy stand in front of servers, tinyproxy and microsocks in front of clients.
 const PROXIES: &[Tool] = &[
     program("curl"),
@@ -104,9 +101,9 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("doctest", Computes, doc_tests,
         "the examples in the documentation"),
     Step::new("npm-phoenix", Waits, conformance::npm_phoenix,
-        "npm's phoenix, 1.7 and the latest, by WebSocket and long poll").needs(&[NPM_PHOENIX]),
+        "npm's phoenix, 1.7 and the latest, by WebSocket and long poll").needs(&[NPM]),
     Step::new("chat", MeasuresTime, conformance::chat,
-        "the chat in a real browser").needs(&[PAGES, NPM_PHOENIX]),
+        "the chat in a real browser").needs(&[PAGES]),
     Step::new("real-time", MeasuresTime, |workspace| Group::RealTime.run(workspace),
         "the Rust tests that need the real clock").uses(&[BROKERS, POSTGRES]),
     Step::new("transcripts", MeasuresTime, |workspace| conformance::transcripts(workspace, None, &[]),
@@ -128,7 +125,7 @@ pub(crate) const STEPS: &[Step] = &[
         "every crate can be packaged for the registry (--all: and built from its package)"),
     Step::new("scripts", Computes, scripts::check,
         "new JavaScript and Python: Biome, Ruff, and types")
-        .needs(&[WEB_TOOLS, NPM_PHOENIX, EDITOR, PEERS, &[Tool::Npm("xtask/lints"), Tool::Python("xtask/lints")]]),
+        .needs(&[NPM, EDITOR, &[Tool::Python("xtask/lints")]]),
     Step::new("documents", Computes, documents::check,
         "references in Markdown files and comments: files, headings, commands, Rust paths, rows; the rules for pages"),
     Step::new("book", Computes, |workspace| book::build(workspace, None),
@@ -154,41 +151,41 @@ pub(crate) const STEPS: &[Step] = &[
         "a real Erlang reads our packets for Phoenix")
         .needs(&[BROKERS, &[Tool::System { package: "erlang-base", file: "escript" }]]),
     Step::new("client", Waits, conformance::client,
-        "the browser client: its types, its own tests, and the package for npm").needs(&[PAGES, NPM_PHOENIX]),
+        "the browser client: its types, its own tests, and the package for npm").needs(&[PAGES]),
     Step::new("api", Waits, conformance::api,
         "the HTTP API, fuzzed from its OpenAPI file (--all: for longer); curl and Python")
         .needs(&[&[program("curl"), Tool::Python("conformance/api")]]),
     Step::new("peers", Waits, conformance::peers,
         "ws, Python's websockets and Chromium, compressed")
-        .needs(&[CHROMIUM, PEERS, &[Tool::Python("conformance/peers")]]),
+        .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/peers")]]),
     Step::new("feed", MeasuresTime, |workspace| conformance::feed(workspace, None),
         "the WebSocket that reconnects, with ws and Python's websockets behind a faulty proxy (--all: ten minutes)")
-        .needs(&[PEERS, &[Tool::Python("conformance/peers")]]),
+        .needs(&[NPM, &[Tool::Python("conformance/peers")]]),
     Step::new("proxies", Waits, conformance::proxies,
         "our server behind nginx and haproxy, our clients behind tinyproxy and microsocks")
-        .needs(&[PROXIES, PEERS, &[Tool::Npm("conformance/proxies")]]),
+        .needs(&[PROXIES, NPM]),
     Step::new("inspector", Waits, conformance::inspector,
-        "the inspector's page in a real browser").needs(&[&[Tool::AnyBrowser, Tool::Npm("conformance/inspector")]]),
+        "the inspector's page in a real browser").needs(&[PAGES]),
     Step::new("watched", Waits, conformance::watched,
-        "npm's phoenix, ws and Chromium through the inspector's proxy").needs(&[CHROMIUM, NPM_PHOENIX, PEERS]),
+        "npm's phoenix, ws and Chromium through the inspector's proxy").needs(&[CHROMIUM, NPM]),
     Step::new("deflate", Waits, autobahn::deflate,
         "the Autobahn suite's cases of compression with small messages").needs(&[AUTOBAHN]),
     Step::new("phoenix", MeasuresTime, conformance::phoenix,
         "our browser client and a Python client; npm's phoenix in Chromium, in crowds and on bad connections")
-        .needs(&[CHROMIUM, NPM_PHOENIX, &[Tool::Python("conformance/phoenix")]]),
+        .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/phoenix")]]),
     Step::new("nodes", MeasuresTime, conformance::nodes,
         "several nodes on NATS, Redis and PostgreSQL: deploys and kills (--all: a large deploy)")
-        .needs(&[BROKERS, POSTGRES, PROXIES, NPM_PHOENIX]),
+        .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM]),
     Step::new("supabase", MeasuresTime, conformance::supabase,
         "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")
-        .needs(&[CHROMIUM, NPM_PHOENIX, &[Tool::Npm("conformance/supabase"), Tool::Python("conformance/supabase")]]),
+        .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/supabase")]]),
     Step::new("browser", MeasuresTime, conformance::browser,
         "the examples hello, board, assistant, editor and dashboard in a real browser")
-        .needs(&[PAGES, NPM_PHOENIX, BROKERS, POSTGRES, EDITOR]),
+        .needs(&[PAGES, BROKERS, POSTGRES, EDITOR]),
     Step::new("defaults", MeasuresTime, conformance::defaults,
         "each of our clients with each of our servers, all with default options").needs(&[PAGES, BROKERS]),
     Step::new("wasm", MeasuresTime, wasm::check,
-        "the Rust client for channels, and its example, in a real browser").needs(&[CHROMIUM, WEB_TOOLS, NPM_PHOENIX]),
+        "the Rust client for channels, and its example, in a real browser").needs(&[CHROMIUM, NPM]),
 
     Step::new("oldest", Computes, compiled::oldest,
         "the oldest supported compiler").long(),
@@ -197,14 +194,14 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("old-programs", Computes, old_programs::check,
         "the examples and guides of each release compile with the current crates").long(),
     Step::new("old-nodes", MeasuresTime, conformance::old_nodes,
-        "nodes of the newest release work in one cluster with new ones").needs(&[BROKERS, NPM_PHOENIX]).long(),
+        "nodes of the newest release work in one cluster with new ones").needs(&[BROKERS, NPM]).long(),
     Step::new("brokers", MeasuresTime, brokers::check,
         "the adapters and a campaign of faults, with a current NATS, Valkey and PostgreSQL")
-        .needs(&[NPM_PHOENIX, &[program("pgbouncer")]]).long(),
+        .needs(&[NPM, &[program("pgbouncer")]]).long(),
     Step::new("wine", MeasuresTime, wine::tests,
         "the tests of server and clients for Windows").long(),
     Step::new("windows", MeasuresTime, wine::programs,
-        "the program for Windows, Autobahn, npm's phoenix").needs(&[AUTOBAHN, NPM_PHOENIX]).long(),
+        "the program for Windows, Autobahn, npm's phoenix").needs(&[AUTOBAHN, NPM]).long(),
     Step::new("qemu", MeasuresTime, qemu::check,
         "the tests of protocols and transport for aarch64").long(),
     Step::new("miri", Computes, miri::check,

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_command_installs_only_brokers_a_browser_and_three_suites() {
+    fn the_first_command_installs_only_brokers_a_browser_npm_packages_and_autobahn() {
         let tools = Selection::Product.steps(false).unwrap().into_iter().flat_map(Step::tools);
         let names: std::collections::BTreeSet<String> = tools.map(|tool| tool.to_string()).collect();
         assert_eq!(
@@ -166,8 +166,7 @@ mod tests {
             [
                 "chromium-headless-shell",
                 "conformance/autobahn/.venv",
-                "conformance/browser/node_modules",
-                "conformance/phoenix/node_modules",
+                "conformance/node_modules",
                 "nats-server",
                 "pgbouncer",
                 "postgresql",

@@ -1,8 +1,8 @@
 // An application that sends messages of a campaign from its transactions, with `wingbeat.broadcast`.
 
-import { SCHEMA } from "../cluster.js";
 import { Session, sql } from "../../kit/postgres.js";
-import { eventually } from "./server.js";
+import { eventually } from "../../kit/wait.js";
+import { SCHEMA } from "../cluster.js";
 
 /** @typedef {import("./ledger.js").Message} Message */
 

@@ -41,7 +41,7 @@ export function brokerFaults(broker) {
     await Promise.all(servers.map(end));
   };
   const start = (/** @type {Server} */ server) => server.start();
-  const open = (/** @type {Server} */ { relay }) => relay.open();
+  const open = (/** @type {Server} */ { relay }) => relay.restore();
   const lameDuck = lasting((server) => {
     server.signal("SIGUSR2");
     return server.exited;
@@ -52,7 +52,7 @@ export function brokerFaults(broker) {
       (server) => server.signal("SIGSTOP"),
       (server) => server.signal("SIGCONT"),
     ),
-    cut: lasting(({ relay }) => relay.cut(), open),
+    cut: lasting(({ relay }) => relay.refuse(), open),
     "silent cut": lasting(({ relay }) => relay.silence(), open),
     flush: broker.flush,
     failover: broker.failOver,

@@ -1,7 +1,10 @@
 // NATS with three servers, each of which has a replica of the log.
 
+import { eventually } from "../../kit/wait.js";
 import { CLUSTER } from "../cluster.js";
-import { eventually, Server } from "./server.js";
+import { prepareServers } from "./server.js";
+
+/** @typedef {import("./server.js").Server} Server */
 
 const STREAM = `wingbeat-${CLUSTER}`;
 
@@ -10,7 +13,7 @@ const STREAM = `wingbeat-${CLUSTER}`;
  * @returns {Promise<import("./faults.js").Broker>}
  */
 export async function startNats(t) {
-  const servers = await Server.prepare(t, 3);
+  const servers = await prepareServers(t, "nats", 3);
   const routes = JSON.stringify(servers.map(({ peerPort }) => `nats://127.0.0.1:${peerPort}`));
   for (const [index, server] of servers.entries()) {
     const config = [

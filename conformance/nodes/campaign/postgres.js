@@ -2,10 +2,10 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 
-import { SCHEMA } from "../cluster.js";
 import { Postgres, urlOf } from "../../kit/postgres.js";
-import { Relay } from "../relay.js";
-import { eventually } from "./server.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { eventually } from "../../kit/wait.js";
+import { SCHEMA } from "../cluster.js";
 
 /** The function of a trigger that fails as a full disk does. */
 const REFUSE = "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE disk_full; END'";
@@ -17,7 +17,7 @@ const REFUSE = "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BE
 export async function startPostgres(t) {
   let [primary, replica] = [await prepare(t), await prepare(t)];
   const servers = [primary, replica];
-  const replication = await Relay.start(t, primary.port);
+  const replication = await FaultyProxy.start(primary.port, t);
   await primary.start();
   await primary.sql(REFUSE);
   await replica.follow(urlOf(replication.address));
@@ -29,7 +29,7 @@ export async function startPostgres(t) {
     await replica.sql("SELECT pg_promote()");
     [primary, replica] = [replica, primary];
     replication.target = primary.port;
-    replication.open();
+    replication.restore();
     await replica.follow(urlOf(replication.address));
   };
   return {
@@ -59,7 +59,7 @@ export async function startPostgres(t) {
       },
       // The new primary lacks the newest rows, and uses their numbers again.
       async "lossy failover"({ lasts }) {
-        replication.cut();
+        replication.refuse();
         await pause(lasts);
         await failOver();
       },
@@ -70,5 +70,5 @@ export async function startPostgres(t) {
 /** @param {import("node:test").TestContext} t */
 async function prepare(t) {
   const server = await Postgres.prepare(t);
-  return Object.assign(server, { relay: await Relay.start(t, server.port) });
+  return Object.assign(server, { relay: await FaultyProxy.start(server.port, t) });
 }

@@ -1,8 +1,10 @@
 // Redis with Sentinel, and Redis Cluster. The servers tell each other and the nodes the ports of their relays.
 
+import { eventually } from "../../kit/wait.js";
 import { CLUSTER } from "../cluster.js";
-import { eventually, Server } from "./server.js";
+import { prepareServers } from "./server.js";
 
+/** @typedef {import("./server.js").Server} Server */
 /** @typedef {import("./faults.js").Broker} Broker */
 
 /** How long a primary may be silent before a replica takes over, in milliseconds. */
@@ -14,7 +16,7 @@ const DOWN_AFTER = 2_000;
  * @returns {Promise<Broker>}
  */
 export async function startSentinel(t) {
-  const all = await Server.prepare(t, 6);
+  const all = await prepareServers(t, "redis", 6);
   const [stores, sentinels] = [all.slice(0, 3), all.slice(3)];
   const first = `127.0.0.1 ${stores[0]?.relay.port}`;
   for (const [index, server] of stores.entries()) {
@@ -61,7 +63,7 @@ export async function startSentinel(t) {
  * @returns {Promise<Broker>}
  */
 export async function startCluster(t) {
-  const servers = await Server.prepare(t, 4);
+  const servers = await prepareServers(t, "redis", 4);
   for (const [index, server] of servers.entries()) {
     await run(server, [
       `cluster-enabled yes\ncluster-port ${server.peerPort}\ncluster-node-timeout ${DOWN_AFTER}`,

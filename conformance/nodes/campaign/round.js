@@ -28,7 +28,7 @@ const AFTERMATH = 45_000;
  */
 export async function play(round, broker, traffic, boards) {
   await broker.untilWhole();
-  if (round.clientsBack !== undefined) traffic.tunnel.cut();
+  if (round.clientsBack !== undefined) traffic.tunnel.refuse();
   traffic.resume();
   await pause(LEAD);
   if (round.traffic !== "load") traffic.stop();
@@ -45,7 +45,7 @@ export async function play(round, broker, traffic, boards) {
   await traffic.application?.noteLostCommits();
   // Clients that come late find nodes that have already recovered.
   await pause(round.clientsBack ?? 0);
-  traffic.tunnel.open();
+  traffic.tunnel.restore();
 
   let deadline = end + RECOVERED_WITHIN;
   const problems = [];

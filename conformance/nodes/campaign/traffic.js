@@ -3,8 +3,8 @@
 import { EventEmitter, once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 
+import { FaultyProxy } from "../../kit/proxy.js";
 import { Listener, Speaker } from "../fleet.js";
-import { Relay } from "../relay.js";
 import { Application } from "./application.js";
 import { Account, Ledger } from "./ledger.js";
 
@@ -35,7 +35,7 @@ export class Traffic {
 
   /**
    * @param {Cluster} cluster
-   * @param {Relay} tunnel through which half of the clients connect
+   * @param {FaultyProxy} tunnel through which half of the clients connect
    * @param {Application} [application]
    */
   constructor(cluster, tunnel, application) {
@@ -52,7 +52,7 @@ export class Traffic {
    * @param {string} [sqlUrl] adds a topic whose messages come from transactions in this database
    */
   static async start(t, cluster, sqlUrl) {
-    const tunnel = await Relay.start(t, Number(cluster.address.split(":")[1]));
+    const tunnel = await FaultyProxy.start(cluster.address, t);
     const traffic = new Traffic(cluster, tunnel, sqlUrl ? await Application.start(t, sqlUrl) : undefined);
     const topics = Array.from({ length: CLIENTS_PER_TOPIC }, () => traffic.topics).flat();
     const listeners = topics.map((topic, index) => {

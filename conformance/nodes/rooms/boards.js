@@ -9,9 +9,9 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 
-import { Cluster } from "../cluster.js";
 import { Broker } from "../../kit/brokers.js";
-import { Relay } from "../relay.js";
+import { FaultyProxy } from "../../kit/proxy.js";
+import { Cluster } from "../cluster.js";
 import { Ledger } from "./ledger.js";
 import { connect, Member } from "./member.js";
 
@@ -60,7 +60,7 @@ export class Boards {
   #sockets = [];
   #isWriting = true;
 
-  /** @param {{ broker?: Broker | Database, relay?: Relay, cluster: Cluster, folder: string }} parts */
+  /** @param {{ broker?: Broker | Database, relay?: FaultyProxy, cluster: Cluster, folder: string }} parts */
   constructor({ broker, relay, cluster, folder }) {
     this.broker = broker;
     this.relay = relay;
@@ -76,7 +76,7 @@ export class Boards {
    */
   static async start(t, name, { count, hasRelay, program }) {
     const broker = await Broker.start(t, name);
-    const relay = hasRelay ? await Relay.start(t, Number(new URL(broker.url).port)) : undefined;
+    const relay = hasRelay ? await FaultyProxy.start(broker.port, t) : undefined;
     const nodes = await startNodes(t, name, relay?.reroute(broker.url) ?? broker.url, { program });
     return Boards.open(t, { broker, relay, ...nodes }, count);
   }

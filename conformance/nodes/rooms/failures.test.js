@@ -71,12 +71,12 @@ async function stopOwner(t, name) {
 
 async function cutBriefly(t, name) {
   const boards = await Boards.start(t, name, { count: ROOMS.broker, hasRelay: true });
-  boards.relay.cut();
+  boards.relay.refuse();
   const cutAt = performance.now();
   await pause(3_000);
   const silent = boards.all.filter(({ ledger }) => ledger.confirmedSince(cutAt + 1_500).length === 0);
   assert.equal(silent.length, 0, "each room serves the members on its own node");
-  boards.relay.open();
+  boards.relay.restore();
   await boards.recover();
   // A lease that was not renewed after the cut would end by then.
   await pause(cutAt + LEASE - performance.now());
@@ -88,7 +88,7 @@ async function cutBriefly(t, name) {
 
 async function cutBeyondLease(t, name) {
   const boards = await Boards.start(t, name, { count: ROOMS.broker, hasRelay: true });
-  boards.relay.cut();
+  boards.relay.refuse();
   await pause(LEASE);
   const overAt = performance.now();
   for (const { ledger, owner } of boards.all) {
@@ -99,7 +99,7 @@ async function cutBeyondLease(t, name) {
     assert.equal(member.refusals[0], "room unavailable");
   }
   assert.equal(boards.all.flatMap(({ ledger }) => ledger.confirmedSince(overAt)).length, 0, "no room serves");
-  boards.relay.open();
+  boards.relay.restore();
   await boards.recover();
   await boards.check();
   t.diagnostic(`${boards}`);

@@ -72,7 +72,7 @@ async function joinUnderWrites(t, nodes) {
 }
 
 test("joins on one node lose, double and reorder no change", { skip: skipIfChosen, timeout }, async (t) => {
-  const node = await Node.start(["--threads", "4"]);
+  const node = await Node.run(["--threads", "4"]);
   t.after(() => node.stop("SIGKILL"));
   await joinUnderWrites(t, [node]);
 });

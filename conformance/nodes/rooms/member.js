@@ -1,6 +1,7 @@
 // A member of a board: a channel of the npm package `phoenix`, with its default times for reconnects and rejoins.
 
 import { EventEmitter, once } from "node:events";
+import { WebSocket } from "ws";
 
 import { client } from "../../kit/clients.js";
 
@@ -8,7 +9,6 @@ import { client } from "../../kit/clients.js";
 /** @typedef {import("./ledger.js").Ledger} Ledger */
 
 const { Socket, LongPoll } = await client("phoenix");
-const { WebSocket } = await import(import.meta.resolve("../../phoenix/node_modules/ws/wrapper.mjs"));
 
 /** The timeout of a call, in milliseconds. It is longer than any fault, so that the ledger also gets late replies. */
 const CALL_TIMEOUT = 120_000;

@@ -5,11 +5,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { Broker, brokersFor } from "../../kit/brokers.js";
-import { eventually } from "../campaign/server.js";
+import { eventually } from "../../kit/wait.js";
 import { Cluster } from "../cluster.js";
 import { Listener } from "../fleet.js";
 import { faultsOf } from "./ledger.js";
-import { TOPICS, topicOf, Writers } from "./writers.js";
+import { topicOf, TOPICS, Writers } from "./writers.js";
 
 /** The transactions around each of the ten faults, and how long one stays open, in milliseconds. */
 const { perFault, openFor } = process.env.WINGBEAT_ALL

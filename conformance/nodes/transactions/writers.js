@@ -3,9 +3,9 @@
 import { randomInt } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { eventually } from "../campaign/server.js";
-import { SCHEMA } from "../cluster.js";
 import { Session, sql } from "../../kit/postgres.js";
+import { eventually } from "../../kit/wait.js";
+import { SCHEMA } from "../cluster.js";
 
 /**
  * @typedef {object} Transaction

@@ -1,7 +1,7 @@
 //! Builds the Rust client for channels as WebAssembly, with the example of its guide, and tests both in Chromium.
 
 use super::toolchain::{Toolchain, skip};
-use crate::conformance::REFERENCE_APP;
+use crate::conformance::{REFERENCE_APP, node_test};
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
 
@@ -28,8 +28,6 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     if built != Tally::PASSED {
         return Ok(built);
     }
-    let folder = workspace.root.join("conformance/wasm");
-    let mut npm = workspace.command("npm");
-    npm.args(["test", "--silent"]).current_dir(folder).env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?);
-    Ok(Tally::of(&workspace.run(&mut npm)?))
+    let mut node = node_test(workspace, "wasm");
+    Ok(Tally::of(&workspace.run(node.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?))?))
 }

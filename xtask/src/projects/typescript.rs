@@ -15,7 +15,7 @@ pub(super) fn check(projects: &ProjectsFolder<'_>, binary: &Path, url: &str) -> 
     let project = clone(projects, &projects.folder.join("typed"))?;
     projects.share_build_settings(&project)?;
     // npm keeps the locked versions of the packages that the project needs, and drops the others.
-    fs::copy(workspace.root.join("conformance/browser/package-lock.json"), project.join("package-lock.json"))?;
+    fs::copy(workspace.root.join("conformance/package-lock.json"), project.join("package-lock.json"))?;
     if !workspace.is_thorough {
         // A release build would compile all dependencies again.
         let manifest = project.join("package.json");
