@@ -2,12 +2,13 @@
 // is enough, also on a phone. Each state of the page is reached from the one before it.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
-import { Character, launch, NARROW, violations, WIDE } from "./character.js";
+import { test } from "node:test";
+
+import { chromiumForFile } from "../kit/chromium.js";
+import { Character, NARROW, violations, WIDE } from "./character.js";
 import { Server } from "./server.js";
 
-const browser = await launch();
-after(() => browser.close());
+const browser = await chromiumForFile();
 
 for (const [size, viewport] of Object.entries({ wide: WIDE, narrow: NARROW })) {
   for (const colorScheme of /** @type {const} */ (["light", "dark"])) {

@@ -5,21 +5,21 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
 import { Broker, BROKERS } from "../kit/brokers.js";
+import { chromiumForFile } from "../kit/chromium.js";
 import { FaultyProxy } from "../kit/proxy.js";
-import { Character, launch, NARROW, violations } from "./character.js";
+import { Character, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
 
 const ASSISTANT =
   process.env.ASSISTANT_EXAMPLE ?? fileURLToPath(new URL("../../target/debug/assistant", import.meta.url));
 
-const browser = await launch();
+const browser = await chromiumForFile();
 const folder = mkdtempSync(join(tmpdir(), "wingbeat-assistant-"));
-after(() => browser.close());
 // Not in a hook: those of the nodes that outlast a test run later.
 process.on("exit", () => rmSync(folder, { recursive: true }));
 
@@ -40,8 +40,6 @@ async function startTwoNodes(t, name) {
   return [await start(), await start()];
 }
 
-/** @param {Server} node */
-const portOf = (node) => Number(new URL(node.url).port);
 
 /** The mock's answer to "Count to `end`". It takes 50 ms for each number. @param {number} end */
 const counted = (end) => Array.from({ length: end }, (_, index) => `${index + 1} `).join("");
@@ -168,13 +166,13 @@ for (const { name, skip } of BROKERS) {
 
   test(`a rolling deploy cuts no answer of 3 s: ${name}`, { skip }, async (t) => {
     const [first, second] = await startTwoNodes(t, name);
-    const balancer = await FaultyProxy.start(portOf(first), t);
+    const balancer = await FaultyProxy.start(first.url, t);
     const tab = await open({ url: `http://${balancer.address}` });
     for (const [index, [node, next]] of [[first, second], [second, first]].entries()) {
       const recorded = await record(tab);
       await tab.say("Count to 60");
       await counts(tab, index, 1);
-      balancer.target = portOf(next);
+      balancer.target = next.url;
       assert.equal(await node.stop("SIGTERM"), 0);
       await node.start();
       await reaches(tab, index, "done");
@@ -192,14 +190,14 @@ for (const { name, skip } of BROKERS) {
 
 test("a tab follows and stops an answer of a draining node; a question delays no drain", { skip: broker.skip }, async (t) => {
   const [first, second] = await startTwoNodes(t, broker.name);
-  const balancer = await FaultyProxy.start(portOf(first), t);
+  const balancer = await FaultyProxy.start(first.url, t);
   const [tab, asked] = [await open({ url: `http://${balancer.address}` }), await open(first, "#guest:2")];
   await asked.say("Delete my drafts");
   await reaches(asked, 0, "question");
   const recorded = await record(tab);
   await tab.say("Count to 5000");
   await counts(tab, 0, 1);
-  balancer.target = portOf(second);
+  balancer.target = second.url;
   const exited = first.stop("SIGTERM");
   await asked.lost();
   await counts(tab, 0, (await shown(tab))[0][1].split(" ").length + 10);

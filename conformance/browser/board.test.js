@@ -7,15 +7,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { BROKERS, Broker } from "../kit/brokers.js";
-import { Character, launch, NARROW, violations } from "./character.js";
+
+import { Broker, BROKERS } from "../kit/brokers.js";
+import { chromiumForFile } from "../kit/chromium.js";
+import { Character, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
 
 const BOARD = process.env.BOARD_EXAMPLE ?? fileURLToPath(new URL("../../target/debug/examples/board", import.meta.url));
 
-const browser = await launch();
+const browser = await chromiumForFile();
 const folder = mkdtempSync(join(tmpdir(), "wingbeat-board-"));
-after(() => browser.close());
 after(() => rmSync(folder, { recursive: true }));
 
 let files = 0;

@@ -2,37 +2,12 @@
 // person does. It finds fields and buttons by role and label, as a screen reader does, so tests also fail if a label is
 // missing.
 
-import { mkdirSync } from "node:fs";
-import { afterEach } from "node:test";
 import { fileURLToPath } from "node:url";
 import axe from "axe-core";
-import { chromium } from "playwright-core";
 
 const SCREENSHOTS = fileURLToPath(new URL("screenshots", import.meta.url));
 export const WIDE = { width: 1280, height: 800 };
 export const NARROW = { width: 360, height: 740 };
-
-/**
- * Starts Chromium for the tests of one file, and closes all pages after each test. Otherwise they would keep trying to
- * reach the server of that test.
- */
-export async function launch() {
-  mkdirSync(SCREENSHOTS, { recursive: true });
-  const browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    args: [
-      "--no-sandbox",
-      "--disable-gpu",
-      "--disable-quic",
-      "--no-first-run",
-      "--disable-background-networking",
-      "--disable-component-update",
-      "--disable-sync",
-    ],
-  });
-  afterEach(() => Promise.all(browser.contexts().map((context) => context.close())));
-  return browser;
-}
 
 /**
  * Returns the faults that axe finds in the current state of the page.
@@ -79,7 +54,6 @@ export class Character {
   /** @param {import("playwright-core").Page} page */
   constructor(page) {
     this.page = page;
-    page.setDefaultTimeout(20_000);
     page.on("pageerror", (error) => this.faults.push(String(error)));
     page.on("console", (message) => {
       if (/Content Security Policy|Trusted/.test(message.text())) this.faults.push(message.text());

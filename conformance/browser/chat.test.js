@@ -2,15 +2,14 @@
 // WebSockets are blocked. If the server stops and starts again, the pages reconnect by themselves.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
-import { Character, launch } from "./character.js";
+import { test } from "node:test";
+
+import { chromiumForFile } from "../kit/chromium.js";
+import { FaultyProxy } from "../kit/proxy.js";
+import { Character } from "./character.js";
 import { Server } from "./server.js";
 
-// Imported at run time, because `tsc` would check the types of a static import, and this file declares none.
-const { WebSocketBlocker } = await import(String(new URL("../phoenix/websocket-blocker.js", import.meta.url)));
-
-const browser = await launch();
-after(() => browser.close());
+const browser = await chromiumForFile();
 
 /** @param {import("node:test").TestContext} t */
 async function twoCharacters(t) {
@@ -163,7 +162,7 @@ test("a page that is loaded again comes back by the token it has kept", async (t
 for (const hindrance of ["cut", "hang", "mute"]) {
   test(`who stands behind a wall where WebSockets ${hindrance} chats by long poll`, async (t) => {
     const server = await Server.start(t);
-    const blocker = await WebSocketBlocker.before(t, new URL(server.url).host, hindrance);
+    const blocker = (await FaultyProxy.start(server.url, t)).blockWebSockets(hindrance);
     const ada = await Character.arrive(browser, `http://${blocker.address}`);
     const bert = await Character.arrive(browser, server.url);
     await ada.enter("Ada");

@@ -2,14 +2,15 @@
 
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
 import { Broker } from "../kit/brokers.js";
+import { chromiumForFile } from "../kit/chromium.js";
 import { skipWithout } from "../kit/installed.js";
 import { Session, skipWithoutPostgres } from "../kit/postgres.js";
 import { FaultyProxy } from "../kit/proxy.js";
-import { Character, launch, NARROW, violations } from "./character.js";
+import { Character, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
 
 const DASHBOARD =
@@ -23,10 +24,8 @@ const BEYOND_HISTORY = `
   INSERT INTO dashboard.orders SELECT -id, 'Many', 1 FROM generate_series(1, 110) id;
   DELETE FROM dashboard.orders WHERE id < 0`;
 
-const browser = await launch();
-after(() => browser.close());
+const browser = await chromiumForFile();
 
-const portOf = ({ url }) => Number(new URL(url).port);
 
 /** Starts two nodes at once on an empty database. */
 async function start(t, name = "postgres") {
@@ -43,7 +42,7 @@ class Tab extends EventEmitter {
   held = {};
 
   static async open(t, node, held = {}) {
-    const tab = Object.assign(new Tab(), { held, relay: await FaultyProxy.start(portOf(node), t) });
+    const tab = Object.assign(new Tab(), { held, relay: await FaultyProxy.start(node.url, t) });
     tab.page = await browser.newPage({ viewport: NARROW, reducedMotion: "reduce" });
     tab.user = new Character(tab.page);
     await tab.page.routeWebSocket(/socket/, (client) => {
@@ -142,7 +141,7 @@ async function openDuringChanges(t, database, nodes) {
 test("a page recovers a short absence from the history, and loads a snapshot after a long one", DIRECT, async (t) => {
   const { database, nodes } = await start(t);
   const [away, present] = await openDuringChanges(t, database, nodes);
-  away.relay.target = portOf(nodes[1]);
+  away.relay.target = nodes[1].url;
   await away.isAwayDuring(() => withChanges(database));
   await assertEqual(database, away, present);
   assert.deepEqual([away.count("recovered"), away.count("snapshot")], [1, 1]);

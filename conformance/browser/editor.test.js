@@ -2,8 +2,7 @@
 // examples/editor.
 
 import assert from "node:assert/strict";
-import { execFileSync, spawn } from "node:child_process";
-import { once } from "node:events";
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -17,15 +16,17 @@ import { Socket } from "../../examples/editor/node_modules/phoenix/priv/static/p
 import { PhoenixChannelProvider } from "../../examples/editor/node_modules/y-phoenix-channel/dist/y-phoenix-channel.js";
 import * as Y from "../../examples/editor/node_modules/yjs/dist/yjs.mjs";
 import { allOrOnly, Broker } from "../kit/brokers.js";
-import { Character, launch, NARROW, violations } from "./character.js";
+import { chromiumForFile } from "../kit/chromium.js";
+import { Program } from "../kit/program.js";
+import { eventually } from "../kit/wait.js";
+import { Character, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
 
 const EDITOR = process.env.EDITOR_EXAMPLE ?? fileURLToPath(new URL("../../target/debug/editor", import.meta.url));
 const TOPIC = "text:team";
 
-const browser = await launch();
+const browser = await chromiumForFile();
 const folder = mkdtempSync(join(tmpdir(), "wingbeat-editor-"));
-after(() => browser.close());
 after(() => rmSync(folder, { recursive: true }));
 
 /** @typedef {import("node:test").TestContext} TestContext */
@@ -49,17 +50,9 @@ function stored(file) {
 /** Makes all writes to the file wait, and returns the function that ends this. @param {TestContext} t @param {string} file */
 async function lock(t, file) {
   const hold = "import sqlite3, sys; db = sqlite3.connect(sys.argv[1], 30); db.execute('BEGIN IMMEDIATE'); print(); input()";
-  const child = spawn("python3", ["-u", "-c", hold, file], { stdio: ["pipe", "pipe", "inherit"] });
-  t.after(() => child.kill());
-  await once(child.stdout, "data");
-  return () => Promise.all([once(child, "exit"), child.stdin.end("\n")]);
-}
-
-/** @param {string} what @param {() => unknown} holds */
-async function until(what, holds) {
-  for (const deadline = Date.now() + 40_000; !holds(); await pause(10)) {
-    assert.ok(Date.now() < deadline, `waited in vain until ${what}`);
-  }
+  const python = new Program(["python3", "-u", "-c", hold, file], { t });
+  await python.untilPrints(/^$/);
+  return () => Promise.all([python.exited, python.child.stdin.end("\n")]);
 }
 
 /** Returns a function for random integers below its argument. @param {number} seed */
@@ -127,18 +120,18 @@ class Client {
   }
 
   synced() {
-    return until("a client is synced", () => this.provider.synced);
+    return eventually("a client is synced", () => this.provider.synced);
   }
 
   /** @param {string} expected */
   reads(expected) {
-    return until(`a client reads ${expected.slice(0, 40)}`, () => this.text.toString() === expected);
+    return eventually(`a client reads ${expected.slice(0, 40)}`, () => this.text.toString() === expected);
   }
 
   /** @param {string[]} names in alphabetical order */
   sees(...names) {
     const seen = () => [...this.provider.awareness.getStates().values()].map(({ name }) => name).sort();
-    return until(`a client sees ${names}`, () => `${seen()}` === `${names}`);
+    return eventually(`a client sees ${names}`, () => `${seen()}` === `${names}`);
   }
 
   /** Sends an update of another document, and waits until the room has it. @param {Uint8Array} update */
@@ -225,7 +218,7 @@ test("a client brings back the unsaved edits of one that is gone", async (t) => 
   const server = await Server.start(t, [EDITOR, file]);
   const [ada, bert] = [await Client.join(t, server), await Client.join(t, server)];
   ada.text.insert(0, "old words");
-  await until("the text is saved", () => stored(file) === "old words");
+  await eventually("the text is saved", () => stored(file) === "old words");
   const unlock = await lock(t, file);
   ada.doc.transact(() => {
     ada.text.delete(0, 3);
@@ -237,7 +230,7 @@ test("a client brings back the unsaved edits of one that is gone", async (t) => 
   await unlock();
   assert.equal(stored(file), "old words");
   await server.start();
-  await until("the edit is saved", () => stored(file) === "new words");
+  await eventually("the edit is saved", () => stored(file) === "new words");
 });
 
 test("updates that come before those they depend on reach the others, and outlast a restart", async (t) => {
@@ -284,7 +277,7 @@ test("a full text disconnects a client that adds to it, and takes a repeated upd
   await bert.reads(most);
   ada.text.insert(0, "b".repeat(100_000));
   ada.text.insert(ada.text.length, "c");
-  await until("the provider reports it", () => !ada.provider.synced);
+  await eventually("the provider reports it", () => !ada.provider.synced);
   assert.match(`${ada.refusals}`, /^the text is full: expected at most 1048576 bytes, found 1100\d+$/);
 
   await reply(bert.provider.channel.push("yjs", message([0, 1], Y.encodeStateAsUpdate(bert.doc)).buffer));
@@ -306,7 +299,7 @@ test("a small update whose deletions split the text beyond the limit is refused"
     for (let word = 0; word < words; word += 1) for (const number of [2 * word + 1, 1]) encoding.writeVarUint(output, number);
   });
   ada.provider.channel.push("yjs", message([0, 2], spaces).buffer);
-  await until("the update is refused", () => ada.refusals.length > 0);
+  await eventually("the update is refused", () => ada.refusals.length > 0);
   assert.match(`${ada.refusals}`, /^the text is full: expected at most 2097152 bytes/);
   await (await Client.join(t, server)).reads("a ".repeat(words));
 });
@@ -370,7 +363,7 @@ test("malformed and damaged messages never end the room", async (t) => {
   assert.equal(losses, 0);
   const late = await Client.join(t, server);
   late.text.insert(0, "still here");
-  await until("the watcher gets an edit", () => watcher.text.toString().includes("still here"));
+  await eventually("the watcher gets an edit", () => watcher.text.toString().includes("still here"));
 });
 
 test("the 101st member is refused", async (t) => {
@@ -404,7 +397,7 @@ test("a late joiner sees the cursors, a leave removes one, and they cause no sav
   await Promise.all([ada, bert, grace].map((client) => client.sees("Ada", "Bert", "Grace")));
   await Promise.all([ada, bert, grace].map((client) => client.flush()));
   ada.text.insert(0, "saved");
-  await until("the text is saved", () => stored(file) === "saved");
+  await eventually("the text is saved", () => stored(file) === "saved");
 
   query(file, "UPDATE documents SET content = x'0000' RETURNING 1");
   ada.provider.awareness.setLocalStateField("name", "Adele");

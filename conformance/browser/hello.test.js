@@ -1,29 +1,18 @@
 // Tests the server and the page of the project's README. They are the example `hello`.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { createInterface } from "node:readline";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { Character, launch } from "./character.js";
+
+import { chromiumForFile } from "../kit/chromium.js";
+import { Program } from "../kit/program.js";
+import { Character } from "./character.js";
 
 const inProject = (/** @type {string} */ path) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 const HELLO = process.env.HELLO_EXAMPLE ?? inProject("target/debug/examples/hello");
 
-const browser = await launch();
-after(() => browser.close());
-
-/** Starts the example, and returns the URL from its log. @param {import("node:test").TestContext} t */
-async function start(t) {
-  const server = spawn(HELLO, { env: { PORT: "0" }, stdio: ["ignore", "ignore", "pipe"] });
-  t.after(() => server.kill("SIGKILL"));
-  for await (const line of createInterface({ input: server.stderr })) {
-    const address = /listening address=(\S+)/.exec(line)?.[1];
-    if (address !== undefined) return `http://${address}`;
-  }
-  throw new Error(`${HELLO} ended before it listened`);
-}
+const browser = await chromiumForFile();
 
 test("the README shows the files of the example", () => {
   const readme = readFileSync(inProject("README.md"), "utf8");
@@ -35,7 +24,7 @@ test("the README shows the files of the example", () => {
 });
 
 test("two windows read each other's messages", async (t) => {
-  const url = await start(t);
+  const { url } = await Program.start([HELLO], { t, env: { PORT: "0" }, isQuiet: true, listening: /listening address=(\S+)/ });
   const shout = async (/** @type {Character} */ speaker, /** @type {string} */ text) => {
     await speaker.message.fill(text);
     await speaker.message.press("Enter");

@@ -2,38 +2,26 @@
 // checks the metrics about them, and that docs/guide/metrics.md names every metric.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { readFile } from "node:fs/promises";
-import { createInterface } from "node:readline";
-import { after, test } from "node:test";
+import { test } from "node:test";
 
+import { chromiumForFile } from "../kit/chromium.js";
+import { Program, variable } from "../kit/program.js";
 import { FaultyProxy } from "../kit/proxy.js";
-import { Character, launch } from "./character.js";
+import { Character } from "./character.js";
 import { Server } from "./server.js";
 
-
-const browser = await launch();
-after(() => browser.close());
+const browser = await chromiumForFile();
 
 /**
  * Starts `wingbeat serve` with metrics, and a proxy in front of it that can cut connections.
  * @param {import("node:test").TestContext} t
  */
 async function start(t) {
-  const child = spawn(process.env.WINGBEAT_BINARY ?? "", ["serve", "--listen", "127.0.0.1:0", "--metrics", "0"], {
-    env: { WINGBEAT_SECRET: "a secret of the tests, long enough" },
-    stdio: ["ignore", "pipe", "ignore"],
-  });
-  t.after(async () => {
-    child.kill("SIGKILL");
-    await once(child, "exit");
-  });
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-  /** Returns the address at the end of the next line. @returns {Promise<string>} */
-  const address = async () => String((await lines.next()).value).replace(/.* /, "");
-  const [url, metrics] = [await address(), await address()];
-  return { url, metrics, proxy: await FaultyProxy.start(new URL(url).host, t) };
+  const command = [variable("WINGBEAT_BINARY"), "serve", "--listen", "127.0.0.1:0", "--metrics", "0"];
+  const server = await Program.start(command, { t, env: { WINGBEAT_SECRET: "a secret of the tests, long enough" }, isQuiet: true });
+  const metrics = await server.untilPrints(/http:\S+\/metrics$/);
+  return { url: server.url, metrics, proxy: await FaultyProxy.start(server.port, t) };
 }
 
 /** Returns the texts of all messages on the page. @param {Character} reader */

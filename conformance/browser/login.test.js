@@ -1,12 +1,13 @@
 // Tests the chat's login when a proxy answers in place of the server, and when the user is impatient.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
-import { Character, launch } from "./character.js";
+import { test } from "node:test";
+
+import { chromiumForFile } from "../kit/chromium.js";
+import { Character } from "./character.js";
 import { Server } from "./server.js";
 
-const browser = await launch();
-after(() => browser.close());
+const browser = await chromiumForFile();
 
 /** Answers the next request for `path` as a proxy does if the server is down. @param {Character} user @param {string} path */
 function failOnce({ page }, path) {

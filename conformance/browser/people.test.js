@@ -2,12 +2,13 @@
 // the clock of a page forward.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
-import { Character, launch, NARROW } from "./character.js";
+import { test } from "node:test";
+
+import { chromiumForFile } from "../kit/chromium.js";
+import { Character, NARROW } from "./character.js";
 import { Server } from "./server.js";
 
-const browser = await launch();
-after(() => browser.close());
+const browser = await chromiumForFile();
 
 const MINUTE = 60_000;
 

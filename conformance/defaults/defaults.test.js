@@ -2,16 +2,15 @@
 // defaults themselves, so a default that does not fit the others fails this test.
 
 import assert from "node:assert/strict";
-import { execFile, spawn } from "node:child_process";
-import { once } from "node:events";
-import { createInterface } from "node:readline";
+import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { chromium } from "playwright-core";
 
 import { Broker } from "../kit/brokers.js";
+import { launchChromium } from "../kit/chromium.js";
+import { Program, variable } from "../kit/program.js";
 
-const PROGRAM = process.env.WINGBEAT_DEFAULTS;
+const PROGRAM = variable("WINGBEAT_DEFAULTS");
 /** What the guide promises to a client that reads, in one message or in thousands. */
 const BURST_BYTES = 16 << 20;
 /** The most that a message has beside its text. */
@@ -51,12 +50,8 @@ function slowPlans({ idleSeconds }) {
 }
 
 async function startServers(t) {
-  if (!PROGRAM) throw new Error("WINGBEAT_DEFAULTS must name the program `defaults`; `cargo xtask conformance defaults` does");
   const nats = await Broker.start(t, "nats");
-  const child = spawn(PROGRAM, ["serve", nats.url], { stdio: ["ignore", "pipe", "inherit"] });
-  t.after(() => child.kill("SIGKILL"));
-  const [line] = await once(createInterface({ input: child.stdout }), "line");
-  return JSON.parse(line);
+  return new Program([PROGRAM, "serve", nats.url], { t }).untilPrintsJson();
 }
 
 /** Runs in the page, and does the same as `channel_clients.rs`. */
@@ -110,10 +105,7 @@ const receipts = ({ count, bytes }) => Array.from({ length: count }, (_, n) => [
 
 test("the defaults of all clients fit those of all servers", { concurrency: true, timeout: 600_000 }, async (t) => {
   const servers = await startServers(t);
-  const browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    args: ["--disable-gpu", "--disable-background-networking", "--disable-component-update", "--ignore-certificate-errors"],
-  });
+  const browser = await launchChromium({ args: ["--ignore-certificate-errors"] });
   t.after(() => browser.close());
 
   let topics = 0;

@@ -2,11 +2,12 @@
 // keyboard is enough, also on a phone.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
-import { launch, NARROW, Onlooker, WIDE } from "./onlooker.js";
+import { test } from "node:test";
 
-const browser = await launch();
-after(() => browser.close());
+import { chromiumForFile } from "../kit/chromium.js";
+import { NARROW, Onlooker, WIDE } from "./onlooker.js";
+
+const browser = await chromiumForFile();
 
 /**
  * The states of the page, and how to reach each of them from the one before it.

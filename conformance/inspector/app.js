@@ -1,10 +1,9 @@
 // Runs the app whose frames the inspector shows, `conformance/src/bin/inspected-app.rs`, and opens pages that use its
 // rooms.
 
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+
+import { Program } from "../kit/program.js";
 
 const BINARY =
   process.env.WINGBEAT_INSPECTED_APP ?? fileURLToPath(new URL("../../target/debug/inspected-app", import.meta.url));
@@ -17,39 +16,25 @@ export class App {
   app = "";
   proxy = "";
   page = "";
-  /** @type {import("node:child_process").ChildProcess | null} */
-  #process = null;
+  #program;
+
+  /** @param {Program} program */
+  constructor(program) {
+    this.#program = program;
+  }
 
   /**
-   * Starts an app. It stops when the test ends.
-   * @param {import("node:test").TestContext} t
+   * Starts an app. It runs until `stop`, or until the test `t` ends.
+   * @param {import("node:test").TestContext} [t]
    * @param {string[]} options
    */
   static async start(t, ...options) {
-    const app = new App();
-    t.after(() => app.stop());
-    await app.start(options);
-    return app;
+    const program = new Program([BINARY, ...options], { t });
+    return /** @type {App} */ (Object.assign(new App(program), await program.untilPrintsJson()));
   }
 
-  /** @param {string[]} options */
-  async start(options) {
-    const child = spawn(BINARY, options, { stdio: ["ignore", "pipe", "inherit"] });
-    this.#process = child;
-    for await (const line of createInterface({ input: child.stdout })) {
-      Object.assign(this, JSON.parse(line));
-      child.stdout.resume();
-      return;
-    }
-    throw new Error(`${BINARY} ended before it listened`);
-  }
-
-  async stop() {
-    const child = this.#process;
-    if (!child || child.exitCode !== null || child.signalCode !== null) return;
-    const gone = once(child, "exit");
-    child.kill("SIGKILL");
-    await gone;
+  stop() {
+    return this.#program.stop();
   }
 
   /**

@@ -2,12 +2,13 @@
 // debugger's events as lines of JSON. The events are real; the test builds the HAR file from them.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
-import { App } from "./app.js";
-import { launch, Onlooker, WIDE } from "./onlooker.js";
+import { test } from "node:test";
 
-const browser = await launch();
-after(() => browser.close());
+import { chromiumForFile } from "../kit/chromium.js";
+import { App } from "./app.js";
+import { Onlooker, WIDE } from "./onlooker.js";
+
+const browser = await chromiumForFile();
 
 const EVENTS = /** @type {const} */ ([
   "Network.webSocketCreated",

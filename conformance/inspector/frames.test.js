@@ -2,12 +2,13 @@
 // `socket 1, frame 4` refer to the recording in `script.js`.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
-import { launch, Onlooker } from "./onlooker.js";
+import { test } from "node:test";
+
+import { chromiumForFile } from "../kit/chromium.js";
+import { Onlooker } from "./onlooker.js";
 import { RecordingBuilder } from "./script.js";
 
-const browser = await launch();
-after(() => browser.close());
+const browser = await chromiumForFile();
 
 test("cl_in2_in3_messages_or_the_frames_that_they_came_in", async () => {
   const { onlooker, page } = await Onlooker.arrive(browser);

@@ -1,40 +1,14 @@
 // A user of the inspector for tests: a page of Chromium, and methods for what a person does. `arrive` opens the page
 // with a simulated server, `open` with a real one.
 
-import { mkdirSync } from "node:fs";
-import { afterEach } from "node:test";
 import { fileURLToPath } from "node:url";
 import axe from "axe-core";
-import { chromium } from "playwright-core";
+
 import { ORIGIN, SimulatedServer } from "./scripted.js";
 
 const SCREENSHOTS = fileURLToPath(new URL("screenshots", import.meta.url));
 export const WIDE = { width: 1440, height: 900 };
 export const NARROW = { width: 360, height: 740 };
-
-/** Starts Chromium. It connects only to the servers of the tests. */
-export function launchBrowser() {
-  return chromium.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    args: [
-      "--no-sandbox",
-      "--disable-gpu",
-      "--disable-quic",
-      "--no-first-run",
-      "--disable-background-networking",
-      "--disable-component-update",
-      "--disable-sync",
-    ],
-  });
-}
-
-/** Starts Chromium for the tests of one file, and closes all pages after each test. */
-export async function launch() {
-  mkdirSync(SCREENSHOTS, { recursive: true });
-  const browser = await launchBrowser();
-  afterEach(() => Promise.all(browser.contexts().map((context) => context.close())));
-  return browser;
-}
 
 export class Onlooker {
   /** @type {string[]} errors of the page, and violations of its security policy */
@@ -43,7 +17,6 @@ export class Onlooker {
   /** @param {import("playwright-core").Page} page */
   constructor(page) {
     this.page = page;
-    page.setDefaultTimeout(20_000);
     page.on("pageerror", (error) => this.faults.push(String(error)));
     page.on("console", (message) => {
       if (/Content Security Policy|Trusted/.test(message.text())) this.faults.push(message.text());

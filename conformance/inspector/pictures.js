@@ -4,17 +4,18 @@
 import { mkdirSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { App } from "./app.js";
-import { launchBrowser, NARROW, Onlooker } from "./onlooker.js";
+
+import { launchChromium } from "../kit/chromium.js";
 import { RawClient } from "../kit/raw.js";
+import { App } from "./app.js";
+import { NARROW, Onlooker } from "./onlooker.js";
 
 const FOLDER = fileURLToPath(new URL("../../docs/guide/images/inspector", import.meta.url));
 
-const app = new App();
-const browser = await launchBrowser();
+const app = await App.start();
+const browser = await launchChromium();
 mkdirSync(FOLDER, { recursive: true });
 try {
-  await app.start([]);
   await talk(app.app);
   await talk(app.proxy);
   await chatter(app.app);

@@ -2,13 +2,14 @@
 
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
-import { after, test } from "node:test";
-import { App } from "./app.js";
-import { launch, Onlooker, WIDE } from "./onlooker.js";
-import { RawClient } from "../kit/raw.js";
+import { test } from "node:test";
 
-const browser = await launch();
-after(() => browser.close());
+import { chromiumForFile } from "../kit/chromium.js";
+import { RawClient } from "../kit/raw.js";
+import { App } from "./app.js";
+import { Onlooker, WIDE } from "./onlooker.js";
+
+const browser = await chromiumForFile();
 
 /** Opens the inspector at this address. @param {string} url */
 async function look(url) {

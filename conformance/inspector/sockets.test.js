@@ -3,11 +3,12 @@
 
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
-import { after, test } from "node:test";
-import { launch, Onlooker } from "./onlooker.js";
+import { test } from "node:test";
 
-const browser = await launch();
-after(() => browser.close());
+import { chromiumForFile } from "../kit/chromium.js";
+import { Onlooker } from "./onlooker.js";
+
+const browser = await chromiumForFile();
 
 test("cl_in7_one_socket_is_found_and_looked_at", async () => {
   const { onlooker, page } = await Onlooker.arrive(browser);

@@ -1,5 +1,6 @@
 // Launches Chromium. The variable CHROMIUM names another browser, such as the headless shell.
 
+import { after, afterEach } from "node:test";
 import { chromium } from "playwright-core";
 
 import { PATIENCE } from "./wait.js";
@@ -29,5 +30,17 @@ export async function launchChromium({ args = [], ...options } = {}) {
     context.setDefaultTimeout(PATIENCE);
     return context;
   };
+  return browser;
+}
+
+/**
+ * Launches a browser for all tests of a file, and closes all pages after each test. Otherwise they would keep trying to
+ * reach the server of that test.
+ * @param {import("playwright-core").LaunchOptions} [options]
+ */
+export async function chromiumForFile(options) {
+  const browser = await launchChromium(options);
+  afterEach(() => Promise.all(browser.contexts().map((context) => context.close())));
+  after(() => browser.close());
   return browser;
 }

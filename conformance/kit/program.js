@@ -3,6 +3,7 @@
 import { spawn } from "node:child_process";
 import { EventEmitter, once } from "node:events";
 import { createInterface } from "node:readline";
+import { after } from "node:test";
 
 import { holdAddress, isListening } from "./port.js";
 import { eventually, PATIENCE } from "./wait.js";
@@ -124,6 +125,11 @@ export class Program extends EventEmitter {
     return this;
   }
 
+  /** Waits for a line of JSON, in which some programs print their addresses. @returns {Promise<any>} */
+  async untilPrintsJson() {
+    return JSON.parse(await this.untilPrints(/^\{.*\}$/));
+  }
+
   /** Waits until `isReady` holds, and throws if the program ends first. @param {() => Promise<unknown>} isReady */
   async until(isReady) {
     await eventually(`${this.child.spawnfile} is ready`, async () => this.hasEnded || isReady());
@@ -154,4 +160,11 @@ export class Program extends EventEmitter {
 export async function startReferenceApp({ address, args = [], ...options } = {}) {
   const listen = address ?? (await holdAddress());
   return Program.start([variable("WINGBEAT_REFERENCE_APP"), "--listen", listen, ...args], options);
+}
+
+/** Starts the reference app for all tests of a file. */
+export async function referenceAppForFile() {
+  const app = await startReferenceApp();
+  after(() => app.stop());
+  return app;
 }

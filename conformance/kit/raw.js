@@ -6,6 +6,20 @@ import { connect } from "node:net";
 
 const KEY = [0x37, 0xfa, 0x21, 0x3d];
 
+/**
+ * Encodes one masked frame.
+ * @param {number} firstByte FIN, the reserved bits and the opcode
+ * @param {string | ArrayLike<number>} payload
+ */
+export function encodeFrame(firstByte, payload) {
+  const bytes = Buffer.from(payload);
+  const head = [firstByte];
+  if (bytes.length < 126) head.push(0x80 | bytes.length);
+  else if (bytes.length < 65536) head.push(0x80 | 126, bytes.length >> 8, bytes.length & 255);
+  else head.push(0x80 | 127, 0, 0, 0, 0, ...[24, 16, 8, 0].map((shift) => (bytes.length >> shift) & 255));
+  return Buffer.concat([Buffer.from([...head, ...KEY]), bytes.map((byte, at) => byte ^ (KEY[at % 4] ?? 0))]);
+}
+
 export class RawClient {
   /** @param {import("node:net").Socket} socket */
   constructor(socket) {
@@ -34,14 +48,9 @@ export class RawClient {
     return new RawClient(socket);
   }
 
-  /**
-   * Sends one masked frame.
-   * @param {number} firstByte FIN, the reserved bits and the opcode
-   * @param {string} text of at most 125 bytes
-   */
+  /** Sends one frame; see `encodeFrame`. @param {number} firstByte @param {string} text */
   frame(firstByte, text) {
-    const payload = Buffer.from(text).map((byte, index) => byte ^ (KEY[index % 4] ?? 0));
-    this.socket.write(Buffer.from([firstByte, 0x80 | payload.length, ...KEY, ...payload]));
+    this.socket.write(encodeFrame(firstByte, text));
   }
 
   /** Sends a text in three frames, with a Ping before the last. @param {string} text */

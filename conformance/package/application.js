@@ -6,6 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
+import { variable } from "../kit/program.js";
+
 const run = promisify(execFile);
 
 /** Installs the folder that `wingbeat client` writes, which is outside the application. Returns the application's folder. */
@@ -32,11 +34,4 @@ async function create() {
 async function install(home, source) {
   await run("npm", ["install", "--offline", "--no-audit", "--no-fund", source], { cwd: home });
   return home;
-}
-
-/** @param {string} name */
-function variable(name) {
-  const path = process.env[name];
-  if (!path) throw new Error(`${name} is not set; \`cargo xtask conformance client\` sets it`);
-  return path;
 }

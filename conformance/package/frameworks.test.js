@@ -8,8 +8,8 @@ import { after, before, test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { createServer } from "vite";
 
-import { launch } from "../browser/character.js";
-import { start } from "../phoenix/server.js";
+import { chromiumForFile } from "../kit/chromium.js";
+import { startReferenceApp } from "../kit/program.js";
 import { installFolder } from "./application.js";
 
 const beside = (path) => fileURLToPath(new URL(path, import.meta.url));
@@ -63,13 +63,13 @@ export const pages = [
 ];
 `;
 
-const browser = await launch();
+const browser = await chromiumForFile();
 let home;
 let server;
 let vite;
 
 before(async () => {
-  [home, server] = await Promise.all([installFolder(), start()]);
+  [home, server] = await Promise.all([installFolder(), startReferenceApp()]);
   const guide = await readFile(beside("../../docs/guide/browser-frameworks.md"), "utf8");
   for (const [, name, code] of guide.matchAll(/^```js (\S+)\n(.*?)^```/gms)) await writeFile(join(home, name), code);
   await writeFile(join(home, "app.js"), APP);
@@ -84,7 +84,6 @@ before(async () => {
 });
 
 after(async () => {
-  await browser.close();
   await Promise.all([vite?.close(), server?.stop()]);
   await rm(dirname(home), { recursive: true });
 });

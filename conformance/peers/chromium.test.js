@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { chromium } from "playwright-core";
+
+import { launchChromium } from "../kit/chromium.js";
 import { messages } from "./payloads.js";
 import { startEcho } from "./programs.js";
 
@@ -38,10 +39,7 @@ async function echoAll({ url, encoded }) {
 }
 
 test("Chromium: messages of many sizes come back, compressed", async (t) => {
-  const browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    args: ["--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--disable-sync"],
-  });
+  const browser = await launchChromium();
   t.after(() => browser.close());
   const page = await browser.newPage();
   const encoded = messages().map((message) =>

@@ -2,15 +2,14 @@
 // that expire. FEED_SECONDS says how long the faults last.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { createInterface } from "node:readline";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { FAULTS, startProxy } from "./faulty-proxy.js";
-import { program } from "./programs.js";
+
+import { Program, variable } from "../kit/program.js";
+import { FAULTS, startProxy } from "./feed-faults.js";
 
 const SECONDS = Number(process.env.FEED_SECONDS ?? 10);
 const READERS = 100;
@@ -26,13 +25,8 @@ const REASONS = [/answered 401/, /answered 404/, /answered 503/, /the login answ
 REASONS.push(/handshake took longer/, /closed with 4001/, /without a Close/, /connection reset/);
 
 /** Starts a program that stops when the test ends, and passes its lines to `onLine`. */
-function start(t, [command, ...args], onLine, onErrorLine) {
-  const child = spawn(command, args, { stdio: ["ignore", "pipe", "pipe"] });
-  t.after(() => child.kill("SIGKILL"));
-  createInterface({ input: child.stdout }).on("line", onLine);
-  createInterface({ input: child.stderr }).on("line", onErrorLine);
-  return child;
-}
+const start = (t, command, onLine, onErrorLine) =>
+  new Program(command, { t, isQuiet: true }).on("stdout", onLine).on("stderr", onErrorLine).child;
 
 /** Gives out tokens. While the `run` is faulty, some requests fail and some tokens have expired. */
 async function startLogin(t, run) {
@@ -82,7 +76,7 @@ async function readFeed(t, command) {
   };
   const onReason = (reason) => reasons.set(reason, (reasons.get(reason) ?? 0) + 1);
   const urls = [`ws://127.0.0.1:${proxy}/feed`, `http://127.0.0.1:${await startLogin(t, run)}`];
-  const reader = start(t, [program("WINGBEAT_FEED_READER"), ...urls, READERS], onMessage, onReason);
+  const reader = start(t, [variable("WINGBEAT_FEED_READER"), ...urls, READERS], onMessage, onReason);
 
   const memory = [];
   for (let quarter = 0; quarter < 4; quarter++) {

@@ -4,24 +4,17 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import http2 from "node:http2";
 import { after, before, test } from "node:test";
-import { chromium } from "playwright-core";
+
+import { launchChromium } from "../kit/chromium.js";
+import { encodeFrame } from "../kit/raw.js";
 import { messages } from "./payloads.js";
 import { startHttp2App } from "./programs.js";
 
-const MASK = [1, 2, 3, 4];
 const TEXT = 1;
 const BINARY = 2;
 const CLOSE = 8;
 
-/** Encodes one masked frame. */
-function frame(opcode, payload) {
-  const bytes = Buffer.from(payload);
-  const head = [0x80 | opcode];
-  if (bytes.length < 126) head.push(0x80 | bytes.length);
-  else if (bytes.length < 65536) head.push(0x80 | 126, bytes.length >> 8, bytes.length & 255);
-  else head.push(0x80 | 127, 0, 0, 0, 0, ...[24, 16, 8, 0].map((shift) => (bytes.length >> shift) & 255));
-  return Buffer.concat([Buffer.from([...head, ...MASK]), bytes.map((byte, at) => byte ^ MASK[at % 4])]);
-}
+const frame = (opcode, payload) => encodeFrame(0x80 | opcode, payload);
 
 /** Parses the first frame of `bytes`, which a server sends without a mask. Returns undefined if it is incomplete. */
 function parse(bytes) {
@@ -178,17 +171,7 @@ async function sockets(count) {
 }
 
 test("Chromium: WebSockets of a page share its connection of HTTP/2", async (t) => {
-  const browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    args: [
-      "--no-sandbox",
-      "--disable-gpu",
-      "--disable-background-networking",
-      "--disable-component-update",
-      "--disable-sync",
-      "--ignore-certificate-errors",
-    ],
-  });
+  const browser = await launchChromium({ args: ["--ignore-certificate-errors"] });
   t.after(() => browser.close());
   const page = await browser.newPage({ ignoreHTTPSErrors: true });
   await page.goto(app.encrypted);

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 import { WebSocket, WebSocketServer } from "ws";
+
+import { PATIENCE } from "../kit/wait.js";
 import { messages } from "./payloads.js";
 import { runClient, startEcho } from "./programs.js";
 
@@ -38,7 +40,7 @@ async function open(url, perMessageDeflate) {
 
 /** Sends a message and compares the echo. */
 async function echo(socket, message) {
-  const echoed = once(socket, "message", { signal: AbortSignal.timeout(20_000) });
+  const echoed = once(socket, "message", { signal: AbortSignal.timeout(PATIENCE) });
   socket.send(message);
   const [data, isBinary] = await echoed;
   assert.equal(isBinary, typeof message !== "string");

@@ -2,13 +2,13 @@
 // WebSocket, requests and session storage.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { chromium } from "playwright-core";
 
+import { chromiumForFile } from "../kit/chromium.js";
+import { referenceAppForFile } from "../kit/program.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { limit } from "../kit/wait.js";
-import { start } from "./server.js";
-import { WebSocketBlocker } from "./websocket-blocker.js";
 
 /** The server itself serves our client. The others come from the folders of npm. */
 const CLIENTS = [
@@ -17,26 +17,12 @@ const CLIENTS = [
   { name: "wingbeat", readsBinaryPolls: true },
 ];
 
-let server;
-let browser;
-
-before(async () => {
-  server = await start();
-  browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    args: ["--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--disable-sync"],
-  });
-});
-
-after(async () => {
-  await browser?.close();
-  await server?.stop();
-});
+const server = await referenceAppForFile();
+const browser = await chromiumForFile();
 
 /** Opens a page of `address` that can import the client. It closes when the test ends. */
-async function pageOf(t, address, { file }) {
+async function pageOf(address, { file }) {
   const context = await browser.newContext();
-  t.after(() => context.close());
   const page = await context.newPage();
   page.faults = [];
   page.on("pageerror", (error) => page.faults.push(String(error)));
@@ -124,8 +110,8 @@ async function fallBack({ room }) {
 for (const client of CLIENTS) {
   describe(`${client.name} in Chromium`, () => {
     for (const over of ["WebSocket", "long poll"]) {
-      test(`a day over ${over}`, limit, async (t) => {
-        const page = await pageOf(t, server.address, client);
+      test(`a day over ${over}`, limit, async () => {
+        const page = await pageOf(server.address, client);
         const downwards = over === "WebSocket" || client.readsBinaryPolls === true;
         const heard = await page.evaluate(stay, { over, downwards });
         const bytes = [0, 1, 127, 128, 255];
@@ -143,8 +129,8 @@ for (const client of CLIENTS) {
     }
 
     for (const over of ["WebSocket", "long poll"]) {
-      test(`who is there is seen over ${over}`, limit, async (t) => {
-        const page = await pageOf(t, server.address, client);
+      test(`who is there is seen over ${over}`, limit, async () => {
+        const page = await pageOf(server.address, client);
         const users = ["ann", "bob", client.missesStrangeKeys ? "eve" : "__proto__"];
         const seen = await page.evaluate(meet, { over, topic: `presence:${client.name} ${over}`, users });
         const all = users.map((user) => `${user} online`).sort();
@@ -156,8 +142,8 @@ for (const client of CLIENTS) {
     }
 
     test("ch_l20_falls_back_in_a_page_and_remembers", limit, async (t) => {
-      const blocker = await WebSocketBlocker.before(t, server.address, "cut");
-      const page = await pageOf(t, blocker.address, client);
+      const blocker = (await FaultyProxy.start(server.address, t)).blockWebSockets("cut");
+      const page = await pageOf(blocker.address, client);
       const fallen = { response: { n: 1 }, polled: true, remembered: "true" };
       assert.deepEqual(await page.evaluate(fallBack, { room: "room:first" }), fallen);
       assert.equal(blocker.upgrades, 1);

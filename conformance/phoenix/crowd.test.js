@@ -2,11 +2,11 @@
 // and it takes far fewer than a million messages.
 
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
+import { test } from "node:test";
 import { WebSocket } from "ws";
 
 import { client } from "../kit/clients.js";
-import { start } from "./server.js";
+import { referenceAppForFile } from "../kit/program.js";
 
 const MANY = 1000;
 const LEAVING = 300;
@@ -21,13 +21,7 @@ const limit = { timeout: 300_000 };
 
 const [ours, today, earlier] = await Promise.all(["wingbeat", "phoenix", "phoenix 1.7"].map(client));
 
-let server;
-
-before(async () => {
-  server = await start();
-});
-
-after(() => server.stop());
+const server = await referenceAppForFile();
 
 /** One client: a plain WebSocket, whose messages go to the presence of our client and to that of an npm client. */
 class Guest {

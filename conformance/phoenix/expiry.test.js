@@ -6,8 +6,8 @@ import { WebSocket } from "ws";
 
 import { answer, join } from "../kit/channel.js";
 import { client, NAMES } from "../kit/clients.js";
+import { startReferenceApp } from "../kit/program.js";
 import { limit } from "../kit/wait.js";
-import { start } from "./server.js";
 
 /** A token of `/expiring_socket` is the time of its expiry. */
 const LIFETIME_MS = 3000;
@@ -18,7 +18,7 @@ const clients = await Promise.all(NAMES.map(client));
 describe("a socket that expires", { concurrency: true }, () => {
   let server;
   before(async () => {
-    server = await start();
+    server = await startReferenceApp();
   });
   after(() => server.stop());
 

@@ -1,22 +1,16 @@
 // Tests the fallback from WebSocket to long poll, on networks that block WebSockets.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { describe, test } from "node:test";
 import { WebSocket } from "ws";
 
 import { answer, join, next, socketMaker } from "../kit/channel.js";
 import { client, NAMES } from "../kit/clients.js";
+import { referenceAppForFile } from "../kit/program.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { limit } from "../kit/wait.js";
-import { start } from "./server.js";
-import { WebSocketBlocker } from "./websocket-blocker.js";
 
-let server;
-
-before(async () => {
-  server = await start();
-});
-
-after(() => server.stop());
+const server = await referenceAppForFile();
 
 /** A replacement for the session storage of a page. */
 function memory() {
@@ -36,7 +30,7 @@ for (const name of NAMES) {
     };
 
     test("ch_l20_joins_by_long_poll_where_websockets_are_cut", limit, async (t) => {
-      const blocker = await WebSocketBlocker.before(t, server.address, "cut");
+      const blocker = (await FaultyProxy.start(server.address, t)).blockWebSockets("cut");
       const sessionStorage = memory();
       const socket = connect(blocker.address, { longPollFallbackMs: 10_000, sessionStorage });
       const channel = await join(socket, "room:fallback");
@@ -54,7 +48,7 @@ for (const name of NAMES) {
 
     for (const hindrance of ["hang", "mute"]) {
       test(`ch_l20_joins_by_long_poll_where_websockets_${hindrance}`, limit, async (t) => {
-        const blocker = await WebSocketBlocker.before(t, server.address, hindrance);
+        const blocker = (await FaultyProxy.start(server.address, t)).blockWebSockets(hindrance);
         const socket = connect(blocker.address, { longPollFallbackMs: 200, sessionStorage: memory() });
         const channel = socket.channel(`room:fallback-${hindrance}`);
         // The join that was sent to a mute server is lost, so the channel joins again.

@@ -2,15 +2,15 @@
 // does so with the function in the guide.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { on } from "node:events";
+import { describe, test } from "node:test";
 import { WebSocket } from "ws";
 
 import { answer, socketMaker } from "../kit/channel.js";
 import { client, keepPlace } from "../kit/clients.js";
+import { referenceAppForFile, startReferenceApp } from "../kit/program.js";
 import { FaultyProxy } from "../kit/proxy.js";
 import { limit } from "../kit/wait.js";
-import { HoldingProxy } from "./holding-proxy.js";
-import { start } from "./server.js";
 
 /** The number of messages while connections are cut. */
 const COUNT = 500;
@@ -119,14 +119,7 @@ async function say(channel, from, to, atOnce = 1) {
  */
 const range = (from, to) => Array.from({ length: to - from + 1 }, (_, at) => from + at);
 
-/** @type {{address: string, stop: () => Promise<void>}} */
-let server;
-
-before(async () => {
-  server = await start();
-});
-
-after(() => server.stop());
+const server = await referenceAppForFile();
 
 for (const { name, channelOf, options } of CLIENTS) {
   const { Socket } = await client(name);
@@ -180,13 +173,13 @@ for (const { name, channelOf, options } of CLIENTS) {
     });
 
     test("is told of a gap when the server has restarted", limit, async (t) => {
-      const first = await start();
+      const first = await startReferenceApp();
       t.after(() => first.stop());
       const socket = connect(first.address, {});
       const listener = new Listener(channelOf(socket, "log:restart", {}));
       await listener.until(() => listener.states.length === 1);
       await first.stop();
-      const second = await start(first.address);
+      const second = await startReferenceApp({ address: first.address });
       t.after(() => second.stop());
       await listener.until(() => listener.states.length === 2);
       assert.deepEqual(listener.states, ["new", "gap"]);
@@ -202,7 +195,7 @@ for (const { name, channelOf, options } of CLIENTS) {
           const topic = `log:late ${title} ${timeout} ${kind}`;
           const other = await speaker(topic);
           const send = (/** @type {number} */ n) => answer(other.push("say", payloadOf(n)));
-          const proxy = await HoldingProxy.before(t, server.address);
+          const proxy = await FaultyProxy.start(server.address, t);
           // Without compression, the proxy can find a message in the bytes.
           const socket = connect(proxy.address, { transport: PlainWebSocket });
           const channel = channelOf(socket, topic, {});
@@ -212,12 +205,16 @@ for (const { name, channelOf, options } of CLIENTS) {
           await send(1);
           await send(2);
 
-          const opened = socket.onOpen(() => proxy.hold());
+          const opened = socket.onOpen(() => proxy.stall("down"));
           socket.connect();
-          await proxy.untilHolds('{"n":2}');
+          let output = "";
+          for await (const [chunk] of on(proxy, "down")) {
+            output += chunk.toString("latin1");
+            if (output.includes('{"n":2}')) break;
+          }
           socket.off([opened]);
           expire(channel);
-          proxy.release();
+          proxy.restore();
 
           await listener.until(() => listener.states.length === 2);
           await send(3);

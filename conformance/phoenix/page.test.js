@@ -1,30 +1,15 @@
 // Tests our client when the browser hides its page, or keeps it in the back/forward cache and shows it again.
 
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
-import { chromium } from "playwright-core";
+import { test } from "node:test";
 
+import { chromiumForFile } from "../kit/chromium.js";
+import { referenceAppForFile } from "../kit/program.js";
 import { limit } from "../kit/wait.js";
-import { start } from "./server.js";
 
-let server;
-let browser;
-let devtools;
-
-before(async () => {
-  server = await start();
-  browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    args: ["--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--disable-sync"],
-    ignoreDefaultArgs: ["--disable-back-forward-cache"],
-  });
-  devtools = await browser.newBrowserCDPSession();
-});
-
-after(async () => {
-  await browser?.close();
-  await server?.stop();
-});
+const server = await referenceAppForFile();
+const browser = await chromiumForFile({ ignoreDefaultArgs: ["--disable-back-forward-cache"] });
+const devtools = await browser.newBrowserCDPSession();
 
 /** A tab that can be hidden. Pages that Playwright opens always count as visible. */
 class Tab {

@@ -1,24 +1,18 @@
 // Tests our client with real timers and the real server, when its process stands still for longer than its timeouts.
 
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
+import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { WebSocket } from "ws";
 
 import { LongPoll, Socket } from "../../crates/channels/js/wingbeat.js";
 import { answer, join, socketMaker } from "../kit/channel.js";
+import { referenceAppForFile } from "../kit/program.js";
 import { limit } from "../kit/wait.js";
-import { start } from "./server.js";
 
 const TIMEOUT_MS = 500;
 const socketTo = socketMaker(Socket, WebSocket);
-let server;
-
-before(async () => {
-  server = await start();
-});
-
-after(() => server.stop());
+const server = await referenceAppForFile();
 
 /** Stops this thread, as SIGSTOP would. */
 const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, TIMEOUT_MS + 1000);

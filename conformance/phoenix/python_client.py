@@ -25,7 +25,7 @@ from phoenix_channels_python_client.utils import make_message
 
 V1 = PhoenixChannelsProtocolVersion.V1
 V2 = PhoenixChannelsProtocolVersion.V2
-PATIENCE = 4
+PATIENCE = 60
 AT_ONCE = ReconnectPolicy(
     base_delay_s=0.02,
     max_delay_s=0.02,

@@ -6,9 +6,9 @@ import { after, before, describe, test } from "node:test";
 import { WebSocket } from "ws";
 
 import { answer, join, next, socketMaker } from "../kit/channel.js";
+import { startReferenceApp } from "../kit/program.js";
 import { limit } from "../kit/wait.js";
 import { presence } from "./presence.js";
-import { start } from "./server.js";
 
 /** The tests of one client over one transport. */
 export function suite({ name, misses, Socket, LongPoll, Presence }, over) {
@@ -23,7 +23,7 @@ export function suite({ name, misses, Socket, LongPoll, Presence }, over) {
     };
     run.admin = (path) => fetch(`http://${run.server.address}${path}`, { method: "POST" });
     before(async () => {
-      run.server = await start();
+      run.server = await startReferenceApp();
     });
     after(() => run.server.stop());
     for (const part of [joining, pushing, hearing, ending, connecting, binary, presence, recovering]) part(run);
@@ -294,7 +294,7 @@ function recovering(run) {
     await run.server.stop();
     await lost;
     const early = answer(channel.push("echo", { buffered: 1 }));
-    run.server = await start(address);
+    run.server = await startReferenceApp({ address });
     assert.deepEqual(await early, { status: "ok", response: { buffered: 1 } });
     const shout = next(channel, "shout");
     channel.push("shout", { on: "we go" });

@@ -1,30 +1,17 @@
 // Tests our client in Chromium inside the reactive state of a Vue application, with the real server.
 
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
+import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { chromium } from "playwright-core";
 
+import { chromiumForFile } from "../kit/chromium.js";
+import { referenceAppForFile } from "../kit/program.js";
 import { limit } from "../kit/wait.js";
-import { start } from "./server.js";
 
 const VUE = fileURLToPath(new URL("../node_modules/vue/dist/vue.esm-browser.js", import.meta.url));
 
-let server;
-let browser;
-
-before(async () => {
-  server = await start();
-  browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    args: ["--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--disable-sync"],
-  });
-});
-
-after(async () => {
-  await browser?.close();
-  await server?.stop();
-});
+const server = await referenceAppForFile();
+const browser = await chromiumForFile();
 
 /** Runs in the page: mounts an application that uses the client only through proxies. */
 async function mount({ over, uid }) {

@@ -3,31 +3,31 @@
 
 import assert from "node:assert/strict";
 import { basename } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import axe from "axe-core";
 
-import { launch, NARROW, WIDE } from "../browser/character.js";
-import { Program } from "./program.js";
+import { NARROW, WIDE } from "../browser/character.js";
+import { chromiumForFile } from "../kit/chromium.js";
+import { variable } from "../kit/program.js";
+import { Project } from "./program.js";
 import { enter, reads, say, shows } from "./user.js";
 
-const FOLDER = process.env.NEW_PROJECT;
-const browser = await launch();
-after(() => browser.close());
+const FOLDER = variable("NEW_PROJECT");
+const browser = await chromiumForFile();
 
 /**
  * Opens the page in a new session.
- * @param {Program} program
+ * @param {Project} program
  * @param {import("playwright-core").BrowserContextOptions} [options]
  */
 async function open(program, options) {
   const page = await (await browser.newContext({ viewport: WIDE, ...options })).newPage();
-  page.setDefaultTimeout(20_000);
   await page.goto(program.url);
   return page;
 }
 
 test("ch_x7_a_new_project runs: two people talk, and a restart of the server keeps them logged in", async (t) => {
-  const program = await Program.start(t, FOLDER);
+  const program = await Project.start(t, FOLDER);
   const ada = await open(program);
   const bob = await open(program);
   await enter(ada, " ");
@@ -61,7 +61,7 @@ test("ch_x7_a_new_project runs: two people talk, and a restart of the server kee
 // The source of Wingbeat does not change how the page looks or logs in, so these run for one project only.
 if (process.env.ONLY !== "talk") {
   test("the page shows a sentence if a proxy answers the login in place of the server", async (t) => {
-    const ada = await open(await Program.start(t, FOLDER));
+    const ada = await open(await Project.start(t, FOLDER));
     for (const status of [502, 200]) {
       await ada.route("**/login", (route) => route.fulfill({ status, contentType: "text/html", body: "<h1>nginx</h1>" }), { times: 1 });
       await enter(ada, "Ada");
@@ -77,7 +77,7 @@ if (process.env.ONLY !== "talk") {
     ["fails", (route) => route.fulfill({ status: 502, body: "<h1>Bad Gateway</h1>" })],
   ])) {
     test(`a login that is sent twice opens one socket, if the slower request ${outcome}`, async (t) => {
-      const ada = await open(await Program.start(t, FOLDER));
+      const ada = await open(await Project.start(t, FOLDER));
       let sockets = 0;
       ada.on("websocket", () => sockets++);
       /** @type {import("playwright-core").Route[]} */
@@ -94,7 +94,7 @@ if (process.env.ONLY !== "talk") {
   }
 
   test("axe finds no fault in the page of a new project, on a desk and a phone, light and dark", async (t) => {
-    const program = await Program.start(t, FOLDER);
+    const program = await Project.start(t, FOLDER);
     const bob = await open(program);
     await enter(bob, "Bob");
     for (const [size, viewport] of Object.entries({ wide: WIDE, narrow: NARROW })) {

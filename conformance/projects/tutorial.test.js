@@ -3,18 +3,18 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { after, test } from "node:test";
-import { launch } from "../browser/character.js";
-import { Program } from "./program.js";
+import { test } from "node:test";
 
-const browser = await launch();
-after(() => browser.close());
+import { chromiumForFile } from "../kit/chromium.js";
+import { variable } from "../kit/program.js";
+import { Project } from "./program.js";
+
+const browser = await chromiumForFile();
 
 test("the tutorial's poll: two people vote, and hear what is announced by HTTP", async (t) => {
-  const program = await Program.start(t, process.env.TUTORIAL_PROJECT);
+  const program = await Project.start(t, variable("TUTORIAL_PROJECT"));
   const arrive = async (/** @type {string} */ name) => {
     const page = await (await browser.newContext()).newPage();
-    page.setDefaultTimeout(20_000);
     await page.goto(program.url);
     await page.getByLabel("Your name").fill(name);
     await page.getByRole("button", { name: "Enter" }).click();

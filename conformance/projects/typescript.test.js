@@ -2,20 +2,21 @@
 // the project, and names its folder in NEW_PROJECT. Each test continues where the one before has ended.
 
 import assert from "node:assert/strict";
-import { spawn, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
-import { launch } from "../browser/character.js";
+import { test } from "node:test";
+
+import { chromiumForFile } from "../kit/chromium.js";
+import { Program, variable } from "../kit/program.js";
 import { Frames } from "./frames.js";
-import { Program } from "./program.js";
+import { Project } from "./program.js";
 import { enter, reads, say, shows } from "./user.js";
 
-const FOLDER = process.env.NEW_PROJECT ?? "";
+const FOLDER = variable("NEW_PROJECT");
 const frames = new Frames();
-const browser = await launch();
-after(() => browser.close());
+const browser = await chromiumForFile();
 
 /** Runs a command in the project. Returns whether it succeeded, and all its output. @param {string} command */
 function run(command) {
@@ -40,29 +41,19 @@ function typeErrors() {
 /**
  * Starts `npm run dev` on a free port, and returns its address. It stops when the test ends.
  * @param {import("node:test").TestContext} t
- * @param {Program} program
+ * @param {Project} program
  * @returns {Promise<string>}
  */
 function startVite(t, program) {
-  const env = { ...process.env, PORT: new URL(program.url).port, NO_COLOR: "1" };
+  const env = { ...process.env, PORT: `${program.port}`, NO_COLOR: "1" };
   // npm does not pass a signal on to Vite, so both get a process group of their own.
-  const npm = spawn("npm", ["run", "dev", "--", "--port", "0"], { cwd: FOLDER, env, detached: true });
-  const closed = once(npm, "close");
+  const npm = new Program(["npm", "run", "dev", "--", "--port", "0"], { cwd: FOLDER, env, detached: true, isQuiet: true });
+  const closed = once(npm.child, "close");
   t.after(() => {
-    if (npm.pid && npm.exitCode === null) process.kill(-npm.pid, "SIGKILL");
+    if (npm.child.pid && !npm.hasEnded) process.kill(-npm.child.pid, "SIGKILL");
     return closed;
   });
-  let output = "";
-  return new Promise((resolve, reject) => {
-    for (const stream of [npm.stdout, npm.stderr]) {
-      stream.on("data", (text) => {
-        output += text;
-        const url = /Local: +(http:\S+)\/\n/.exec(output)?.[1];
-        if (url) resolve(url);
-      });
-    }
-    closed.then(() => reject(new Error(`Vite ended before it listened: ${output}`)));
-  });
+  return npm.untilPrints(/Local: +(http:\S+)\/$/);
 }
 
 /**
@@ -73,7 +64,6 @@ function startVite(t, program) {
  */
 async function arrive(url, name, { isBlocked = false } = {}) {
   const page = await (await browser.newContext()).newPage();
-  page.setDefaultTimeout(20_000);
   frames.record(page);
   if (isBlocked) await page.routeWebSocket(/\/socket\//, (route) => route.close({ code: 1006 }));
   await page.goto(url);
@@ -107,7 +97,7 @@ async function meet(url) {
 }
 
 test("before the page is built, the server runs and says what to do", async (t) => {
-  const program = await Program.start(t, FOLDER);
+  const program = await Project.start(t, FOLDER);
   const response = await fetch(program.url);
   assert.equal(response.status, 503);
   assert.match(await response.text(), /npm install.*npm run dev.*npm run build/);
@@ -116,7 +106,7 @@ test("before the page is built, the server runs and says what to do", async (t) 
 
 test("the page works through the proxy for development, which keeps the check of the origin", async (t) => {
   succeeds("npm install --prefer-offline --no-audit --no-fund");
-  const url = await startVite(t, await Program.start(t, FOLDER));
+  const url = await startVite(t, await Project.start(t, FOLDER));
   const bob = await meet(url);
   const token = await bob.evaluate(() => sessionStorage.getItem("token"));
   const poll = async (/** @type {string} */ origin) => {
@@ -129,7 +119,7 @@ test("the page works through the proxy for development, which keeps the check of
 
 test("one command builds a server that contains the page", async (t) => {
   succeeds("npm run build");
-  const program = await Program.start(t, FOLDER);
+  const program = await Project.start(t, FOLDER);
   const bob = await meet(program.url);
   assert.equal((await fetch(program.url)).headers.get("cache-control"), "no-cache");
   assert.equal((await fetch(`${program.url}/src/main.ts`)).status, 404);

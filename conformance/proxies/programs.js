@@ -2,16 +2,13 @@
 // test ends. The configurations are `nginx.conf` and `haproxy.cfg`, in which each `@NAME@` stands for an address or a
 // path.
 
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { chmod, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
-import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 
 import { pathOf } from "../kit/installed.js";
 import { holdAddress } from "../kit/port.js";
+import { Program, variable } from "../kit/program.js";
 
 const folderOfThis = import.meta.dirname;
 
@@ -22,40 +19,10 @@ async function makeFolder() {
   return folder;
 }
 
-function start(t, command, args, options) {
-  const child = spawn(command, args, options);
-  const ended = once(child, "exit");
-  t.after(async () => {
-    child.kill("SIGTERM");
-    await ended;
-  });
-  return child;
-}
+/** Starts a proxy. SIGTERM lets it end its workers. */
+const start = (t, name, args, options) => new Program([pathOf(name), ...args], { t, stopSignal: "SIGTERM", ...options });
 
-async function startApp(t, folder) {
-  const path = process.env.WINGBEAT_PROXIED_APP;
-  if (!path) throw new Error("WINGBEAT_PROXIED_APP must name a program of ours; `cargo xtask conformance proxies` does");
-  const unix = join(folder, "app.sock");
-  const child = start(t, path, ["--unix", unix], { stdio: ["ignore", "pipe", "inherit"] });
-  for await (const line of createInterface({ input: child.stdout })) return { child, unix, ...JSON.parse(line) };
-  throw new Error("the server ended before it listened");
-}
-
-/** Waits until a program listens at `address`. */
-async function listening(address, child) {
-  const [host, port] = address.split(":");
-  for (;;) {
-    if (child.exitCode !== null) throw new Error(`${child.spawnfile} ended with ${child.exitCode}`);
-    const socket = connect(Number(port), host);
-    try {
-      await once(socket, "connect");
-      socket.destroy();
-      return;
-    } catch {
-      await new Promise((resolve) => setTimeout(resolve, 20));
-    }
-  }
-}
+const portOf = (address) => Number(address.split(":")[1]);
 
 /**
  * Starts our server behind both proxies. Returns the address of each lane, which is one way through a proxy, and the
@@ -63,11 +30,13 @@ async function listening(address, child) {
  */
 export async function startAll(t) {
   const folder = await makeFolder();
-  const app = await startApp(t, folder);
+  const unix = join(folder, "app.sock");
+  const program = new Program([variable("WINGBEAT_PROXIED_APP"), "--unix", unix], { t });
+  const app = await program.untilPrintsJson();
   const names = ["NGINX", "NGINX_UNIX", "NGINX_STREAM", "NGINX_TLS", "HAPROXY", "HAPROXY_TLS", "HAPROXY_HTTP"];
   const lanes = Object.fromEntries(await Promise.all(names.map(async (name) => [name, await holdAddress()])));
   const { forwarded, proxied, encrypted } = app.addresses;
-  const values = { FOLDER: folder, UNIX: app.unix, FORWARDED: forwarded, PROXIED: proxied, ENCRYPTED: encrypted, ...lanes };
+  const values = { FOLDER: folder, UNIX: unix, FORWARDED: forwarded, PROXIED: proxied, ENCRYPTED: encrypted, ...lanes };
   const authorities = join(folder, "certificate.pem");
   await writeFile(authorities, app.certificate);
   await writeFile(join(folder, "key.pem"), app.key);
@@ -75,13 +44,12 @@ export async function startAll(t) {
     const text = await readFile(join(folderOfThis, name), "utf8");
     await writeFile(join(folder, name), text.replaceAll(/@([A-Z_]+)@/g, (_, key) => values[key]));
   }
-  const quiet = { stdio: ["ignore", "ignore", "inherit"] };
-  const nginx = start(t, pathOf("nginx"), ["-p", folder, "-c", join(folder, "nginx.conf")], quiet);
-  const haproxy = start(t, pathOf("haproxy"), ["-db", "-q", "-f", join(folder, "haproxy.cfg")], quiet);
+  const nginx = start(t, "nginx", ["-p", folder, "-c", join(folder, "nginx.conf")]);
+  const haproxy = start(t, "haproxy", ["-db", "-q", "-f", join(folder, "haproxy.cfg")]);
   // Remove the folder last, because the proxies write to it until they end.
   t.after(() => rm(folder, { recursive: true, force: true }));
-  for (const name of names) await listening(lanes[name], name.startsWith("NGINX") ? nginx : haproxy);
-  return { app: app.child, lanes, authorities };
+  for (const name of names) await (name.startsWith("NGINX") ? nginx : haproxy).untilAccepts(portOf(lanes[name]));
+  return { app: program.child, lanes, authorities };
 }
 
 /**
@@ -95,15 +63,14 @@ export async function startPlainNginx(t, { http2 }) {
   const http = `http { ${temporary.join(" ")} log_format path $uri; access_log paths path; ${server} }`;
   await writeFile(join(folder, "nginx.conf"), `daemon off; pid pid; error_log stderr; events {} ${http}`);
   const args = ["-p", folder, "-c", "nginx.conf", "-e", "stderr"];
-  const nginx = start(t, pathOf("nginx"), args, { stdio: ["ignore", "ignore", "inherit"] });
+  const nginx = start(t, "nginx", args);
   t.after(() => rm(folder, { recursive: true, force: true }));
-  await listening(address, nginx);
+  await nginx.untilAccepts(portOf(address));
   async function stop() {
-    nginx.kill("SIGQUIT");
-    await once(nginx, "exit");
+    await nginx.stop("SIGQUIT");
     return (await readFile(join(folder, "paths"), "utf8")).split("\n").filter(Boolean);
   }
-  return { address, reload: () => nginx.kill("SIGHUP"), stop };
+  return { address, reload: () => nginx.child.kill("SIGHUP"), stop };
 }
 
 /** Starts tinyproxy, a proxy for clients that supports CONNECT. Returns its address. */
@@ -114,7 +81,7 @@ export async function startTinyproxy(t, { name, password } = {}) {
   if (name) lines.push(`BasicAuth ${name} ${password}`);
   const path = join(folder, "tinyproxy.conf");
   await writeFile(path, `${lines.join("\n")}\n`);
-  await listening(address, start(t, pathOf("tinyproxy"), ["-d", "-c", path], { stdio: ["ignore", "ignore", "inherit"] }));
+  await start(t, "tinyproxy", ["-d", "-c", path]).untilAccepts(portOf(address));
   return address;
 }
 
@@ -124,6 +91,6 @@ export async function startMicrosocks(t, { name, password } = {}) {
   const who = name ? ["-u", name, "-P", password] : [];
   const args = ["-i", "127.0.0.1", "-p", address.split(":")[1], ...who];
   // microsocks logs every connection.
-  await listening(address, start(t, pathOf("microsocks"), args, { stdio: "ignore" }));
+  await start(t, "microsocks", args, { isQuiet: true }).untilAccepts(portOf(address));
   return address;
 }

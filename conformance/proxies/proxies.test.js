@@ -6,6 +6,8 @@ import { once } from "node:events";
 import { request } from "node:http";
 import { test } from "node:test";
 import { WebSocket } from "ws";
+
+import { PATIENCE } from "../kit/wait.js";
 import { startAll } from "./programs.js";
 
 /** The address of the clients. The proxies themselves use 127.0.0.1. */
@@ -31,7 +33,7 @@ const LANES = {
   HAPROXY_HTTP: { withPort: false, scheme: "ws" },
 };
 
-const soon = () => ({ signal: AbortSignal.timeout(20_000) });
+const soon = () => ({ signal: AbortSignal.timeout(PATIENCE) });
 
 /** Opens a socket. Returns it with the first message, in which the server describes the client. */
 async function open(name, lanes) {

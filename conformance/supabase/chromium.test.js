@@ -3,21 +3,17 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
-import { after, before, describe, test } from "node:test";
+import { after, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { chromium } from "playwright-core";
 
+import { chromiumForFile } from "../kit/chromium.js";
+import { limit } from "../kit/wait.js";
 import { anon, start, user } from "./server.js";
-import { limit } from "./suite.js";
 
 const CLIENTS = [
   { name: "realtime-js of today", module: "@supabase/realtime-js", readsBytes: true },
   { name: "realtime-js of two years ago", module: "realtime-js-2.11" },
 ];
-
-let server;
-let elsewhere;
-let browser;
 
 /**
  * Serves pages from another port, so that all their requests to our server are cross-origin. The pages import the
@@ -39,24 +35,16 @@ function servePages() {
   return new Promise((resolve) => pages.listen(0, "127.0.0.1", () => resolve(pages)));
 }
 
-before(async () => {
-  [server, elsewhere] = await Promise.all([start(), servePages()]);
-  browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    args: ["--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--disable-sync"],
-  });
-});
+const [server, elsewhere, browser] = await Promise.all([start(), servePages(), chromiumForFile()]);
 
 after(async () => {
-  await browser?.close();
-  elsewhere?.close();
-  await server?.stop();
+  elsewhere.close();
+  await server.stop();
 });
 
 /** Opens a page that can import the client. It closes when the test ends. */
-async function pageOf(t, { module }) {
+async function pageOf({ module }) {
   const context = await browser.newContext();
-  t.after(() => context.close());
   const page = await context.newPage();
   page.faults = [];
   page.on("pageerror", (error) => page.faults.push(String(error)));
@@ -116,7 +104,7 @@ async function stay({ address, keys, readsBytes }) {
 for (const client of CLIENTS) {
   describe(`${client.name} in Chromium`, () => {
     test("a day in a page from elsewhere", limit, async (t) => {
-      const page = await pageOf(t, client);
+      const page = await pageOf(client);
       const keys = { anon: anon(), user7: user("7"), user8: user("8") };
       const heard = await page.evaluate(stay, { address: server.address, keys, readsBytes: client.readsBytes });
       const { denied, told, ...rest } = heard;
@@ -143,7 +131,7 @@ for (const client of CLIENTS) {
     test("comes back when the server does, in a page", limit, async (t) => {
       let own = await start();
       t.after(() => own.stop());
-      const page = await pageOf(t, client);
+      const page = await pageOf(client);
       await page.evaluate(
         async ({ address, key }) => {
           const { RealtimeClient } = await import("client");

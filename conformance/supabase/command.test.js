@@ -1,32 +1,23 @@
 // Tests that the code that `wingbeat serve --supabase` prints works without changes.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { createRequire } from "node:module";
-import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
-import { limit, next, subscribe } from "./suite.js";
+import { Program, variable } from "../kit/program.js";
+import { limit } from "../kit/wait.js";
+import { next, subscribe } from "./suite.js";
 
 const { RealtimeClient } = createRequire(import.meta.url)("@supabase/realtime-js");
 
-/** Starts the server, and returns its log and the values of the printed line that creates a client. */
+/** Starts the server, and returns it and the values of the printed line that creates a client. */
 async function clientExample(t, more = []) {
-  const child = spawn(process.env.WINGBEAT_BINARY, ["serve", "--supabase", "--listen", "127.0.0.1:0", ...more], {
-    stdio: ["ignore", "pipe", "pipe"],
-    env: { WINGBEAT_SECRET: "a secret of the tests, long enough" },
-  });
-  t.after(async () => {
-    child.kill("SIGKILL");
-    if (child.exitCode === null && child.signalCode === null) await once(child, "exit");
-  });
-  for await (const line of createInterface({ input: child.stdout })) {
-    const made = /new RealtimeClient\((".*"), \{ params: (\{.*\}) \}\)/.exec(line);
-    if (made) return { url: JSON.parse(made[1]), key: /apikey: "(.*)"/.exec(made[2])[1], log: child.stderr };
-  }
-  throw new Error("it invites nobody");
+  const command = [variable("WINGBEAT_BINARY"), "serve", "--supabase", "--listen", "127.0.0.1:0", ...more];
+  const server = new Program(command, { t, env: { WINGBEAT_SECRET: "a secret of the tests, long enough" }, isQuiet: true });
+  const example = await server.untilPrints(/new RealtimeClient\(.*/);
+  const [, url, params] = /\((".*"), \{ params: (\{.*\}) \}\)/.exec(example);
+  return { url: JSON.parse(url), key: /apikey: "(.*)"/.exec(params)[1], server };
 }
 
 for (const [name, more] of [
@@ -51,10 +42,9 @@ for (const [name, more] of [
 }
 
 test("the server warns of a client that asks for postgres_changes", limit, async (t) => {
-  const { url, key, log } = await clientExample(t);
+  const { url, key, server } = await clientExample(t);
   const client = new RealtimeClient(url, { params: { apikey: key }, transport: WebSocket });
   t.after(() => client.disconnect());
   await subscribe(client.channel("todos").on("postgres_changes", { event: "*", schema: "public" }, () => {}));
-  for await (const line of createInterface({ input: log })) if (/WARN.*postgres_changes/.test(line)) return;
-  assert.fail("the log ended without a warning");
+  await server.untilPrints(/WARN.*postgres_changes/);
 });

@@ -7,8 +7,9 @@ import { WebSocket } from "ws";
 
 import { keepPlace } from "../kit/clients.js";
 import { FaultyProxy } from "../kit/proxy.js";
+import { limit } from "../kit/wait.js";
 import { anon, start } from "./server.js";
-import { limit, subscribe } from "./suite.js";
+import { subscribe } from "./suite.js";
 
 const { RealtimeClient } = createRequire(import.meta.url)("@supabase/realtime-js");
 

@@ -2,42 +2,27 @@
 // channel.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { createRequire } from "node:module";
-import { createInterface } from "node:readline";
-import { after, before, test } from "node:test";
+import { after, test } from "node:test";
 import { WebSocket } from "ws";
 
+import { Program, variable } from "../kit/program.js";
+import { limit } from "../kit/wait.js";
 import { token } from "./server.js";
-import { limit, subscribe } from "./suite.js";
+import { subscribe } from "./suite.js";
 
 const { RealtimeClient } = createRequire(import.meta.url)("@supabase/realtime-js");
 
 const SECRET = "a secret of the example, as long as it has to be";
 
-let server;
-let address;
-
-before(async () => {
-  const example = process.env.REPLAY_EXAMPLE;
-  if (!example) throw new Error("REPLAY_EXAMPLE must name the example; `cargo xtask conformance supabase` does");
-  const env = { PORT: "0", SUPABASE_JWT_SECRET: SECRET };
-  server = spawn(example, { stdio: ["ignore", "pipe", "inherit"], env });
-  const [line] = await once(createInterface({ input: server.stdout }), "line");
-  address = line.replace("listening on ", "");
-});
-
-after(async () => {
-  server.kill("SIGKILL");
-  await once(server, "exit");
-});
+const server = await Program.start([variable("REPLAY_EXAMPLE")], { env: { PORT: "0", SUPABASE_JWT_SECRET: SECRET } });
+after(() => server.stop());
 
 for (const vsn of ["1.0.0", "2.0.0"]) {
   test(`what was said is replayed, then comes what is new, with version ${vsn}`, limit, async (t) => {
     const open = (replay) => {
       const params = { apikey: token({ role: "authenticated", sub: "7" }, 600, SECRET) };
-      const client = new RealtimeClient(`ws://${address}/realtime/v1`, { vsn, transport: WebSocket, params });
+      const client = new RealtimeClient(`ws://${server.address}/realtime/v1`, { vsn, transport: WebSocket, params });
       t.after(() => client.disconnect());
       const channel = client.channel(`chat:${vsn}`, { config: { private: true, broadcast: { ack: true, replay } } });
       const heard = [];

@@ -1,13 +1,10 @@
 // Runs the server under test as a child process, on a free port, and creates tokens that it accepts.
 
-import { spawn } from "node:child_process";
 import { createHmac } from "node:crypto";
-import { once } from "node:events";
-import { createInterface } from "node:readline";
 
 import { holdAddress } from "../kit/port.js";
+import { Program, variable } from "../kit/program.js";
 
-const binary = process.env.WINGBEAT_SUPABASE_APP;
 const SECRET = "a secret of the conformance tests, long enough";
 
 /** An API key that is not a token. */
@@ -15,26 +12,8 @@ export const API_KEY = "sb_publishable_conformance";
 
 /** Starts the server. After a stop, its address stays reserved: pass it here to start the server there again. */
 export async function start(address) {
-  if (!binary) throw new Error("WINGBEAT_SUPABASE_APP must name the server; `cargo xtask conformance supabase` does");
-  const listen = address ?? (await holdAddress());
-  const child = spawn(binary, ["--listen", listen, "--jwt-secret", SECRET, "--api-key", API_KEY], {
-    stdio: ["ignore", "pipe", "inherit"],
-    env: { ...process.env, RUST_BACKTRACE: "0" },
-  });
-  const exited = once(child, "exit");
-  const lines = createInterface({ input: child.stdout });
-  for await (const line of lines) {
-    if (!line.startsWith("listening on ")) continue;
-    child.stdout.resume();
-    return {
-      address: line.slice("listening on ".length),
-      async stop() {
-        child.kill("SIGKILL");
-        await exited;
-      },
-    };
-  }
-  throw new Error(`the server ended before it listened: ${(await exited).join(" ")}`);
+  const options = ["--listen", address ?? (await holdAddress()), "--jwt-secret", SECRET, "--api-key", API_KEY];
+  return Program.start([variable("WINGBEAT_SUPABASE_APP"), ...options]);
 }
 
 /** Creates a token with these claims, valid for `seconds`. With another secret, the server refuses it. */

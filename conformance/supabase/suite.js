@@ -4,10 +4,8 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, test } from "node:test";
 
-import { API_KEY, anon, start, token, user } from "./server.js";
-
-/** Longer than any test takes. A message that has not arrived by then is lost. */
-export const limit = { timeout: 20_000 };
+import { limit, PATIENCE } from "../kit/wait.js";
+import { anon, API_KEY, start, token, user } from "./server.js";
 
 /** Subscribes, and returns the first status that the callback gets. */
 export function subscribe(channel) {
@@ -121,9 +119,9 @@ function broadcasting(run) {
   test("a broadcast is acknowledged to who asks for that", limit, async () => {
     const channel = run.client().channel("ack", { config: { broadcast: { ack: true } } });
     await subscribe(channel);
-    assert.equal(await channel.send({ type: "broadcast", event: "e", payload: { n: 1 } }, { timeout: 5_000 }), "ok");
+    assert.equal(await channel.send({ type: "broadcast", event: "e", payload: { n: 1 } }, { timeout: PATIENCE }), "ok");
     const large = { text: "x".repeat(300_000) };
-    assert.equal(await channel.send({ type: "broadcast", event: "e", payload: large }, { timeout: 5_000 }), "error");
+    assert.equal(await channel.send({ type: "broadcast", event: "e", payload: large }, { timeout: PATIENCE }), "error");
   });
 
   test("who sends too much without asking for an answer is told why", limit, async () => {

@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
 import { FaultyProxy } from "../kit/proxy.js";
-import { app, limit, openProbe, TRANSPORTS } from "./chromium.js";
+import { limit } from "../kit/wait.js";
+import { app, openProbe, TRANSPORTS } from "./chromium.js";
 
 for (const [name, options] of TRANSPORTS) {
   describe(`over ${name}`, () => {

@@ -1,42 +1,18 @@
 // Runs the reference app and Chromium for the tests of one file, and opens pages that can load this folder.
 
 import assert from "node:assert/strict";
-import { createRequire } from "node:module";
-import { after, before } from "node:test";
+import { after } from "node:test";
 import { fileURLToPath } from "node:url";
 
-import { start } from "../phoenix/server.js";
-
-/** Loads a package of the suite `phoenix`, whose server and proxies these tests use, too. */
-export const requirePackage = createRequire(new URL("../package.json", import.meta.url));
-
-export const limit = { timeout: 30_000 };
+import { launchChromium } from "../kit/chromium.js";
+import { referenceAppForFile } from "../kit/program.js";
 
 /** The options of the probe for each transport. */
 export const TRANSPORTS = Object.entries({ WebSocket: {}, "long poll": { longPoll: true } });
 
-/** The running reference app. */
-export const app = { address: "", port: 0 };
-
-/** @type {Awaited<ReturnType<typeof start>> | undefined} */
-let server;
-/** @type {import("playwright-core").Browser} */
-let browser;
-
-before(async () => {
-  server = await start();
-  app.address = server.address;
-  app.port = Number(server.address.split(":")[1]);
-  browser = await requirePackage("playwright-core").chromium.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    args: ["--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--disable-sync"],
-  });
-});
-
-after(async () => {
-  await browser?.close();
-  await server?.stop();
-});
+export const app = await referenceAppForFile();
+const browser = await launchChromium();
+after(() => browser.close());
 
 /**
  * Opens a page of the reference app, in which `/wasm/` is this folder. The test fails if the page has an uncaught

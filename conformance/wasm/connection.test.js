@@ -3,14 +3,15 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
+import { WebSocketServer } from "ws";
 
 import { FaultyProxy } from "../kit/proxy.js";
-import { WebSocketBlocker } from "../phoenix/websocket-blocker.js";
-import { app, limit, openProbe, requirePackage } from "./chromium.js";
+import { limit } from "../kit/wait.js";
+import { app, openProbe } from "./chromium.js";
 
 /** Connects the page's global `client` to a server that the test controls, and returns the server's end. */
 async function connectToPeer(t, page) {
-  const server = new (requirePackage("ws").WebSocketServer)({ host: "127.0.0.1", port: 0 });
+  const server = new WebSocketServer({ host: "127.0.0.1", port: 0 });
   t.after(() => server.close());
   await once(server, "listening");
   const connected = once(server, "connection");
@@ -105,7 +106,7 @@ test("heartbeats detect a silent server, and the client rejoins", limit, async (
 });
 
 test("an attempt to connect ends after 20 s", limit, async (t) => {
-  const blocker = await WebSocketBlocker.before(t, app.address, "hang");
+  const blocker = (await FaultyProxy.start(app.address, t)).blockWebSockets("hang");
   const page = await openProbe(t);
   await page.clock.install();
   await page.evaluate((url) => void Object.assign(globalThis, { client: probe.connect(url) }), `ws://${blocker.address}/socket`);
@@ -115,7 +116,7 @@ test("an attempt to connect ends after 20 s", limit, async (t) => {
 
 for (const hindrance of ["cut", "hang", "mute"]) {
   test(`the client falls back to long poll if a proxy blocks WebSockets: ${hindrance}`, limit, async (t) => {
-    const blocker = await WebSocketBlocker.before(t, app.address, hindrance);
+    const blocker = (await FaultyProxy.start(app.address, t)).blockWebSockets(hindrance);
     const page = await openProbe(t);
     const [reply, sockets] = await page.evaluate(async (url) => {
       const room = probe.connect(url, { fallbackMs: 300 }).channel("room:fallback", {});

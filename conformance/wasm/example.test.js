@@ -6,7 +6,8 @@ import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 
 import { FaultyProxy } from "../kit/proxy.js";
-import { app, limit, openPage } from "./chromium.js";
+import { limit } from "../kit/wait.js";
+import { app, openPage } from "./chromium.js";
 
 const read = (path) => readFile(new URL(path, import.meta.url));
 

@@ -1,17 +1,17 @@
 // The program and an example, built for Windows and run under wine. `cargo xtask test --all windows` sets the variables.
 
 import assert from "node:assert/strict";
-import { spawn, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { createRequire } from "node:module";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { createInterface } from "node:readline";
 import { test } from "node:test";
+import { WebSocket } from "ws";
 
-const { WebSocket } = createRequire(new URL("../phoenix/", import.meta.url))("ws");
+import { Program } from "../kit/program.js";
+
 const { WINGBEAT_WINE: wine, WINGBEAT_WINDOWS_BUILD: built, WINGBEAT_CONSOLE_EVENT: consoleEvent } = process.env;
 const program = join(built, "wingbeat.exe");
 const env = { PATH: process.env.PATH, HOME: process.env.HOME, WINGBEAT_SECRET: "a secret of the tests, long enough", WINGBEAT_THREADS: "2" };
@@ -23,15 +23,11 @@ const onDrive = (path) => `Z:${path.replaceAll("/", "\\")}`;
 const run = (args, options) => spawnSync(wine, [program, ...args], { env, encoding: "utf8", timeout: 60_000, ...options });
 
 /** Starts a program, and waits for the first line that matches. The program ends with the test. */
-async function start(t, binary, args, pattern, stream = "stdout") {
-  const child = spawn(wine, [consoleEvent, `"${onDrive(binary)}" ${args}`], { env });
-  const exited = once(child, "exit");
-  t.after(() => child.stdin.end() && exited);
-  for await (const line of createInterface({ input: child[stream] })) {
-    const address = line.match(pattern)?.[1];
-    if (address) return { address, child, exited, send: (event) => child.stdin.write(`${EVENTS[event]}\n`) };
-  }
-  assert.fail(`${binary} ended before it listened`);
+async function start(t, binary, args, pattern) {
+  const server = new Program([wine, consoleEvent, `"${onDrive(binary)}" ${args}`], { env, isQuiet: true });
+  t.after(() => server.child.stdin.end() && server.exited);
+  await server.untilListening(pattern);
+  return Object.assign(server, { send: (event) => server.child.stdin.write(`${EVENTS[event]}\n`) });
 }
 
 const serve = (t, args = "") => start(t, program, `serve --listen 127.0.0.1:0 ${args}`, /listening on \w+:\/\/(\S+)/);
@@ -66,22 +62,23 @@ test("the server has the pages of the chat and of the inspector", async (t) => {
 
 test("clients that give up before they are accepted do not make the server pause", async (t) => {
   const server = await serve(t);
-  const log = server.child.stderr.toArray();
+  const closed = once(server.child, "close");
   const giveUp = async () => {
-    const client = connect(Number(server.address.split(":")[1]), "127.0.0.1");
+    const client = connect(server.port, "127.0.0.1");
     await once(client, "connect");
     client.resetAndDestroy();
   };
   await Promise.all(Array.from({ length: 50 }, giveUp));
   assert.equal((await fetch(`http://${server.address}/`)).status, 200);
   server.send("Ctrl-C");
-  assert.doesNotMatch((await log).join(""), /cannot accept/);
+  await closed;
+  assert.doesNotMatch(server.output, /cannot accept/);
 });
 
 test("the example echoes, also through the inspector's proxy and under load", async (t) => {
   const echo = await start(t, join(built, "examples/echo.exe"), "", /ws:\/\/(\S+)\/echo/);
   const args = `inspect ws://${echo.address} --json --listen 127.0.0.1:0`;
-  const proxy = await start(t, program, args, /ws:\/\/(\S+) lead to/, "stderr");
+  const proxy = await start(t, program, args, /ws:\/\/(\S+) lead to/);
   const client = new WebSocket(`ws://${proxy.address}/echo`);
   await once(client, "open");
   client.send("hello");
