@@ -5,9 +5,28 @@
 import { fileURLToPath } from "node:url";
 import axe from "axe-core";
 
+import { limit } from "../kit/wait.js";
+
 const SCREENSHOTS = fileURLToPath(new URL("screenshots", import.meta.url));
 export const WIDE = { width: 1280, height: 800 };
 export const NARROW = { width: 360, height: 740 };
+
+/**
+ * Returns what a page gets as `/wingbeat.js`: the served client, with timeouts that a busy machine cannot exceed.
+ * Otherwise a slow reply would fail a push, and a slow handshake would move the page to long poll, which does not work
+ * while the clock is stopped. Timeouts that the page sets itself stay.
+ * @param {boolean} fallsBack whether the page keeps its time limit for the fallback to long poll
+ */
+const patientClient = (fallsBack) => `
+  import * as served from "/wingbeat.js?served";
+  export * from "/wingbeat.js?served";
+  export class Socket extends served.Socket {
+    constructor(url, options) {
+      const ms = ${limit.timeout};
+      super(url, { timeout: ms, connectTimeoutMs: ms, heartbeatTimeoutMs: ms, longpollerTimeout: ms, ...options });
+      if (!${fallsBack}) this.longPollFallbackMs &&= ms;
+    }
+  }`;
 
 /**
  * Returns the faults that axe finds in the current state of the page.
@@ -27,10 +46,12 @@ export class Character {
    * Opens the chat in a new session.
    * @param {import("playwright-core").Browser} browser
    * @param {string} url
-   * @param {import("playwright-core").BrowserContextOptions} [options]
+   * @param {import("playwright-core").BrowserContextOptions & { fallsBack?: boolean }} [options] see `patientClient`
    */
-  static async arrive(browser, url, options = {}) {
+  static async arrive(browser, url, { fallsBack = false, ...options } = {}) {
     const context = await browser.newContext({ viewport: WIDE, ...options });
+    const client = { contentType: "text/javascript", body: patientClient(fallsBack) };
+    await context.route("**/wingbeat.js", (route) => route.fulfill(client));
     // The clock runs normally until a test moves it.
     await context.clock.install();
     const character = new Character(await context.newPage());
@@ -73,9 +94,14 @@ export class Character {
   }
 
   /** @param {string} name */
-  async enter(name) {
+  async logIn(name) {
     await this.name.fill(name);
     await this.page.getByRole("button", { name: "Enter" }).click();
+  }
+
+  /** Logs in, and waits until the page is in its room. @param {string} name */
+  async enter(name) {
+    await this.logIn(name);
     await this.connected();
     await this.joined();
   }

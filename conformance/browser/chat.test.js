@@ -2,6 +2,7 @@
 // WebSockets are blocked. If the server stops and starts again, the pages reconnect by themselves.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
 
 import { chromiumForFile } from "../kit/chromium.js";
@@ -163,9 +164,15 @@ for (const hindrance of ["cut", "hang", "mute"]) {
   test(`who stands behind a wall where WebSockets ${hindrance} chats by long poll`, async (t) => {
     const server = await Server.start(t);
     const blocker = (await FaultyProxy.start(server.url, t)).blockWebSockets(hindrance);
-    const ada = await Character.arrive(browser, `http://${blocker.address}`);
+    const ada = await Character.arrive(browser, `http://${blocker.address}`, { fallsBack: true });
     const bert = await Character.arrive(browser, server.url);
-    await ada.enter("Ada");
+    // The time for the WebSocket must not pass before its request has reached the proxy.
+    await ada.stopClock();
+    await ada.logIn("Ada");
+    while (blocker.upgrades === 0) await once(blocker, "up");
+    await ada.resumeClock();
+    await ada.connected();
+    await ada.joined();
     await bert.enter("Bert");
     await saidToAll(ada, "Can you hear me?", bert);
     await saidToAll(bert, "Loud and clear.", ada);
@@ -180,7 +187,7 @@ for (const hindrance of ["cut", "hang", "mute"]) {
 
 test("what is said while the server is away is sent when it is back", async (t) => {
   const { server, ada, bert } = await twoCharacters(t);
-  // A message waits for 10 s. For Ada's page, the server is away for one second, however long its start takes.
+  // For Ada's page, the server is away for one second, however long its start takes.
   await ada.stopClock();
   await server.stop("SIGKILL");
   await Promise.all([ada.lost(), bert.lost()]);
@@ -219,7 +226,7 @@ for (const [how, signal, secret] of /** @type {[string, NodeJS.Signals, string |
   });
 }
 
-test("a server told to stop closes with 1012 and ends within five seconds", async (t) => {
+test("a server told to stop closes with 1012 and ends", async (t) => {
   const { server, ada } = await twoCharacters(t);
   await ada.page.evaluate(async () => {
     const { Socket } = await import(String(new URL("/wingbeat.js", location.href)));
@@ -231,9 +238,7 @@ test("a server told to stop closes with 1012 and ends within five seconds", asyn
     });
     Object.assign(window, { socketClosed: closed });
   });
-  const began = Date.now();
   assert.equal(await server.stop("SIGINT"), 0);
-  assert.ok(Date.now() - began < 5000);
   assert.equal(await ada.page.evaluate(() => /** @type {any} */ (window).socketClosed), 1012);
 });
 

@@ -12,6 +12,9 @@ const browser = await chromiumForFile();
 
 const MINUTE = 60_000;
 
+/** How long the server keeps the presence of a connection that has ended. */
+const LINGER_MS = 5000;
+
 /**
  * Starts a server with Ada and Bert, who see each other.
  * @param {import("node:test").TestContext} t
@@ -98,12 +101,18 @@ test("who loads the page again was never gone", async (t) => {
     Object.assign(window, { heard });
     new MutationObserver(() => heard.push(news.textContent)).observe(news, { childList: true });
   });
+  const began = performance.now();
   await bert.page.reload();
   await bert.seesNumber(2);
+  const awayMs = performance.now() - began;
   await bert.say("Was I away?");
   await ada.reads("Was I away?");
+  await ada.sees("Bert");
   assert.deepEqual(await ada.people(), ["Ada you", "Bert"]);
-  assert.deepEqual(await ada.page.evaluate(() => /** @type {any} */ (window).heard), []);
+  const heard = await ada.page.evaluate(() => /** @type {any} */ (window).heard);
+  // After a reload that was slower than the server waits, it is right to announce Bert.
+  if (awayMs < LINGER_MS) assert.deepEqual(heard, []);
+  else t.diagnostic(`the reload took ${Math.round(awayMs)} ms, so the news were not checked`);
 });
 
 test("who types is seen to, for a few seconds or until it is said", async (t) => {

@@ -61,7 +61,8 @@ export function socketMaker(Socket, transport) {
   afterEach(() => {
     for (const socket of sockets.splice(0)) socket.disconnect();
   });
-  const defaults = { transport, timeout: PATIENCE, reconnectAfterMs: () => 20, rejoinAfterMs: () => 20 };
+  const timeouts = { timeout: PATIENCE, longpollerTimeout: PATIENCE };
+  const defaults = { transport, ...timeouts, reconnectAfterMs: () => 20, rejoinAfterMs: () => 20 };
   return (/** @type {string} */ url, options = {}) => {
     const socket = new Socket(url, { ...defaults, ...options });
     sockets.push(socket);

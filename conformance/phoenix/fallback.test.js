@@ -8,7 +8,7 @@ import { answer, join, next, socketMaker } from "../kit/channel.js";
 import { client, NAMES } from "../kit/clients.js";
 import { referenceAppForFile } from "../kit/program.js";
 import { FaultyProxy } from "../kit/proxy.js";
-import { limit } from "../kit/wait.js";
+import { limit, PATIENCE } from "../kit/wait.js";
 
 const server = await referenceAppForFile();
 
@@ -53,7 +53,7 @@ for (const name of NAMES) {
         const channel = socket.channel(`room:fallback-${hindrance}`);
         // The join that was sent to a mute server is lost, so the channel joins again.
         await new Promise((resolve) => channel.join(500).receive("ok", resolve));
-        assert.deepEqual(await answer(channel.push("echo", { n: 1 })), { status: "ok", response: { n: 1 } });
+        assert.deepEqual(await answer(channel.push("echo", { n: 1 }, PATIENCE)), { status: "ok", response: { n: 1 } });
         assert.equal(blocker.upgrades, 1);
       });
     }

@@ -99,9 +99,9 @@ impl Suite {
 /// The files of `conformance/phoenix` that test npm's phoenix in Node.
 const NPM_PHOENIX_TESTS: [&str; 2] = ["phoenix.test.js", "phoenix-1.7.test.js"];
 
-/// The files of `conformance/browser` that test examples. The others test the chat.
-const EXAMPLE_TESTS: [&str; 5] =
-    ["assistant.test.js", "board.test.js", "dashboard.test.js", "editor.test.js", "hello.test.js"];
+/// The files of `conformance/browser` that test examples, or that a busy machine can fail. The others test the chat.
+const EXAMPLE_TESTS: [&str; 6] =
+    ["assistant.test.js", "board.test.js", "dashboard.test.js", "editor.test.js", "hello.test.js", "shutdown.test.js"];
 
 /// The file of `conformance/peers` that tests the WebSocket that reconnects.
 const FEED_TESTS: [&str; 1] = ["feed.test.js"];
@@ -300,7 +300,8 @@ pub(crate) fn browser(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut node = node_test(workspace, "browser");
     node.arg("--test-force-exit").args(EXAMPLE_TESTS);
     node.env("ASSISTANT_EXAMPLE", workspace.build("assistant")?).env("EDITOR_EXAMPLE", workspace.build("editor")?);
-    node.env("DASHBOARD_EXAMPLE", workspace.build("dashboard")?);
+    node.env("DASHBOARD_EXAMPLE", workspace.build("dashboard")?)
+        .env("WINGBEAT_CHAT", workspace.build("wingbeat-chat")?);
     node.env("BOARD_EXAMPLE", workspace.build_example("board")?)
         .env("HELLO_EXAMPLE", workspace.build_example("hello")?);
     Ok(Tally::of(&workspace.run(node.envs(install::browser_for_pages()))?))

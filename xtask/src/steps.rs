@@ -180,7 +180,7 @@ pub(crate) const STEPS: &[Step] = &[
         "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")
         .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/supabase")]]),
     Step::new("browser", MeasuresTime, conformance::browser,
-        "the examples hello, board, assistant, editor and dashboard in a real browser")
+        "the examples hello, board, assistant, editor and dashboard in a real browser; how fast the chat stops")
         .needs(&[PAGES, BROKERS, POSTGRES, EDITOR]),
     Step::new("defaults", MeasuresTime, conformance::defaults,
         "each of our clients with each of our servers, all with default options").needs(&[PAGES, BROKERS]),
