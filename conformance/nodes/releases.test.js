@@ -1,10 +1,11 @@
 // Tests that a node of an earlier release and a new one work together, as they must during a deploy.
 
 import assert from "node:assert/strict";
-import { join } from "node:path";
+import { execFileSync } from "node:child_process";
+import { basename, join } from "node:path";
 import { test } from "node:test";
 
-import { Broker, BROKERS } from "../kit/brokers.js";
+import { ALL_BROKERS, Broker, optionOf } from "../kit/brokers.js";
 import { answered, next } from "../kit/channel.js";
 import { client } from "../kit/clients.js";
 import { FaultyProxy } from "../kit/proxy.js";
@@ -15,7 +16,12 @@ import { Boards } from "./rooms/boards.js";
 const { Presence } = await client("phoenix");
 
 const folder = process.env.WINGBEAT_EARLIER_RELEASE;
+const earlier = folder && join(folder, "reference-app");
 const TOPIC = "log:releases";
+
+/** The first releases had no rooms and no PostgreSQL. The options of their apps show that. */
+const help = earlier ? execFileSync(earlier, ["--help"], { encoding: "utf8" }) : "";
+const hasOption = (option) => help.includes(`${option} `);
 
 const portOf = (node) => Number(node.address.split(":")[1]);
 
@@ -23,7 +29,7 @@ const portOf = (node) => Number(node.address.split(":")[1]);
 async function startNodes(t, name, first) {
   const broker = await Broker.start(t, name);
   const cluster = await Cluster.start(t, 0, name, broker.url);
-  const programs = [join(folder, "reference-app"), undefined];
+  const programs = [earlier, undefined];
   for (const program of first === "earlier" ? programs : programs.reverse()) await cluster.add(program);
   return cluster.nodes;
 }
@@ -45,10 +51,13 @@ function untilListed(presence, names) {
   });
 }
 
-for (const { name, skip } of BROKERS) {
-  const options = { skip: folder ? skip : "needs WINGBEAT_EARLIER_RELEASE", timeout: 120_000 };
+if (!folder) test("two releases work together", { skip: "needs WINGBEAT_EARLIER_RELEASE" });
 
-  test(`two releases on ${name} share broadcasts and presence`, options, async (t) => {
+for (const { name, skip } of ALL_BROKERS.filter(({ name }) => hasOption(optionOf(name)))) {
+  const options = { skip, timeout: 120_000 };
+  const releases = `${basename(folder).slice(0, 8)} and the new release on ${name}`;
+
+  test(`${releases} share broadcasts and presence`, options, async (t) => {
     const nodes = await startNodes(t, name, "earlier");
     const rooms = await Promise.all(nodes.map((node) => joinOn(t, node, "room:1")));
     for (const [from, { channel }] of rooms.entries()) {
@@ -66,23 +75,24 @@ for (const { name, skip } of BROKERS) {
     }
   });
 
-  test(`rooms on ${name} lose no change in a deploy of the new release, or in its rollback`, options, async (t) => {
-    const earlier = join(folder, "reference-app");
-    const boards = await Boards.start(t, name, { count: 30, program: earlier });
-    const { cluster } = boards;
-    for (const program of [undefined, undefined, undefined, earlier, earlier, earlier]) {
-      const [old] = cluster.nodes;
-      await cluster.add(program);
-      cluster.remove(old);
-      await old.stop();
-      await boards.confirm(4);
-    }
-    await boards.recover();
-    await boards.check();
-  });
+  if (hasOption("--rooms")) {
+    test(`rooms of ${releases} lose no change in a deploy, or in its rollback`, options, async (t) => {
+      const boards = await Boards.start(t, name, { count: 30, program: earlier });
+      const { cluster } = boards;
+      for (const program of [undefined, undefined, undefined, earlier, earlier, earlier]) {
+        const [old] = cluster.nodes;
+        await cluster.add(program);
+        cluster.remove(old);
+        await old.stop();
+        await boards.confirm(4);
+      }
+      await boards.recover();
+      await boards.check();
+    });
+  }
 
   for (const first of ["earlier", "new"]) {
-    test(`clients move between two releases on ${name}, in a log of the ${first} one`, options, async (t) => {
+    test(`clients move between ${releases}, in a log of the ${first} one`, options, async (t) => {
       const nodes = await startNodes(t, name, first);
       const relay = await FaultyProxy.start(portOf(nodes[0]), t);
       const listeners = [0, 1, 2].map((index) => new Listener(index, relay.address, TOPIC));

@@ -7,7 +7,6 @@ use std::process::Command;
 
 use clap::Subcommand;
 
-use crate::release::{self, RELEASES};
 use crate::server::Server;
 use crate::steps::Step;
 use crate::tally::Tally;
@@ -212,25 +211,6 @@ pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
     together(outcomes)
 }
 
-/// Runs nodes of the newest release in one cluster with current ones. Its reference app is built once, and kept in
-/// `target/releases`.
-pub(crate) fn old_nodes(workspace: &Workspace) -> Result<Tally, Failure> {
-    let newest = RELEASES.last().expect("there is a release");
-    let folder = workspace.target.join("releases").join(newest);
-    if !folder.join(REFERENCE_APP).exists() {
-        let source = folder.join("source");
-        release::unpack(workspace, newest, &source)?;
-        let mut build = workspace.cargo(["build", "--locked", "-p", "wingbeat-conformance", "--bin", REFERENCE_APP]);
-        workspace.run(build.args(["--target-dir", "target"]).current_dir(&source))?;
-        std::fs::rename(source.join("target/debug").join(REFERENCE_APP), folder.join(REFERENCE_APP))?;
-        std::fs::remove_dir_all(source)?;
-    }
-    let mut npm = workspace.command("npm");
-    npm.args(["test", "--silent", "--", "releases.test.js"]).current_dir(workspace.root.join("conformance/nodes"));
-    npm.env("WINGBEAT_REFERENCE_APP", workspace.build(REFERENCE_APP)?).env("WINGBEAT_EARLIER_RELEASE", folder);
-    Ok(Tally::of(&workspace.run(&mut npm)?))
-}
-
 /// Runs the clients of Supabase in Node, Chromium and Python.
 pub(crate) fn supabase(workspace: &Workspace) -> Result<Tally, Failure> {
     let folder = workspace.root.join("conformance/supabase");
@@ -256,7 +236,7 @@ pub(crate) fn api(workspace: &Workspace) -> Result<Tally, Failure> {
 }
 
 /// Combines the results of test runners. All have already run, even if one failed.
-fn together(outcomes: impl IntoIterator<Item = (bool, String)>) -> Result<Tally, Failure> {
+pub(crate) fn together(outcomes: impl IntoIterator<Item = (bool, String)>) -> Result<Tally, Failure> {
     let (successes, output): (Vec<bool>, String) = outcomes.into_iter().unzip();
     let succeeded = !successes.contains(&false);
     if succeeded { Ok(Tally::of(&output)) } else { Err(Failure(output)) }

@@ -14,6 +14,7 @@ mod guard;
 mod html;
 mod install;
 mod mistakes;
+mod old_nodes;
 mod old_programs;
 mod pack;
 mod platforms;

@@ -6,8 +6,8 @@ use crate::tally::Tally;
 use crate::unit_tests::{self, Group};
 use crate::workspace::{Failure, Workspace};
 use crate::{
-    autobahn, book, brokers, conformance, dependencies, documents, fuzz, guard, mistakes, old_programs, projects,
-    release, scripts, spec,
+    autobahn, book, brokers, conformance, dependencies, documents, fuzz, guard, mistakes, old_nodes, old_programs,
+    projects, release, scripts, spec,
 };
 
 /// A step: one check with its own result.
@@ -193,8 +193,8 @@ pub(crate) const STEPS: &[Step] = &[
         "no library breaks the API of a release").long(),
     Step::new("old-programs", Computes, old_programs::check,
         "the examples and guides of each release compile with the current crates").long(),
-    Step::new("old-nodes", MeasuresTime, conformance::old_nodes,
-        "nodes of the newest release work in one cluster with new ones").needs(&[BROKERS, NPM]).long(),
+    Step::new("old-nodes", MeasuresTime, old_nodes::check,
+        "nodes of each release work in one cluster with new ones").needs(&[BROKERS, POSTGRES, NPM]).long(),
     Step::new("brokers", MeasuresTime, brokers::check,
         "the adapters and a campaign of faults, with a current NATS, Valkey and PostgreSQL")
         .needs(&[NPM, &[program("pgbouncer")]]).long(),
