@@ -139,7 +139,7 @@ test("cl_one_request_carries_frames_at_a_time", async (t) => {
   assert.deepEqual(server.post.lines, ["[4]"]);
 });
 
-test("cl_a_request_carries_a_hundred_frames_and_a_megabyte", async (t) => {
+test("cl_a_request_carries_a_hundred_frames_and_128_kib", async (t) => {
   const { server, transport } = await open(t);
   for (let n = 0; n < 250; n++) transport.send(`[${n}]`);
   await settle();
@@ -151,7 +151,7 @@ test("cl_a_request_carries_a_hundred_frames_and_a_megabyte", async (t) => {
     await server.post.answer({ status: 200 });
   }
   assert.deepEqual(counts, [100, 100, 50]);
-  const long = `["${"x".repeat(600_000)}"]`;
+  const long = `["${"x".repeat(70_000)}"]`;
   for (const frame of [long, long, "[1]", "[2]"]) transport.send(frame);
   await settle();
   assert.equal(server.post.lines.length, 1);
@@ -474,10 +474,10 @@ test("a response may take any time while its bytes keep coming", async (t) => {
 });
 
 test("a POST has the time that its body needs on a slow link, up to five minutes", async (t) => {
-  for (const [letters, ms] of /** @type {const} */ ([[49_999, 50_000], [1_000_000, 300_000]])) {
+  for (const [letters, ms] of /** @type {const} */ ([[19_998, 30_000], [1_000_000, 300_000]])) {
     const { server, transport } = await open(t);
     const polled = await server.poll.begin();
-    transport.send(`[${"ż".repeat(letters)}]`);
+    transport.send(`[${"€".repeat(letters)}]`);
     await settle();
     for (let waited = 0; waited < 20_000 + ms; waited += 10_000) {
       assert.ok(!server.post.signal.aborted, `after ${waited} ms`);
@@ -488,6 +488,15 @@ test("a POST has the time that its body needs on a slow link, up to five minutes
     assert.ok(server.post.signal.aborted);
     t.mock.restoreAll();
   }
+});
+
+test("a session that fails gives up its POST, so that old pushes cannot follow newer ones", async (t) => {
+  const { server, transport } = await open(t);
+  transport.send("[1]");
+  await settle();
+  transport.send("[2]");
+  await server.poll.answer({ status: 500 });
+  assert.deepEqual([server.post.signal.aborted, server.count("POST")], [true, 1]);
 });
 
 test("the token of the session replaces only the param with that name", async (t) => {

@@ -1,4 +1,4 @@
-// Converts bytes to text and back. React Native has no TextDecoder, and its older versions and jsdom have no TextEncoder.
+// Converts bytes to text and back. React Native has no TextDecoder, and jsdom has no TextEncoder either.
 
 /** One letter for each byte. @param {Uint8Array} bytes */
 const toLetters = (bytes) => Array.from(bytes, (byte) => String.fromCharCode(byte)).join("");

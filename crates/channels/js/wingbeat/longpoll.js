@@ -10,14 +10,14 @@ import { BEARER, CLOSED, CLOSING, CONNECTING, OPEN } from "./transport.js";
 
 /** A server accepts this many lines in one request, and ignores the rest. */
 const MAX_BATCH_LINES = 100;
-/** The longest body of a request, in characters, because servers limit its size. */
-const MAX_BATCH_LENGTH = 1024 * 1024;
+/** The longest body of a request, in characters, so that it crosses a slow link in time. One message may be longer. */
+const MAX_BATCH_LENGTH = 128 * 1024;
 /** The largest body that servers accept by default, in bytes. A larger message is still sent: the limit may be higher. */
 const USUAL_BODY_LIMIT = 8_000_000;
 /** In bytes. If the page is closed, browsers finish a request only if it has at most 64 KiB, including its head. */
 const MAX_KEPT_ALIVE = 60_000;
-/** The slowest link on which a POST succeeds. A page cannot see how much of a body has arrived. */
-const MIN_BYTES_PER_MS = 2;
+/** A page cannot see how much of a body has arrived, so it allows for three bytes at 2,000 bytes per second. */
+const MS_PER_CHARACTER = 1.5;
 /** Wingbeat servers wait this long for a whole body. */
 const MAX_UPLOAD_MS = 300_000;
 /** Milliseconds before each retry of a poll, if the server can send lost messages again. */
@@ -82,6 +82,8 @@ export class LongPoll {
   _flushing = null;
   /** @type {AbortController | undefined} of the current poll @internal */
   _waiting;
+  /** @type {AbortController | undefined} of the current POST @internal */
+  _posting;
 
   /**
    * @param {string} address of the WebSocket that this replaces
@@ -209,15 +211,18 @@ export class LongPoll {
     const waits = body === undefined;
     const headers = { ...this._headers };
     const controller = new AbortController();
-    if (waits) this._waiting = controller;
-    // By its number, a Wingbeat server recognizes a POST that the browser or a proxy has sent again.
-    else Object.assign(headers, { Accept: `application/json; post=${++this._posts}`, "Content-Type": contentType });
-    const size = waits ? 0 : new Blob([body]).size;
+    if (waits) {
+      this._waiting = controller;
+    } else {
+      this._posting = controller;
+      // By its number, a Wingbeat server recognizes a POST that the browser or a proxy has sent again.
+      Object.assign(headers, { Accept: `application/json; post=${++this._posts}`, "Content-Type": contentType });
+    }
     const deadline = new Deadline();
     const wait = (ms = 0) => deadline.start(this.timeout + ms, () => controller.abort());
-    wait(Math.min(size / MIN_BYTES_PER_MS, MAX_UPLOAD_MS));
+    wait(waits ? 0 : Math.min(body.length * MS_PER_CHARACTER, MAX_UPLOAD_MS));
     // The last messages must arrive even if they are sent because the page is being closed.
-    const keepalive = this.readyState === CLOSING && size < MAX_KEPT_ALIVE;
+    const keepalive = this.readyState === CLOSING && new Blob([body ?? ""]).size < MAX_KEPT_ALIVE;
     try {
       const init = { method: waits ? "GET" : "POST", headers, body, signal: controller.signal, keepalive };
       return (await request(this._addressOf(waits), init, () => wait())) ?? NO_ANSWER;
@@ -253,6 +258,8 @@ export class LongPoll {
     if (this.readyState > OPEN) return;
     this.readyState = CLOSING;
     this._waiting?.abort();
+    // Otherwise its pushes could arrive after those of the next session.
+    this._posting?.abort();
     callSafely(() => this.onerror?.(status));
     this._end(code, reason, false);
   }

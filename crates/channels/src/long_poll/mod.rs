@@ -185,7 +185,7 @@ impl<O: Opener> Polling<O> {
         tokio::select! {
             biased;
             response = self.post(&session, permit, &request.head.headers, body, begun_at) => response,
-            never = session.attend_post(self.options.window) => match never {},
+            never = session.keep_post_alive(self.options.window) => match never {},
         }
     }
 

@@ -140,8 +140,8 @@ impl Session {
         Poll::Ready(Some(delivery.batch()))
     }
 
-    /// A response of this size begins its way to the client, which polls again only when it has all of it. The server
-    /// cannot see that progress, because the kernel or a proxy takes the whole response at once.
+    /// Keeps the session open while the client receives a response of this size, because the client polls again only
+    /// after that. The server cannot see the progress: the kernel or a proxy takes the whole response at once.
     pub(super) fn handle_response(&self, bytes: u64) {
         if let Some(time) = transfer_time(bytes) {
             self.client.set_transfer(Some(time));
@@ -158,9 +158,10 @@ impl Session {
         timeout(window, self.posts.lock()).await.ok().map(PostPermit)
     }
 
-    /// Runs while a POST is under way, for the sake of slow links. A client that still sends its body is not silent. And
-    /// if the client still receives a response, it cannot make space in the output before the POST times out.
-    pub(super) async fn attend_post(&self, window: Duration) -> Infallible {
+    /// Runs beside a POST, so that it succeeds on a slow link. It restarts the idle timeout while the body arrives. If
+    /// the client still receives a response, it also makes the worker read the POST's messages although much output is
+    /// queued: the client cannot fetch that output before the POST times out.
+    pub(super) async fn keep_post_alive(&self, window: Duration) -> Infallible {
         loop {
             tokio::time::sleep(window / 4).await;
             let _ = self.client.ping();

@@ -121,7 +121,7 @@ struct State {
 /// The client passes on its messages over a link whose progress the server cannot see, as long polling does.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Transfer {
-    /// When the messages have arrived at the latest.
+    /// The time by which the peer must have received the messages.
     until: Instant,
     /// The client's own messages cannot wait for the end of the transfer.
     pub(crate) has_urgent_input: bool,

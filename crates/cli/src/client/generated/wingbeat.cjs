@@ -471,10 +471,10 @@ function byXhr(address, { method, headers, body, signal }, handleProgress) {
 const BEARER = "base64url.bearer.phx.";
 // crates/channels/js/wingbeat/longpoll.js
 const MAX_BATCH_LINES = 100;
-const MAX_BATCH_LENGTH = 1048576;
+const MAX_BATCH_LENGTH = 131072;
 const USUAL_BODY_LIMIT = 8e6;
 const MAX_KEPT_ALIVE = 6e4;
-const MIN_BYTES_PER_MS = 2;
+const MS_PER_CHARACTER = 1.5;
 const MAX_UPLOAD_MS = 3e5;
 const RETRY_DELAYS = [
 	100,
@@ -503,6 +503,7 @@ var LongPoll = class {
 	_lines = [];
 	_flushing = null;
 	_waiting;
+	_posting;
 	constructor(address, protocols) {
 		this._address = address.replace(/^ws/, "http").replace(/\/websocket(?=\?|$)/, "/longpoll");
 		const bearer = protocols?.find((protocol) => protocol.startsWith(BEARER));
@@ -588,15 +589,17 @@ var LongPoll = class {
 		const headers = { ...this._headers };
 		const controller = new AbortController();
 		if (waits) this._waiting = controller;
-		else Object.assign(headers, {
-			Accept: `application/json; post=${++this._posts}`,
-			"Content-Type": contentType
-		});
-		const size = waits ? 0 : new Blob([body]).size;
+		else {
+			this._posting = controller;
+			Object.assign(headers, {
+				Accept: `application/json; post=${++this._posts}`,
+				"Content-Type": contentType
+			});
+		}
 		const deadline = new Deadline();
 		const wait = (ms = 0) => deadline.start(this.timeout + ms, () => controller.abort());
-		wait(Math.min(size / MIN_BYTES_PER_MS, MAX_UPLOAD_MS));
-		const keepalive = this.readyState === 2 && size < MAX_KEPT_ALIVE;
+		wait(waits ? 0 : Math.min(body.length * MS_PER_CHARACTER, MAX_UPLOAD_MS));
+		const keepalive = this.readyState === 2 && new Blob([body ?? ""]).size < MAX_KEPT_ALIVE;
 		try {
 			const init = {
 				method: waits ? "GET" : "POST",
@@ -622,6 +625,7 @@ var LongPoll = class {
 		if (this.readyState > 1) return;
 		this.readyState = 2;
 		this._waiting?.abort();
+		this._posting?.abort();
 		callSafely(() => this.onerror?.(status));
 		this._end(code, reason, false);
 	}
