@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { test } from "node:test";
+import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
@@ -39,7 +39,6 @@ async function startTwoNodes(t, name) {
   const start = () => Server.start(t, [ASSISTANT, file, broker.url]);
   return [await start(), await start()];
 }
-
 
 /** The mock's answer to "Count to `end`". It takes 50 ms for each number. @param {number} end */
 const counted = (end) => Array.from({ length: end }, (_, index) => `${index + 1} `).join("");

@@ -26,7 +26,6 @@ const BEYOND_HISTORY = `
 
 const browser = await chromiumForFile();
 
-
 /** Starts two nodes at once on an empty database. */
 async function start(t, name = "postgres") {
   const database = await Broker.start(t, name);
