@@ -1,0 +1,78 @@
+// Drives a JavaScript client, in Node or in a page. Every driver takes the same commands, and makes the same reports.
+
+/**
+ * @typedef {{ type: "join", topic: string, hasHistory: boolean }
+ *   | { type: "push", topic: string, event: string, payload: { n: number }, timeout: number }} Command
+ */
+
+/**
+ * @typedef {{ type: "close", code?: number }
+ *   | { type: "join", topic: string, items?: number[] }
+ *   | { type: "refusal", topic: string, reason: string }
+ *   | { type: "error" | "gap", topic: string }
+ *   | { type: "message", topic: string, n: number, length?: number }
+ *   | { type: "reply", topic: string, n: number, length?: number, refusal?: string }} Report
+ */
+
+/** @typedef {{ run: (command: Command) => void, stop: () => unknown }} Driver */
+/** @typedef {{ address: string, transport: string, report: (report: Report) => void }} Options */
+
+/** The broadcasts of the reference app in a plain topic, a history and a room. */
+const EVENTS = ["shout", "said", "added"];
+
+/**
+ * Connects with the default options of the client.
+ * @param {{ library: any, WebSocket: unknown, keepPlace?: Function }} client a library without the option `history`
+ *   needs `keepPlace`
+ * @param {Options} options
+ * @returns {Driver}
+ */
+export function drive({ library, WebSocket, keepPlace }, { address, transport, report }) {
+  /** @type {Record<string, unknown>} */
+  const transports = { WebSocket, "long poll": library.LongPoll };
+  if (!transports[transport])
+    throw new Error(`expected one of the transports ${Object.keys(transports)}, got ${transport}`);
+  const socket = new library.Socket(`ws://${address}/socket`, { transport: transports[transport] });
+  const channels = new Map();
+  socket.onClose((/** @type {any} */ closed) => report({ type: "close", code: closed?.code }));
+  socket.connect();
+
+  /** @param {string} topic @param {boolean} hasHistory */
+  function channelOf(topic, hasHistory) {
+    if (!hasHistory) return socket.channel(topic, {});
+    if (!keepPlace) return socket.channel(topic, {}, { history: true });
+    const place = {};
+    const channel = socket.channel(topic, () => ({ phx_history: place }));
+    keepPlace(socket, channel, place);
+    return channel;
+  }
+
+  /** @param {Command & { type: "join" }} command */
+  function join({ topic, hasHistory }) {
+    const channel = channelOf(topic, hasHistory);
+    channels.set(topic, channel);
+    for (const event of EVENTS)
+      channel.on(event, (/** @type {any} */ { n, length }) => report({ type: "message", topic, n, length }));
+    channel.on("phx_history", (/** @type {any} */ { state }) => state === "gap" && report({ type: "gap", topic }));
+    channel.onError(() => report({ type: "error", topic }));
+    channel
+      .join()
+      .receive("ok", (/** @type {any} */ { items }) => report({ type: "join", topic, items }))
+      .receive("error", (/** @type {any} */ { reason }) => report({ type: "refusal", topic, reason }));
+  }
+
+  /** @param {Command & { type: "push" }} command */
+  function push({ topic, event, payload, timeout }) {
+    const { n } = payload;
+    channels
+      .get(topic)
+      .push(event, payload, timeout)
+      .receive("ok", (/** @type {any} */ { length }) => report({ type: "reply", topic, n, length }))
+      .receive("error", (/** @type {any} */ { reason }) => report({ type: "reply", topic, n, refusal: reason }));
+  }
+
+  return {
+    run: (command) => (command.type === "join" ? join(command) : push(command)),
+    stop: () => socket.disconnect(),
+  };
+}

@@ -1,0 +1,62 @@
+// The paths on which the promises must hold: the transports, the clients and the brokers.
+
+import { ALL_BROKERS } from "../kit/brokers.js";
+import { client } from "../kit/clients.js";
+import { inNode } from "./drivers/node.js";
+import { inPage } from "./drivers/page.js";
+import { inRust } from "./drivers/rust.js";
+
+/** @typedef {import("./drivers/script.js").Driver} Driver */
+/** @typedef {import("./drivers/script.js").Options} Options */
+
+/**
+ * @typedef {object} Transport
+ * @property {string} name the drivers know it by this name
+ * @property {boolean} canPush a client that cannot push only receives
+ * @property {number} tooSlowCode the close code that a client reports after it was too slow
+ * @property {string[]} misses the defects of clients that matter with this transport
+ */
+
+/**
+ * @typedef {object} ClientType
+ * @property {string} name
+ * @property {(options: Options) => Promise<Driver>} start
+ * @property {Record<string, string>} [misses] the known defects of a foreign client, each with its reason
+ * @property {boolean} [isInBrowser] a page is costly, so it takes part only if the scenario asks for it
+ */
+
+/** @typedef {{ transport: Transport, type: ClientType }} Path */
+
+/** @type {Transport[]} */
+export const TRANSPORTS = [
+  { name: "WebSocket", canPush: true, tooSlowCode: 1013, misses: [] },
+  { name: "long poll", canPush: true, tooSlowCode: 3410, misses: ["lostSessions", "slowRequests"] },
+];
+
+const slowRequests = "it aborts each request after 20 s, even if bytes still flow";
+
+/** @type {ClientType[]} */
+export const CLIENTS = [
+  { name: "wingbeat", start: inNode("wingbeat") },
+  { name: "phoenix", start: inNode("phoenix"), misses: { slowRequests } },
+  {
+    name: "phoenix 1.7",
+    start: inNode("phoenix 1.7"),
+    misses: { ...(await client("phoenix 1.7")).misses, slowRequests },
+  },
+  { name: "Rust", start: inRust },
+  { name: "wingbeat in Chromium", start: inPage(), isInBrowser: true },
+  { name: "phoenix in Chromium", start: inPage("phoenix"), isInBrowser: true, misses: { slowRequests } },
+];
+
+/** The brokers of the kit. With `none`, there is a single node. */
+export const BROKERS = [{ name: "none", skip: false }, ...ALL_BROKERS];
+
+/** @type {Path[]} */
+export const PATHS = TRANSPORTS.flatMap((transport) => CLIENTS.map((type) => ({ transport, type })));
+
+/** The paths of a crowd, which must be cheap: JavaScript clients in Node, over WebSockets. Ours is the first. */
+export const CHEAP_PATHS = PATHS.slice(0, 3);
+
+/** @param {Path} path */
+export const nameOf = ({ type, transport }) => `${type.name} by ${transport.name}`;

@@ -1,0 +1,53 @@
+// Tests that the checker covers the table of the guide, and that the selection for CI covers each pair of values.
+
+import assert from "node:assert/strict";
+import { readFile } from "node:fs/promises";
+import { test } from "node:test";
+
+import { BROKERS, CLIENTS, TRANSPORTS } from "./paths.js";
+import { plan } from "./plan.js";
+
+const guide = await readFile(new URL("../../docs/guide/guarantees.md", import.meta.url), "utf8");
+
+/** The promises on pushes have a section, not a row. */
+const PUSHES = "Messages from a client";
+
+test("the selection has a scenario for each row of the guide, and for no other", () => {
+  const [head, , ...lines] = guide.match(/^\|.*/gm);
+  assert.equal(head, "| | plain topic | history | room |", "the judge knows these kinds of topic");
+  assert.ok(guide.includes(`\n## ${PUSHES}\n`));
+  const rows = lines.map((line) =>
+    line
+      .split("|")[1]
+      .trim()
+      .replace(/^\[(.*)\]\(.*\)$/, "$1"),
+  );
+  assert.deepEqual(new Set(plan().map(({ scenario }) => scenario.row)), new Set([...rows, PUSHES]));
+});
+
+test("the selection has each pair of a transport, a client and a broker", () => {
+  const runs = plan().flatMap(({ broker, paths }) => paths.map(({ transport, type }) => [transport, type, broker]));
+  for (const [firsts, seconds] of [
+    [TRANSPORTS, CLIENTS],
+    [TRANSPORTS, BROKERS],
+    [CLIENTS, BROKERS],
+  ]) {
+    for (const pair of firsts.flatMap((first) => seconds.map((second) => [first, second]))) {
+      assert.ok(
+        runs.some((run) => pair.every((value) => run.includes(value))),
+        `no run has ${pair[0].name} with ${pair[1].name}`,
+      );
+    }
+  }
+});
+
+test("the selection has each scenario, and the full plan has it on each broker that it can use", () => {
+  const [selection, full] = [plan(), plan({ isFull: true })];
+  for (const scenario of new Set(full.map(({ scenario }) => scenario))) {
+    const brokersIn = (runs) =>
+      new Set(runs.filter((run) => run.scenario === scenario).map(({ broker }) => broker.name));
+    assert.ok(brokersIn(selection).size > 0, scenario.name);
+    if (scenario.few) assert.deepEqual(brokersIn(selection), new Set(scenario.few), scenario.name);
+    if (!scenario.needs) assert.equal(brokersIn(full).size, BROKERS.length, scenario.name);
+  }
+});

@@ -1,0 +1,122 @@
+//! The Rust client for channels with its default options, driven by the checker in `conformance/promises`. Each input
+//! line is a command, and each output line a report. `conformance/promises/drivers/script.js` defines both.
+
+use std::collections::HashMap;
+use std::error::Error;
+use std::time::Duration;
+
+use clap::{Parser, ValueEnum};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+use wingbeat_channels_client::{
+    Channel, ClientSocketOptions, HistoryOptions, HistoryState, Payload, PushError, Socket, Transport,
+};
+
+/// The broadcasts of the reference app in a plain topic, a history and a room.
+const EVENTS: [&str; 3] = ["shout", "said", "added"];
+
+/// Connects to a socket, runs the commands from standard input, and reports what happens.
+#[derive(Parser)]
+struct Arguments {
+    url: String,
+    transport: TransportName,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum TransportName {
+    #[value(name = "WebSocket")]
+    WebSocket,
+    #[value(name = "long poll")]
+    LongPoll,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "camelCase", rename_all_fields = "camelCase")]
+enum Command {
+    Join { topic: String, has_history: bool },
+    Push { topic: String, event: String, payload: Value, timeout: u64 },
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let Arguments { url, transport } = Arguments::parse();
+    let transport = match transport {
+        TransportName::WebSocket => Transport::WebSocket,
+        TransportName::LongPoll => Transport::LongPoll,
+    };
+    let socket = Socket::connect(&url, ClientSocketOptions::default().with_transport(transport))?;
+    socket.on_close(|end| println!("{}", json!({ "type": "close", "code": u16::from(end.code) })));
+
+    let (sender, mut lines) = mpsc::channel(1024);
+    std::thread::spawn(move || std::io::stdin().lines().try_for_each(|line| sender.blocking_send(line)));
+    let mut channels = HashMap::new();
+    while let Some(line) = lines.recv().await {
+        match serde_json::from_str(&line?)? {
+            Command::Join { topic, has_history } => {
+                _ = channels.insert(topic.clone(), join(&socket, &topic, has_history))
+            }
+            Command::Push { topic, event, payload, timeout } => {
+                let channel = channels.get(&topic).ok_or("expected a join before a push")?;
+                push(channel, &event, &payload, Duration::from_millis(timeout));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn join(socket: &Socket, topic: &str, has_history: bool) -> Channel {
+    let mut channel = socket.channel(topic, json!({}));
+    if has_history {
+        channel = channel.with_history(HistoryOptions::default());
+    }
+    for event in EVENTS {
+        let report = reporter(topic);
+        channel.on(event, move |payload| {
+            let message: Value = payload.parse().unwrap_or_default();
+            report("message", json!({ "n": message["n"], "length": message["length"] }));
+        });
+    }
+    let report = reporter(topic);
+    channel.on_history(move |state| {
+        if let HistoryState::Gap { .. } = state {
+            report("gap", json!({}));
+        }
+    });
+    let report = reporter(topic);
+    channel.on_error(move |_| report("error", json!({})));
+    let report = reporter(topic);
+    channel.on_join(move |result| match result {
+        Ok(response) => report("join", json!({ "items": parse(response)["items"] })),
+        Err(error @ PushError::Refused { .. }) => report("refusal", json!({ "reason": error.reason() })),
+        Err(_) => {}
+    });
+    drop(channel.join());
+    channel
+}
+
+fn push(channel: &Channel, event: &str, payload: &Value, timeout: Duration) {
+    let (report, n) = (reporter(channel.topic()), payload["n"].clone());
+    let reply = channel.push_within(event, payload, timeout);
+    tokio::spawn(async move {
+        match reply.await {
+            Ok(response) => report("reply", json!({ "n": n, "length": parse(&response)["length"] })),
+            Err(error @ PushError::Refused { .. }) => report("reply", json!({ "n": n, "refusal": error.reason() })),
+            Err(_) => {}
+        }
+    });
+}
+
+/// Returns a function that prints a report on this topic, with a type and more fields.
+fn reporter(topic: &str) -> impl Fn(&str, Value) + use<> {
+    let topic = topic.to_owned();
+    move |kind, mut report| {
+        report["type"] = json!(kind);
+        report["topic"] = json!(topic);
+        println!("{report}");
+    }
+}
+
+fn parse(payload: &Payload) -> Value {
+    payload.parse().unwrap_or_default()
+}
