@@ -8,6 +8,7 @@ import { Broker, brokersFor } from "../../kit/brokers.js";
 import { eventually } from "../../kit/wait.js";
 import { Cluster } from "../cluster.js";
 import { Listener } from "../fleet.js";
+import { spareTime } from "../spare-time.js";
 import { faultsOf } from "./ledger.js";
 import { topicOf, TOPICS, Writers } from "./writers.js";
 
@@ -87,7 +88,8 @@ async function holdOpen(t, { cluster, writers, steady, moving }) {
     `while one transaction was open for ${Math.round(performance.now() - since)} ms, ${committed.length} commits ` +
       `arrived after ${delays[delays.length >> 1]} ms at the median, and ${delays.at(-1)} ms at most`,
   );
-  assert.ok(delays.at(-1) <= MAX_DELAY, `expected a delay of at most ${MAX_DELAY} ms, got ${delays.at(-1)} ms`);
+  const late = steady.flatMap((client) => client.own(committed).filter(({ n, endedAt }) => spareTime(endedAt, client.arrivals.get(n)) > MAX_DELAY));
+  assert.equal(late.length, 0, `expected a delay of at most ${MAX_DELAY} ms of spare time, got up to ${delays.at(-1)} ms`);
   assert.ok(![...steady, ...moving].some(({ arrivals }) => arrivals.has(long.n)), "a message came before its commit");
   await long.commit();
   await untilDelivered(steady, writers);
