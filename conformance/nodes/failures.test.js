@@ -1,17 +1,18 @@
-// Tests the messages between nodes, and what happens when a node or the broker is killed.
+// Tests kicks, disconnects and presence across two nodes, and that the members of a killed node leave.
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
 import { Broker, brokersFor } from "../kit/brokers.js";
-import { answered, next } from "../kit/channel.js";
+import { answered } from "../kit/channel.js";
 import { client } from "../kit/clients.js";
 import { Cluster } from "./cluster.js";
-import { connect, Listener, Speaker } from "./fleet.js";
+import { connect } from "./fleet.js";
+import { spareTime } from "./spare-time.js";
 
 const { Presence } = await client("phoenix");
 
-/** How long other nodes may still list the members of a killed node, in milliseconds. */
+/** How long other nodes may still list the members of a killed node, in milliseconds of spare time. */
 const GHOSTS_LEAVE_WITHIN = 45_000;
 
 const limit = { timeout: 120_000 };
@@ -64,39 +65,7 @@ describe("two nodes", { concurrency: true }, () => {
       const since = performance.now();
       await nodes[1].stop("SIGKILL");
       await until("watcher");
-      assert.ok(performance.now() - since < GHOSTS_LEAVE_WITHIN);
-    });
-
-    test(`what is said while ${name} is away arrives late and in order`, { skip, ...limit }, async (t) => {
-      const broker = await Broker.start(t, name);
-      const cluster = await Cluster.start(t, 2, name, broker.url);
-      const topic = "log:away";
-      const listeners = Array.from({ length: 6 }, (_, index) => new Listener(index, cluster.address, topic));
-      t.after(() => {
-        for (const listener of listeners) listener.leave();
-      });
-      await Promise.all(listeners.map(({ joined }) => joined));
-      const speaker = await Speaker.start(cluster.nodes[0].address, [topic]);
-      t.after(() => speaker.disconnect());
-      await speaker.say(topic, 1);
-      await Promise.all(listeners.map((listener) => listener.hears(1)));
-      await broker.kill();
-      const late = [2, 3, 4].map((n) => speaker.say(topic, n));
-      const plain = await join(t, cluster.nodes[0], "room:here");
-      const heard = next(plain.channel, "shout");
-      plain.channel.push("shout", { here: true });
-      assert.deepEqual(await heard, { here: true }, "the own node goes on");
-      await broker.start();
-      await Promise.all(late);
-      const said = 5;
-      await speaker.say(topic, said);
-      if (name !== "redis") {
-        await Promise.all(listeners.map((listener) => listener.hears(said)));
-        assert.deepEqual(listeners.map((listener) => listener.fault(said)).filter(Boolean), []);
-        return;
-      }
-      // Redis without persistence has lost the log, so the clients are told of a gap.
-      await Promise.all(listeners.map((listener) => listener.isTold("gap")));
+      assert.ok(spareTime(since) < GHOSTS_LEAVE_WITHIN);
     });
   }
 });

@@ -93,15 +93,12 @@ class ReceivedNumbers {
   /**
    * Describes the first difference from the expected numbers, 1 to `last`. Returns undefined if there is none.
    * @param {number} last
-   * @param {number} [unconfirmed] a number that may be missing
    */
-  fault(last, unconfirmed) {
-    const all = Array.from({ length: last }, (_, index) => index + 1);
-    const expected = all.filter((n) => n !== unconfirmed || this.heard.includes(n));
-    const at = this.heard.findIndex((n, index) => n !== expected[index]);
+  fault(last) {
+    const at = this.heard.findIndex((n, index) => n !== index + 1);
     if (at >= 0) return `${this.name} heard ${this.heard.slice(Math.max(0, at - 2), at + 3)} of ${this.topic}`;
     const count = this.heard.length;
-    if (count !== expected.length) return `${this.name} heard ${count} of ${last} in ${this.topic}`;
+    if (count !== last) return `${this.name} heard ${count} of ${last} in ${this.topic}`;
     return this.states.includes("gap") ? `${this.name} was told of a gap in ${this.topic}` : undefined;
   }
 }

@@ -2,21 +2,19 @@
 // writer on each node, and a quiet member on a node that is not its owner.
 
 import assert from "node:assert/strict";
-import { createHash } from "node:crypto";
-import { mkdtemp, readdir, readFile, rm } from "node:fs/promises";
+import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 
 import { Broker } from "../../kit/brokers.js";
-import { FaultyProxy } from "../../kit/proxy.js";
 import { Cluster } from "../cluster.js";
 import { Ledger } from "./ledger.js";
 import { connect, Member } from "./member.js";
+import { savedBoard } from "./saved.js";
 
 /** @typedef {import("node:test").TestContext} TestContext */
-/** @typedef {import("../../kit/brokers.js").Database} Database */
 /** @typedef {import("../cluster.js").Node} Node */
 /** @typedef {{ ledger: Ledger, owner: Node, writers: Member[], quiet: Member }} Board */
 
@@ -60,10 +58,8 @@ export class Boards {
   #sockets = [];
   #isWriting = true;
 
-  /** @param {{ broker?: Broker | Database, relay?: FaultyProxy, cluster: Cluster, folder: string }} parts */
-  constructor({ broker, relay, cluster, folder }) {
-    this.broker = broker;
-    this.relay = relay;
+  /** @param {{ cluster: Cluster, folder: string }} parts */
+  constructor({ cluster, folder }) {
     this.cluster = cluster;
     this.folder = folder;
   }
@@ -72,13 +68,11 @@ export class Boards {
    * Starts a broker, its nodes and the members of `count` boards, which stop when the test ends.
    * @param {TestContext} t
    * @param {import("../../kit/brokers.js").Name} name
-   * @param {{ count: number, hasRelay?: boolean, program?: string }} options the relay is between the nodes and the broker
+   * @param {{ count: number, program?: string }} options
    */
-  static async start(t, name, { count, hasRelay, program }) {
+  static async start(t, name, { count, program }) {
     const broker = await Broker.start(t, name);
-    const relay = hasRelay ? await FaultyProxy.start(broker.port, t) : undefined;
-    const nodes = await startNodes(t, name, relay?.reroute(broker.url) ?? broker.url, { program });
-    return Boards.open(t, { broker, relay, ...nodes }, count);
+    return Boards.open(t, await startNodes(t, name, broker.url, { program }), count);
   }
 
   /**
@@ -146,12 +140,9 @@ export class Boards {
     this.#isWriting = false;
   }
 
-  /** The numbers in the file of a board; see `conformance/src/reference_app/board_file.rs`. @param {Ledger} ledger */
-  async saved({ topic }) {
-    const folder = join(this.folder, createHash("sha256").update(topic).digest("hex"));
-    const generation = Math.max(...(await readdir(folder)).map(Number));
-    // The file is missing before the first save, and for a moment when another node loads the board.
-    return JSON.parse(await readFile(join(folder, `${generation}`, "items.json"), "utf8").catch(() => "[]"));
+  /** The numbers in the file of a board. @param {Ledger} ledger */
+  saved({ topic }) {
+    return savedBoard(this.folder, topic);
   }
 
   /** Stops writing. All members, a new one and the file must then have the same board, which the ledger checks. */

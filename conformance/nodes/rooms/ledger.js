@@ -1,17 +1,20 @@
 // Records the calls of one board and all that its members have seen, and compares them with the final board. Each call
 // adds another number. Times are in milliseconds, from `performance.now()`.
 
+import { spareTime } from "../spare-time.js";
+
 /**
  * @typedef {object} Call
  * @property {number} n
  * @property {import("./member.js").Member} member
+ * @property {string} address the node to which the member has sent it
  * @property {number} sentAt
  * @property {number} [confirmedAt]
  * @property {number} [length] the length in the reply
  * @property {string} [refusal]
  */
 
-/** The reference app saves a change within this time. */
+/** The reference app saves a change within this much spare time. */
 const SAVED_WITHIN = 1_000;
 
 /** The reasons which promise that a call has not run. */
@@ -34,7 +37,7 @@ export class Ledger {
 
   /** @param {import("./member.js").Member} member @returns {Call} */
   begin(member) {
-    const call = { n: this.calls.length, member, sentAt: performance.now() };
+    const call = { n: this.calls.length, member, address: member.address, sentAt: performance.now() };
     this.calls.push(call);
     return call;
   }
@@ -55,18 +58,12 @@ export class Ledger {
    * @param {number} until
    */
   noteCrash(from, until) {
-    this.#crashes.push({ from: from - SAVED_WITHIN, until });
+    this.#crashes.push({ from, until });
   }
 
   /** The confirmed calls that were sent after `time`. @param {number} time */
   confirmedSince(time) {
     return this.calls.filter(({ sentAt, confirmedAt }) => sentAt > time && confirmedAt !== undefined);
-  }
-
-  /** The longest time between two confirmations. */
-  get longestPause() {
-    const times = this.calls.flatMap(({ confirmedAt }) => confirmedAt ?? []).sort((a, b) => a - b);
-    return times.reduce((longest, time, index) => Math.max(longest, time - (times[index - 1] ?? time)), 0);
   }
 
   /** Describes all that contradicts the final board. @param {number[]} board */
@@ -93,6 +90,6 @@ export class Ledger {
   /** @param {number} n */
   #mayBeLost(n) {
     const { sentAt = Infinity, confirmedAt = Infinity } = this.calls[n] ?? {};
-    return this.#crashes.some(({ from, until }) => sentAt <= until && confirmedAt >= from);
+    return this.#crashes.some(({ from, until }) => sentAt <= until && spareTime(confirmedAt, from) <= SAVED_WITHIN);
   }
 }

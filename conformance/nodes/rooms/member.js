@@ -68,6 +68,11 @@ export class Member {
     return this.#channel.canPush();
   }
 
+  /** The node of the member's current connection, as HOST:PORT. It is empty for long poll. @returns {string} */
+  get address() {
+    return this.socket.conn?.url?.split("/")[2] ?? "";
+  }
+
   /** Adds a new number to the board, and waits for the reply. */
   add() {
     const call = this.ledger.begin(this);
