@@ -18,8 +18,14 @@ import { untilEach } from "./until.js";
 /** The clients in each topic of a crowd. */
 const CROWD_MEMBERS = { history: 10, room: 4 };
 
-/** The messages per second in one topic, and in all topics of a kind. With more, two cores are not enough. */
-const MAX_RATE = { each: 2, plain: 300, history: 300, room: 600 };
+/** The messages per second in a main topic, and in one of a crowd. Long poll makes the main topics costly. */
+const RATE = { main: 2, crowd: 4 };
+
+/** The messages per second in all topics of a kind. With more, two cores are not enough. */
+const MAX_RATE = { plain: 300, history: 300, room: 600 };
+
+/** How soon a topic without a joined member tries again to send, in milliseconds. */
+const RETRY_DELAY = 50;
 
 /** How many faults of each topic a failure shows, and how many in all. */
 const MAX_FAULTS = { each: 5, all: 15 };
@@ -91,16 +97,17 @@ export class Stage {
   startTraffic() {
     this.#traffic = new AbortController();
     const { signal } = this.#traffic;
-    this.topics.forEach(async (topic, index) => {
+    this.topics.forEach(async (topic) => {
+      const isMain = this.main.includes(topic);
       const count = this.topics.filter(({ kind }) => kind === topic.kind).length;
-      const interval = 1_000 / Math.min(MAX_RATE.each, MAX_RATE[topic.kind] / count);
+      const interval = 1_000 / Math.min(isMain ? RATE.main : RATE.crowd, MAX_RATE[topic.kind] / count);
       // The main topics send together, so that one poll fetches all three messages.
-      if (index >= this.main.length) await pause(Math.random() * interval);
+      if (!isMain) await pause(Math.random() * interval);
       for (let turn = 0; !signal.aborted; turn += 1) {
         const { senders } = topic;
         const sender = senders[turn % senders.length];
         if (sender) topic.send(sender.client);
-        await pause(interval);
+        await pause(sender ? interval : RETRY_DELAY);
       }
     });
   }

@@ -17,7 +17,7 @@ const WITHIN = {
   pause: 2_000,
   /** From a change until it is saved. */
   save: 1_000,
-  /** From the crash of its node until a room confirms a call. */
+  /** From the crash of its node until the members of a room have joined again, and it confirms a call. */
   back: 15_000,
 };
 
@@ -63,11 +63,8 @@ async function replaceAll(stage) {
     await replaceOldest(stage);
   }
   await stage.untilConfirmed(2);
-  const longest = Math.max(
-    ...stage.rooms.filter((room) => room !== stage.room).map((room) => longestPause(room, since)),
-  );
-  stage.t.diagnostic(`the longest pause of a room was ${longest} ms of spare time`);
-  assert.ok(longest <= WITHIN.pause, `expected that a room pauses for at most ${WITHIN.pause} ms, got ${longest} ms`);
+  const pauses = stage.rooms.filter((room) => room !== stage.room).flatMap((room) => pausesOf(room, since));
+  expectWithin(stage, "the pause of a room", pauses, WITHIN.pause);
 }
 
 /** The crowd can reconnect at once. The others come back only after they have missed a message. @param {Stage} stage */
@@ -138,11 +135,12 @@ async function crash(stage) {
 
   await untilEach(clients, "client joins on another node", (client) => client.hasJoinedSince(since));
   await untilEach(rooms, "room of the node confirms a call", (room) => room.confirmedSince(deadAt).length > 0);
-  const backAt = (/** @type {Topic} */ room) =>
-    Math.min(...room.confirmedSince(deadAt).map(({ confirmedAt = 0 }) => confirmedAt));
-  const took = spareTime(since, Math.max(...rooms.map(backAt)));
-  stage.t.diagnostic(`${rooms.length} rooms were back after ${took} ms of spare time`);
-  assert.ok(took <= WITHIN.back, `expected the rooms back within ${WITHIN.back} ms, got ${took} ms`);
+  const members = rooms.flatMap(({ members }) => members);
+  await untilEach(members, "member of these rooms joins again", (member) => member.hasSeen("join", deadAt));
+  const joins = members.map(({ seen }) => seen.find(({ type, at }) => type === "join" && at > deadAt)?.at);
+  const calls = rooms.map((room) => confirmations(room, deadAt)[0]);
+  const periods = [...joins, ...calls].map((until = Infinity) => ({ from: since, until }));
+  expectWithin(stage, "the return of a room and its members", periods, WITHIN.back);
   const others = stage.plain.members.filter(({ client }) => !clients.includes(client));
   assert.ok(
     !others.some((member) => unsent.some((sent) => member.has(sent))),
@@ -186,11 +184,29 @@ async function shutDown(node) {
   assert.ok(spareTime(since) < WITHIN.exit, `a node took ${spareTime(since)} ms to exit`);
 }
 
-/** The longest spare time between two confirmed calls. @param {Topic} room @param {number} since */
-function longestPause(room, since) {
-  const times = room
+/** When the calls since this time were confirmed, in order. @param {Topic} room @param {number} since */
+function confirmations(room, since) {
+  return room
     .confirmedSince(since)
     .map(({ confirmedAt = 0 }) => confirmedAt)
     .sort((first, second) => first - second);
-  return Math.max(...times.map((time, index) => spareTime(times[index - 1] ?? time, time)));
+}
+
+/** The periods between two confirmed calls. @param {Topic} room @param {number} since */
+function pausesOf(room, since) {
+  return confirmations(room, since).map((until, index, times) => ({ from: times[index - 1] ?? until, until }));
+}
+
+/**
+ * Prints the longest period, and fails if one has too much spare time.
+ * @param {Stage} stage
+ * @param {string} what
+ * @param {{ from: number, until: number }[]} periods
+ * @param {number} limit
+ */
+function expectWithin({ t }, what, periods, limit) {
+  const longest = periods.reduce((most, { from, until }) => Math.max(most, Math.round(until - from)), 0);
+  const spare = periods.reduce((most, { from, until }) => Math.max(most, spareTime(from, until)), 0);
+  t.diagnostic(`${what} took up to ${longest} ms, and up to ${spare} ms of spare time`);
+  assert.ok(spare <= limit, `expected that ${what} takes at most ${limit} ms, got ${spare} ms`);
 }
