@@ -25,7 +25,7 @@ pub(crate) enum Suite {
     },
     /// Tests our server with npm's phoenix, 1.7 and the latest, a Python client, and our own clients.
     Phoenix,
-    /// Tests several nodes on NATS, Redis and PostgreSQL: a rolling deploy under load, killed nodes, and rooms.
+    /// Checks the guide's promises with each transport, client and broker, and tests several nodes.
     Nodes,
     /// Tests our Supabase server with npm's realtime-js, the latest and one from two years ago.
     Supabase,
@@ -148,8 +148,7 @@ pub(crate) fn npm_tool(workspace: &Workspace, name: &str) -> Command {
 
 /// Checks the types of the JavaScript that the `tsconfig.json` in `folder` names.
 pub(crate) fn check_types(workspace: &Workspace, folder: &str) -> Result<(), Failure> {
-    let arguments = ["--project", folder, "--typeRoots", "conformance/node_modules/@types"];
-    workspace.run(npm_tool(workspace, "tsc").args(arguments)).map(drop)
+    workspace.run(npm_tool(workspace, "tsc").args(["--project", folder])).map(drop)
 }
 
 /// The test files in `folder`, except the named ones.
@@ -184,29 +183,29 @@ pub(crate) fn phoenix(workspace: &Workspace) -> Result<Tally, Failure> {
     together([node, python])
 }
 
-/// Tests with many clients in Node.js: cut connections, several nodes. `--all` uses as many clients as a real server
-/// has, runs each scenario on every broker, and repeats some tests with routing by topic. `WINGBEAT_BROKERS` chooses
+/// Runs the checker of promises and the tests of several nodes. `--all` uses as many clients as a real server has,
+/// runs each scenario on every broker, and repeats some tests with routing by topic. `WINGBEAT_BROKERS` chooses
 /// brokers, and leaves out that repetition.
 pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
     let (app, binary) = (workspace.build(REFERENCE_APP)?, workspace.build("wingbeat")?);
+    // The checker looks for this program beside the reference app.
+    workspace.build("driven-client")?;
     let command = |suite: &str| {
         let mut node = node_test(workspace, suite);
-        node.env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_BINARY", &binary);
+        node.env("WINGBEAT_REFERENCE_APP", &app).env("WINGBEAT_BINARY", &binary).envs(install::browser_for_pages());
         node
     };
     let size = if workspace.is_thorough { "WINGBEAT_ALL" } else { "FEW_BROKERS" };
     let mut outcomes = Vec::new();
     for suite in ["kit", "nodes", "promises"] {
-        if workspace.root.join("conformance").join(suite).exists() {
-            outcomes.push(workspace.try_run(command(suite).env(size, "1"))?);
-        }
+        outcomes.push(workspace.try_run(command(suite).env(size, "1"))?);
     }
     if workspace.is_thorough && std::env::var_os("WINGBEAT_BROKERS").is_none() {
-        let mut node = command("nodes");
         // PostgreSQL has no routing by topic.
-        node.env("WINGBEAT_ROUTING", "by-topic").env("WINGBEAT_BROKERS", "nats,redis");
-        node.args(["deploy.test.js", "failures.test.js", "rooms/deploy.test.js", "rooms/joins.test.js"]);
-        outcomes.push(workspace.try_run(&mut node)?);
+        let by_topic = [("WINGBEAT_ROUTING", "by-topic"), ("WINGBEAT_BROKERS", "nats,redis")];
+        let files = ["failures.test.js", "rooms/joins.test.js"];
+        outcomes.push(workspace.try_run(command("nodes").envs(by_topic).args(files))?);
+        outcomes.push(workspace.try_run(command("promises").envs(by_topic))?);
     }
     together(outcomes)
 }

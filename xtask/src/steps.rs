@@ -174,7 +174,7 @@ pub(crate) const STEPS: &[Step] = &[
         "our browser client and a Python client; npm's phoenix in Chromium, in crowds and on bad connections")
         .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/phoenix")]]),
     Step::new("nodes", MeasuresTime, conformance::nodes,
-        "several nodes on NATS, Redis and PostgreSQL: deploys and kills (--all: a large deploy)")
+        "the promises on each transport, client and broker; several nodes (--all: large crowds)")
         .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM]),
     Step::new("supabase", MeasuresTime, conformance::supabase,
         "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")
