@@ -1,0 +1,69 @@
+//! A certificate with its key, and both ends of TLS with it.
+
+use std::io::{Read, Write};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rustls::crypto::ring::default_provider;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, StreamOwned};
+
+use crate::Folder;
+
+/// A self-signed certificate with its key.
+pub struct Identity {
+    /// The certificate in PEM.
+    pub certificate: String,
+    /// The private key in PEM.
+    pub key: String,
+}
+
+impl Identity {
+    /// Creates a certificate for `localhost`.
+    pub fn localhost() -> Self {
+        Self::new(&["localhost"])
+    }
+
+    /// Creates a certificate for these host names or IP addresses.
+    pub fn new(names: &[&str]) -> Self {
+        let names = Vec::from_iter(names.iter().map(ToString::to_string));
+        let own = rcgen::generate_simple_self_signed(names).expect("a certificate");
+        Self { certificate: own.cert.pem(), key: own.signing_key.serialize_pem() }
+    }
+
+    /// Writes `certificate.pem` and `key.pem`, and returns their paths.
+    pub fn save(&self, folder: &Folder) -> [PathBuf; 2] {
+        [folder.write("certificate.pem", &self.certificate), folder.write("key.pem", &self.key)]
+    }
+
+    /// The configuration of a server that shows this certificate.
+    pub fn server_config(&self) -> Arc<ServerConfig> {
+        let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes()).expect("a key");
+        let builder = ServerConfig::builder_with_provider(default_provider().into());
+        let builder = builder.with_safe_default_protocol_versions().expect("versions").with_no_client_auth();
+        Arc::new(builder.with_single_cert(vec![self.der()], key).expect("a pair"))
+    }
+
+    /// TLS over `stream`, as a client of `localhost` that trusts only this certificate. The handshake happens when the
+    /// first bytes are read or written.
+    pub fn encrypt<S: Read + Write>(&self, stream: S) -> StreamOwned<ClientConnection, S> {
+        self.encrypt_offering(stream, &[])
+    }
+
+    /// Like [`encrypt`](Self::encrypt), and offers `protocols` (ALPN).
+    pub fn encrypt_offering<S: Read + Write>(&self, stream: S, protocols: &[&str]) -> StreamOwned<ClientConnection, S> {
+        let mut roots = RootCertStore::empty();
+        roots.add(self.der()).expect("a root");
+        let builder = ClientConfig::builder_with_provider(default_provider().into());
+        let builder = builder.with_safe_default_protocol_versions().expect("versions");
+        let mut config = builder.with_root_certificates(roots).with_no_client_auth();
+        config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
+        let name = ServerName::try_from("localhost").expect("a name");
+        StreamOwned::new(ClientConnection::new(Arc::new(config), name).expect("a session"), stream)
+    }
+
+    fn der(&self) -> CertificateDer<'static> {
+        CertificateDer::from_pem_slice(self.certificate.as_bytes()).expect("a certificate")
+    }
+}

@@ -1,0 +1,35 @@
+//! The tools that Wingbeat's Rust tests share. They panic where a test has failed, and none waits longer than
+//! [`PATIENCE`].
+//!
+//! | to do this | use |
+//! |---|---|
+//! | start a program | [`Program`] |
+//! | start a broker | `wingbeat_engine::testing::Server`, which adapters of other projects use, too |
+//! | open a WebSocket, and follow or break the protocol | [`Peer`] |
+//! | send an HTTP request | [`ask`] |
+//! | make a certificate | [`Identity`] |
+//! | wait for a state that no event announces | [`eventually`] |
+//! | put a faulty network before a server | [`FaultyProxy`] |
+//! | write temporary files | [`Folder`] |
+//! | collect a log | [`LogBuffer`] |
+//!
+//! Unit tests in a crate's `src` cannot use the kit: they are published with the crate, and the kit is not.
+
+mod folder;
+pub mod frame;
+mod http;
+mod identity;
+mod log_buffer;
+mod peer;
+mod program;
+mod proxy;
+mod wait;
+
+pub use folder::Folder;
+pub use http::{Response, ask, ask_to_end, dial, read_some, upgrade};
+pub use identity::Identity;
+pub use log_buffer::LogBuffer;
+pub use peer::Peer;
+pub use program::{Lines, Program, signal};
+pub use proxy::{Fault, FaultyProxy, random_size};
+pub use wait::{Finding, PATIENCE, block_on, eventually, eventually_async, hold_clock};
