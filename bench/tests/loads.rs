@@ -2,8 +2,8 @@
 //! before and after its measurement, so this tests the generator and both servers. The loads for small
 //! topics run against the reference app.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::process::{Child, Command, Stdio};
+use std::io::{Read, Write};
+use std::process::Command;
 use std::time::Duration;
 
 use wingbeat_bench::load::echo::EchoLoad;
@@ -19,37 +19,18 @@ use wingbeat_bench::load::topics::{self, CommandLoad, Members, TopicKind};
 use wingbeat_bench::load::typed::{Dialect, TypedLoad};
 use wingbeat_bench::load::windows::Pace;
 use wingbeat_conformance::reference_app;
+use wingbeat_testkit::Program;
 
 const DURATION: Duration = Duration::from_millis(100);
 
-struct Server(Child);
-
-impl Server {
-    fn start(program: &str, threads: usize) -> (Self, Target) {
-        Self::start_with(program, &["--threads", &threads.to_string()])
-    }
-
-    fn start_with(program: &str, arguments: &[&str]) -> (Self, Target) {
-        let mut child = Command::new(program)
-            .args(["--listen", "127.0.0.1:0"])
-            .args(arguments)
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("the server starts");
-        let mut line = String::new();
-        let stdout = child.stdout.take().expect("its output is piped");
-        BufReader::new(stdout).read_line(&mut line).expect("it says something");
-        let address = line.trim().strip_prefix("listening on ").expect(&line).parse().expect("an address");
-        let pid = Some(child.id());
-        (Self(child), Target { address, pid })
-    }
+fn start(program: &str, threads: usize) -> (Program, Target) {
+    start_with(program, &["--threads", &threads.to_string()])
 }
 
-impl Drop for Server {
-    fn drop(&mut self) {
-        self.0.kill().expect("the server was still there");
-        self.0.wait().expect("and has ended");
-    }
+fn start_with(program: &str, arguments: &[&str]) -> (Program, Target) {
+    let server = Program::listening(Command::new(program).args(["--listen", "127.0.0.1:0"]).args(arguments));
+    let target = Target { address: server.address(), pid: Some(server.id()) };
+    (server, target)
 }
 
 const SERVERS: [&str; 2] = [env!("CARGO_BIN_EXE_floor"), env!("CARGO_BIN_EXE_echo")];
@@ -57,7 +38,7 @@ const SERVERS: [&str; 2] = [env!("CARGO_BIN_EXE_floor"), env!("CARGO_BIN_EXE_ech
 #[test]
 fn echoes_come_back_at_every_size_and_window() {
     for program in SERVERS {
-        let (_server, target) = Server::start(program, 1);
+        let (_server, target) = start(program, 1);
         for (size, connections, window, payload) in [
             (0, 1, 1, Payload::Binary),
             (20, 10, 16, Payload::Ascii),
@@ -78,7 +59,7 @@ fn echoes_come_back_at_every_size_and_window() {
 
 #[test]
 fn a_rate_is_kept_and_latency_counts_from_the_intended_time_in_real_time() {
-    let (_server, target) = Server::start(SERVERS[0], 1);
+    let (_server, target) = start(SERVERS[0], 1);
     let pace = Pace { window: 1, duration: Duration::from_millis(500), rate: Some(1000.0) };
     let load = EchoLoad { path: "/".into(), size: 20, payload: Payload::Binary, connections: 10, pace };
     let report = load.run(&target).expect("the load runs");
@@ -92,7 +73,7 @@ fn a_rate_is_kept_and_latency_counts_from_the_intended_time_in_real_time() {
 fn what_is_published_reaches_the_subscribers_of_all_threads() {
     for program in SERVERS {
         for threads in [1, 2] {
-            let (_server, target) = Server::start(program, threads);
+            let (_server, target) = start(program, threads);
             for (size, window) in [(64, 1), (64, 16), (16_384, 16), (300_000, 4)] {
                 let (subscribe_path, publish_path) = ("/sub".into(), "/pub".into());
                 let (subscribers, payload, duration) = (20, Payload::Binary, DURATION);
@@ -117,7 +98,7 @@ fn what_is_published_reaches_the_subscribers_of_all_threads() {
 
 #[test]
 fn echoes_broadcasts_and_handshakes_run_over_tls() {
-    let (_server, target) = Server::start_with(SERVERS[1], &["--threads", "1", "--lane", "tls"]);
+    let (_server, target) = start_with(SERVERS[1], &["--threads", "1", "--lane", "tls"]);
     for (size, connections, window) in [(20, 40, 16), (16_384, 5, 1), (1 << 20, 2, 8)] {
         let pace = Pace { window, duration: DURATION, rate: None };
         let load = EchoLoad { path: "/".into(), size, payload: Payload::Binary, connections, pace };
@@ -145,7 +126,7 @@ fn echoes_broadcasts_and_handshakes_run_over_tls() {
 
 #[test]
 fn idle_connections_and_storms_run() {
-    let (_server, target) = Server::start(SERVERS[0], 1);
+    let (_server, target) = start(SERVERS[0], 1);
     let load = IdleLoad { path: "/".into(), from: 50, to: 100, is_echoed: true, lane: Lane::Plain };
     let slope = load.run(&target).expect("a slope");
     assert!(slope.to_bytes > 100_000, "{slope:?}");
@@ -164,7 +145,7 @@ fn idle_connections_come_in_every_lane() {
         (&[], Lane::Http2(10)),
         (&[], Lane::Http2(1)),
     ] {
-        let (_server, target) = Server::start_with(SERVERS[1], arguments);
+        let (_server, target) = start_with(SERVERS[1], arguments);
         let load = IdleLoad { path: "/".into(), from: 25, to: 50, is_echoed: true, lane };
         load.run(&target).unwrap_or_else(|error| panic!("{lane:?}: {error}"));
     }
@@ -172,7 +153,7 @@ fn idle_connections_come_in_every_lane() {
 
 #[test]
 fn who_does_not_read_costs_what_is_allowed_and_misses_what_is_counted() {
-    let (_server, target) = Server::start(SERVERS[1], 1);
+    let (_server, target) = start(SERVERS[1], 1);
     let load = SlowLoad { healthy: 5, stuck: 20, size: 16_384, messages: 400, buffer_bytes: 64 << 10 };
     let slowed = load.run(&target).expect("the load runs");
     assert_eq!(slowed.sent, 20 * 402);
@@ -194,7 +175,7 @@ fn floods_are_answered_and_leave_memory_as_it_is() {
         // The largest message needs a buffer that grows by doubling. The complete bomb would need 32 MiB.
         (Flood::Bombs(32 << 20), "/deflate", 20 << 20),
     ] {
-        let (_server, target) = Server::start(SERVERS[1], 1);
+        let (_server, target) = start(SERVERS[1], 1);
         let load = FloodLoad { flood, path: path.into(), connections: 10, duration: DURATION };
         let flooded = load.run(&target).unwrap_or_else(|error| panic!("{flood:?}: {error}"));
         assert!(flooded.grown_bytes < most, "{flood:?}: {flooded}");
@@ -233,7 +214,7 @@ fn members_of_small_topics_refuse_a_broadcast_that_they_did_not_expect() {
 
 #[test]
 fn the_typed_application_answers_and_measures_each_push() {
-    let (_server, target) = Server::start(env!("CARGO_BIN_EXE_typed"), 1);
+    let (_server, target) = start(env!("CARGO_BIN_EXE_typed"), 1);
     let report = TypedLoad::new(Dialect::Phoenix, 4096).quiet(&target, 10, 1).expect("all answers are right");
     let (mut stream, mut metrics) = (target.connect(0).unwrap(), String::new());
     stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();

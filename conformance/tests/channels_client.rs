@@ -8,14 +8,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{
     Channel, ClientSocketOptions, CloseCode, ConnectOptions, Delays, FallbackMemory, Payload, Presence, PushError,
     RawEvent, Socket, Transport,
 };
 use wingbeat_conformance::reference_app;
+use wingbeat_testkit::{Fault, FaultyProxy, ask_to_end};
 
 struct App {
     address: SocketAddr,
@@ -33,13 +32,9 @@ impl App {
     }
 
     /// Returns a token for user 42.
-    async fn token(&self) -> String {
-        let mut stream = TcpStream::connect(self.address).await.unwrap();
+    fn token(&self) -> String {
         let request = "POST /admin/token?id=42 HTTP/1.1\r\nhost: app\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-        stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        answer.split("\r\n\r\n").nth(1).unwrap().to_owned()
+        ask_to_end(self.address, request).split("\r\n\r\n").nth(1).unwrap().to_owned()
     }
 }
 
@@ -156,7 +151,7 @@ async fn presence_reports_who_joins_and_leaves() {
 #[tokio::test]
 async fn a_token_outside_the_url() {
     let app = App::start();
-    let token = app.token().await;
+    let token = app.token();
     for (way, options) in ways() {
         let socket = app.connect("/bearer_socket", options.with_auth_token(&*token));
         let room = socket.channel("room:whoami", json!({}));
@@ -184,31 +179,15 @@ async fn a_client_reconnects_after_the_server_disconnects_it() {
     }
 }
 
-/// A proxy that forwards requests, but never answers a WebSocket handshake.
-async fn block_websockets(server: SocketAddr) -> (SocketAddr, mpsc::UnboundedReceiver<&'static str>) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
+/// A proxy that forwards requests, but never answers a WebSocket handshake. It reports the kind of each connection.
+async fn block_websockets(server: SocketAddr) -> (FaultyProxy, mpsc::UnboundedReceiver<&'static str>) {
     let (tell, told) = mpsc::unbounded_channel();
-    tokio::spawn(async move {
-        loop {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            let tell = tell.clone();
-            tokio::spawn(async move {
-                let mut head = [0; 24];
-                stream.peek(&mut head).await.unwrap();
-                if head.starts_with(b"GET /socket/websocket") {
-                    let _ = tell.send("WebSocket");
-                    // Wait until the client closes the connection.
-                    while stream.read(&mut [0; 1024]).await.is_ok_and(|count| count > 0) {}
-                } else {
-                    let _ = tell.send("long poll");
-                    let mut server = TcpStream::connect(server).await.unwrap();
-                    let _ = copy_bidirectional(&mut stream, &mut server).await;
-                }
-            });
-        }
-    });
-    (address, told)
+    let choose = move |first: &[u8]| {
+        let is_websocket = first.starts_with(b"GET /socket/websocket");
+        let _ = tell.send(if is_websocket { "WebSocket" } else { "long poll" });
+        if is_websocket { Fault::Silent } else { Fault::None }
+    };
+    (FaultyProxy::start(server, choose).await, told)
 }
 
 #[tokio::test]
@@ -220,7 +199,7 @@ async fn cl_j18_where_no_websocket_gets_through_long_poll_takes_over_in_real_tim
         let options = ClientSocketOptions::default()
             .with_long_poll_fallback(Duration::from_millis(200))
             .with_fallback_memory(memory.clone());
-        let socket = Socket::connect(&format!("ws://{proxy}/socket"), options).unwrap();
+        let socket = Socket::connect(&format!("ws://{}/socket", proxy.address()), options).unwrap();
         let room = joined(&socket, "room:1").await;
         assert_eq!(room.push("echo", json!({ "n": 1 })).parse::<Echo>().await.unwrap(), Echo { n: 1 });
         // The second socket uses long poll from the start.

@@ -2,19 +2,16 @@
 //! protocol version.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::json;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{
     ClientSocketOptions, Delays, EventError, HistoryOptions, HistoryState, Socket, Transport,
 };
 use wingbeat_conformance::reference_app;
+use wingbeat_testkit::{Fault, FaultyProxy};
 
 /// The number of messages while connections are cut.
 const COUNT: u64 = 800;
@@ -22,29 +19,14 @@ const COUNT: u64 = 800;
 const SAFE_BYTES: u64 = 700;
 
 /// Starts a proxy in front of `server` that cuts each connection after `SAFE_BYTES` plus a pseudo-random number of
-/// bytes below `within`. Returns its address and the number of cuts.
-async fn cut_before(server: SocketAddr, within: u64) -> (SocketAddr, Arc<AtomicU64>) {
-    let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-    let (address, cuts) = (listener.local_addr().unwrap(), Arc::<AtomicU64>::default());
-    let counted = cuts.clone();
-    tokio::spawn(async move {
-        for n in 1.. {
-            let (client, _) = listener.accept().await.unwrap();
-            let left = SAFE_BYTES + n * 7919 % within;
-            let counted = counted.clone();
-            tokio::spawn(async move {
-                let (mut from_client, mut to_client) = client.into_split();
-                let (from_server, mut to_server) = TcpStream::connect(server).await.unwrap().into_split();
-                let up = tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_server).await });
-                if tokio::io::copy(&mut from_server.take(left), &mut to_client).await.is_ok_and(|sent| sent == left) {
-                    counted.fetch_add(1, Ordering::Relaxed);
-                }
-                to_client.shutdown().await.ok();
-                up.abort();
-            });
-        }
-    });
-    (address, cuts)
+/// bytes below `within`.
+async fn cut_before(server: SocketAddr, within: u64) -> FaultyProxy {
+    let mut number = 0;
+    let choose = move |_: &[u8]| {
+        number += 1;
+        Fault::CutAfter(SAFE_BYTES + number * 7919 % within)
+    };
+    FaultyProxy::start(server, choose).await
 }
 
 #[derive(Deserialize)]
@@ -68,8 +50,8 @@ async fn each_message_comes_once_and_in_order_however_often_it_is_cut_off() {
         // A response must arrive completely, so more bytes may pass.
         ("long poll", options().with_transport(Transport::LongPoll), 100_000),
     ] {
-        let (address, cuts) = cut_before(running.local_addr(), within).await;
-        let socket = Socket::connect(&format!("ws://{address}/socket"), soon(options)).unwrap();
+        let proxy = cut_before(running.local_addr(), within).await;
+        let socket = Socket::connect(&format!("ws://{}/socket", proxy.address()), soon(options)).unwrap();
         let listener = socket.channel(&format!("log:{way}"), json!({})).with_history(HistoryOptions::default());
         let mut events = listener.events::<Event>();
         let (tell, mut states) = mpsc::unbounded_channel();
@@ -95,6 +77,6 @@ async fn each_message_comes_once_and_in_order_however_often_it_is_cut_off() {
         while let Ok(state) = states.try_recv() {
             assert!(matches!(state, HistoryState::Recovered { .. }), "{way}: {state:?}");
         }
-        assert!(cuts.load(Ordering::Relaxed) > 0, "{way}: no connection was cut");
+        assert!(proxy.cuts() > 0, "{way}: no connection was cut");
     }
 }

@@ -1,4 +1,4 @@
-//! Our clients talk to our server over a [link](link) that cuts, joins and delays bytes. Each message must be answered
+//! Our clients talk to our server over a link that splits, joins and delays bytes. Each message must be answered
 //! without further input. A seed determines the client, the way, the messages and the link's choices; the timing of
 //! the threads still differs between runs.
 //!
@@ -6,11 +6,10 @@
 //! schedules instead of 2,000.
 
 mod clients;
-mod link;
 mod server;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use fastrand::Rng;
@@ -22,14 +21,12 @@ use wingbeat_transport::TlsConfig;
 
 use clients::{Burst, Client, Outcome};
 use server::EchoServer;
+use wingbeat_testkit::{Fault, FaultyProxy, Identity, PATIENCE, random_size};
 
 const SCHEDULES: u64 = 2_000;
 
 /// The number of schedules that run at once. They keep the workers busy, so input arrives while other input is handled.
 const AT_ONCE: usize = 24;
-
-/// A schedule that takes longer has stalled. This is less than any timeout of the server, which would end the stall.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 const MAX_MESSAGE_BYTES: usize = 128 << 10;
 
@@ -55,8 +52,8 @@ struct Way {
 
 impl Site {
     fn new() -> Self {
-        let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
-        let tls = TlsConfig::from_pem(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes());
+        let own = Identity::localhost();
+        let tls = TlsConfig::from_pem(own.certificate.as_bytes(), own.key.as_bytes());
         let tls = tls.expect("a certificate with its key");
         let servers =
             [wingbeat_transport::Config::default().read_buffer_bytes, 0].map(|bytes| EchoServer::start(&tls, bytes));
@@ -70,7 +67,7 @@ impl Site {
         let message = |_| {
             // Every third message is large, because only these fill the buffers.
             let bytes =
-                if random.u8(..3) == 0 { random.usize(..MAX_MESSAGE_BYTES) } else { link::size(random, 16 << 10) };
+                if random.u8(..3) == 0 { random.usize(..MAX_MESSAGE_BYTES) } else { random_size(random, 16 << 10) };
             self.noise.slice(random.usize(..MAX_MESSAGE_BYTES)..).slice(..bytes)
         };
         (0..count).map(message).collect()
@@ -78,13 +75,15 @@ impl Site {
 
     async fn converse(&self, way: Way, mut random: Rng) -> Outcome {
         let mut tasks = JoinSet::new();
-        let mut address = link::start(self.servers[way.server].address(way.has_tls), random.fork(), &mut tasks).await;
+        let mut links = vec![link(self.servers[way.server].address(way.has_tls), random.fork()).await];
+        let mut address = links[0].address();
         if way.is_inspected {
             let mut options = ProxyOptions::default().with_dial(clients::dial());
             options.tls = way.has_tls.then(|| self.tls.clone());
             let target = format!("{}://{address}", if way.has_tls { "https" } else { "http" }).parse()?;
             let proxy = Proxy::bind("127.0.0.1:0", target, self.recorder.clone(), options).await?;
-            address = link::start(proxy.local_addr(), random.fork(), &mut tasks).await;
+            links.push(link(proxy.local_addr(), random.fork()).await);
+            address = links[1].address();
             tasks.spawn(proxy.serve());
         }
         let bursts: Vec<_> = (0..random.usize(1..=3)).map(|_| self.burst(&mut random)).collect();
@@ -101,6 +100,10 @@ impl Site {
             panic!("NETWORK_SEED={seed} fails, {way:?}: {error}");
         }
     }
+}
+
+async fn link(server: SocketAddr, mut random: Rng) -> FaultyProxy {
+    FaultyProxy::start(server, move |_| Fault::Jitter(random.u64(..))).await
 }
 
 fn schedules() -> u64 {

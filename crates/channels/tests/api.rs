@@ -9,13 +9,13 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
-use std::time::Duration;
 
 use axum::Router;
 use axum::routing::get;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use wingbeat_channels::{ApiOptions, Config, Endpoint, EndpointHandle, Rate, RateLimits, Running, not_found};
+use wingbeat_testkit::dial;
 use wingbeat_websocket::CloseCode;
 
 use crate::support::broker::Broker;
@@ -93,8 +93,7 @@ impl Node {
 
     /// Writes `bytes` without waiting for a response.
     fn begin(&self, bytes: &str) -> TcpStream {
-        let mut stream = TcpStream::connect(self.address).expect("it listens");
-        stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a timeout");
+        let mut stream = dial(self.address);
         stream.write_all(bytes.as_bytes()).expect("it reads");
         stream
     }

@@ -9,6 +9,7 @@ use serde_json::json;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use wingbeat_channels::pubsub::{Adapter, AdapterError, BoxFuture, Inbound};
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, MountOptions, Running, not_found};
+use wingbeat_testkit::PATIENCE;
 
 use crate::support::room::RoomSocket;
 use crate::support::{App, Client};
@@ -97,7 +98,7 @@ impl Node {
     #[track_caller]
     fn expect(&self, calls: &[&str]) {
         for call in calls {
-            assert_eq!(self.calls.recv_timeout(Duration::from_secs(10)).as_deref(), Ok(*call));
+            assert_eq!(self.calls.recv_timeout(PATIENCE).as_deref(), Ok(*call));
         }
         assert_eq!(self.calls.try_recv().ok(), None);
     }

@@ -3,6 +3,7 @@
 //! in the name, such as `ch_a7`.
 
 use wingbeat_channels::MountOptions;
+use wingbeat_testkit::PATIENCE;
 
 use crate::support::clock::{Clock, PRECISION};
 use crate::support::stay::serve_stays;
@@ -313,10 +314,10 @@ fn ch_a20_terminate_gets_the_reason_draining() {
             drop(client);
         });
         let code = wingbeat_websocket::CloseCode::SERVICE_RESTART;
-        runtime.block_on(running.shutdown(code, "restart", std::time::Duration::from_secs(5)));
+        runtime.block_on(running.shutdown(code, "restart", PATIENCE));
         closing.join().unwrap();
     });
-    assert_eq!(log.recv_timeout(std::time::Duration::from_secs(5)).unwrap(), "room:a draining");
+    assert_eq!(log.recv_timeout(PATIENCE).unwrap(), "room:a draining");
     assert!(std::net::TcpStream::connect(address).is_err());
 }
 

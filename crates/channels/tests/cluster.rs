@@ -10,6 +10,7 @@ use serde_json::json;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, Envelope, Hub, HubNode, Inbound, InboundError};
 use wingbeat_channels::testing::{TestEndpoint, adapter_suite};
 use wingbeat_channels::{BroadcastError, Config, Endpoint, EndpointHandle, Error, Payload, Running, not_found};
+use wingbeat_testkit::{PATIENCE, eventually};
 
 use crate::support::room::RoomSocket;
 use crate::support::{App, Client};
@@ -135,20 +136,11 @@ fn ch_p10_p11_p12_nodes_of_any_size_get_a_channels_messages_in_order_and_lose_no
         drop(members);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let code = wingbeat_websocket::CloseCode::GOING_AWAY;
-        runtime.block_on(other.running.shutdown(code, "", std::time::Duration::from_secs(5)));
+        runtime.block_on(other.running.shutdown(code, "", PATIENCE));
         drop(other.handle);
-        assert!(hub_has_left(&hub, "other"));
+        // The node leaves when its last handle is dropped, and a worker may keep one a little longer.
+        eventually("the node has left", || !format!("{hub:?}").contains(r#""other""#));
     }
-}
-
-/// Whether the node has left. It leaves when its last handle is dropped, and a worker may keep one a little longer.
-fn hub_has_left(hub: &Hub, name: &str) -> bool {
-    let is_gone = || !format!("{hub:?}").contains(&format!("{name:?}"));
-    let begun = std::time::Instant::now();
-    while !is_gone() && begun.elapsed() < std::time::Duration::from_secs(10) {
-        std::thread::yield_now();
-    }
-    is_gone()
 }
 
 #[test]

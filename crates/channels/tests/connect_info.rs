@@ -138,7 +138,7 @@ fn ch_c29_connect_gets_these_parts_of_the_request() {
     }
     let sec: Vec<_> =
         told["sec"].as_array().expect("pairs").iter().map(|pair| pair[0].as_str().expect("a name")).collect();
-    assert_eq!(sec, ["sec-websocket-version", "sec-websocket-key", "sec-websocket-extensions"]);
+    assert_eq!(sec, ["sec-websocket-key", "sec-websocket-version", "sec-websocket-extensions"]);
     assert!(!told.to_string().contains("secret"), "{told}");
 }
 

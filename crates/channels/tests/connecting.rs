@@ -102,9 +102,9 @@ fn ch_c13_c14_c15_requests_that_are_no_upgrade() {
     assert_eq!(ask(&server, &plain("GET", "/socket/websocket?vsn=2.0.0&why=no")), (403, String::new()));
     let request = upgrade(target, "");
     for (from, to, body) in [
-        ("sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n", "", "'sec-websocket-key' header is absent"),
-        ("version: 13", "version: 12", "'sec-websocket-version' header must equal '13', got [\"12\"]"),
-        ("upgrade: websocket", "upgrade: h2c", "'upgrade' header must contain 'websocket', got [\"h2c\"]"),
+        ("Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n", "", "'sec-websocket-key' header is absent"),
+        ("Version: 13", "Version: 12", "'sec-websocket-version' header must equal '13', got [\"12\"]"),
+        ("Upgrade: websocket", "Upgrade: h2c", "'upgrade' header must contain 'websocket', got [\"h2c\"]"),
     ] {
         assert_eq!(ask(&server, &request.replace(from, to)), (400, body.to_owned()));
     }

@@ -13,10 +13,10 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, History, Joined, Outcome, Params, Payload,
     RawEvent, Refusal, Routes, Running, Socket, Topic, not_found,
 };
+use wingbeat_testkit::block_on;
 use wingbeat_websocket::CloseCode;
 
 use crate::support::Client;
-use crate::support::waiting::block_on;
 
 const TOPICS: [&str; 4] = ["plain:0", "plain:1", "kept:2", "kept:3"];
 

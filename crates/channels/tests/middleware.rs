@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::Duration;
 
 use axum::Router;
 use axum::extract::Request;
@@ -12,6 +11,7 @@ use tokio::runtime::Runtime;
 use wingbeat_channels::{
     Config, ConnectInfo, Endpoint, LongPollOptions, MountOptions, Params, Refusal, Routes, Socket,
 };
+use wingbeat_testkit::PATIENCE;
 
 use crate::support::client::{http, upgrade};
 use crate::support::poller::get;
@@ -43,7 +43,7 @@ impl Socket for Reporter {
 }
 
 fn reported(reports: &Receiver<String>) -> String {
-    reports.recv_timeout(Duration::from_secs(20)).expect("connect runs")
+    reports.recv_timeout(PATIENCE).expect("connect runs")
 }
 
 /// Opens a WebSocket over HTTP/2, and returns the status.
@@ -87,8 +87,7 @@ fn middleware_passes_the_user_to_connect() {
                 assert_eq!(reported(&reports), expected, "{request}");
             }
         }
-        let status = runtime
-            .block_on(async { tokio::time::timeout(Duration::from_secs(20), connect_over_http2(address)).await });
+        let status = runtime.block_on(async { tokio::time::timeout(PATIENCE, connect_over_http2(address)).await });
         assert_eq!((status, reported(&reports).as_str()), (Ok(200), ada));
     }
 }

@@ -11,6 +11,7 @@ use axum::routing::get;
 use bytes::Bytes;
 use tokio::sync::Semaphore;
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, LongPollOptions, MountOptions, Running};
+use wingbeat_testkit::PATIENCE;
 use wingbeat_websocket::{CloseCode, Connection, Limits, Received, Role};
 
 use crate::support::client::{http, upgrade};
@@ -112,7 +113,7 @@ fn ws_x6_channels_over_http2() {
             input.drain(..used);
         }
     };
-    let reply = runtime.block_on(async { tokio::time::timeout(Duration::from_secs(20), talk).await });
+    let reply = runtime.block_on(async { tokio::time::timeout(PATIENCE, talk).await });
     let ok = r#"["1","1","room:lobby","phx_reply",{"response":{},"status":"ok"}]"#;
     assert_eq!(reply.expect("it does not hang"), ok);
 }

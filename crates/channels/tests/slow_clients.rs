@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use wingbeat_channels::{
@@ -15,11 +15,11 @@ use wingbeat_channels::{
     not_found,
 };
 use wingbeat_phoenix::PayloadRef;
+use wingbeat_testkit::{PATIENCE, block_on, eventually};
 use wingbeat_transport::{Cause, Closed};
 
 use crate::support::Client;
 use crate::support::clock::Clock;
-use crate::support::waiting::block_on;
 
 /// How many broadcasts of a topic may wait for one client. This is below the limit at which the server stops reading
 /// from the client, so that the client still gets replies.
@@ -237,7 +237,7 @@ fn flood(server: &Server, topic: &str) -> Vec<Client> {
         if n % 10 == 9 {
             // Wait for the clients that read.
             for (read, _) in &readers {
-                while read.recv_timeout(Duration::from_secs(10)).expect("the others get everything") <= n {}
+                while read.recv_timeout(PATIENCE).expect("the others get everything") <= n {}
             }
         }
         if n % 200 == 199 {
@@ -267,7 +267,8 @@ fn check(topic: &str) -> Vec<Got> {
     let server = serve();
     let mut stuck = flood(&server, topic);
     let bound = stuck.len() as u64 * (MAX_BYTES as u64 + (40 << 10));
-    let waiting = eventually(|| Some(server.running.workers().stats().output_bytes).filter(|bytes| *bytes > 0));
+    let waiting =
+        eventually("output waits", || Some(server.running.workers().stats().output_bytes).filter(|bytes| *bytes > 0));
     assert!(waiting <= bound, "{waiting} bytes wait, {bound} may");
     let all: Vec<_> = stuck.iter_mut().map(|client| read_to_the_end(client, topic, COUNT)).collect();
     let answered: Vec<String> =
@@ -285,19 +286,6 @@ fn check(topic: &str) -> Vec<Got> {
     assert_eq!(server.notes.dropped.lock().unwrap().get(topic), Some(&dropped));
     assert!(server.closed.try_recv().is_err(), "nobody is closed");
     all
-}
-
-/// Repeats `look` until it returns something.
-#[track_caller]
-fn eventually<T>(mut look: impl FnMut() -> Option<T>) -> T {
-    let by = Instant::now() + Duration::from_secs(10);
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < by, "it does not come to pass");
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }
 
 #[test]
@@ -446,7 +434,7 @@ fn a_client_slower_than_its_topic_gets_replies_and_reports() {
     let mut client = server.join("roomy:1");
     let mut sent = flood_one(&server, "roomy:1", 100);
     client.send(r#"["1","beat","roomy:1","echo",{}]"#);
-    eventually(|| (server.handle.stats().handled > 0).then_some(()));
+    eventually("the push is handled", || server.handle.stats().handled > 0);
     let mut got = Got::default();
     while got.reported == 0 || got.replies.is_empty() {
         // Send four ticks for each one that is read.
@@ -466,7 +454,7 @@ fn drops_of_a_disconnected_client_are_counted() {
     let mut client = server.join("oldest:1");
     flood_one(&server, "oldest:1", 100);
     client.send("no message");
-    eventually(|| {
+    eventually("it is counted", || {
         let dropped = server.handle.stats().dropped;
         (server.notes.dropped.lock().unwrap().get("oldest:1") == Some(&dropped)).then_some(())
     });

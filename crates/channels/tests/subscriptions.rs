@@ -7,6 +7,7 @@ use std::task::Poll;
 use bytes::Bytes;
 use serde_json::json;
 use wingbeat_channels::{Broadcast, BroadcastError, Config, Endpoint, EndpointHandle, Lagged, Payload, Subscription};
+use wingbeat_testkit::PATIENCE;
 
 use crate::support::serve;
 
@@ -168,7 +169,7 @@ fn ch_a11_a_broadcast_that_cannot_be_sent_is_an_error_and_reaches_nobody() {
     let handle = server.handle.clone();
     server.into_log(|running| {
         let code = wingbeat_websocket::CloseCode::GOING_AWAY;
-        runtime.block_on(running.shutdown(code, "", std::time::Duration::from_secs(5)));
+        runtime.block_on(running.shutdown(code, "", PATIENCE));
     });
     let sent = handle.broadcast("room:a", "news", json!({}));
     assert!(matches!(sent, Err(BroadcastError::Workers(_))), "{sent:?}");

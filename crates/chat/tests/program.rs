@@ -2,9 +2,9 @@
 //! `wingbeat serve` its routes.
 #![cfg(unix)]
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
+
+use wingbeat_testkit::{Program, ask_to_end};
 
 const SECRET: &str = "a secret of the tests, long enough";
 const KEY: &str = "abcdefghijklmnopqrstuvwx";
@@ -15,40 +15,16 @@ fn chat(arguments: &[&str], variables: &[(&str, &str)]) -> Command {
     command
 }
 
-/// A running chat, which is killed at the end of the test.
-struct Chat {
-    child: Child,
-    address: String,
+fn start(arguments: &[&str], variables: &[(&str, &str)]) -> Program {
+    Program::listening(&mut chat(arguments, variables))
 }
 
-impl Chat {
-    fn start(arguments: &[&str], variables: &[(&str, &str)]) -> Self {
-        let mut child = chat(arguments, variables).stdout(Stdio::piped()).spawn().unwrap();
-        let line = BufReader::new(child.stdout.take().unwrap()).lines().next().unwrap().unwrap();
-        Self { child, address: line.strip_prefix("listening on http://").unwrap().to_owned() }
-    }
-
-    fn signal(&self, signal: &str) {
-        assert!(Command::new("kill").args([signal, &self.child.id().to_string()]).status().unwrap().success());
-    }
-
-    /// The status of the response to a request, such as `GET /`, that has the key of the API.
-    fn status(&self, request: &str, body: &str) -> String {
-        let headers = format!("host: chat\r\nconnection: close\r\nauthorization: Bearer {KEY}");
-        let content = format!("content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-        let mut stream = TcpStream::connect(&self.address).unwrap();
-        stream.write_all(format!("{request} HTTP/1.1\r\n{headers}\r\n{content}").as_bytes()).unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        response.split(' ').nth(1).unwrap().to_owned()
-    }
-}
-
-impl Drop for Chat {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+/// The status of the response to a request, such as `GET /`, that has the key of the API.
+fn status(chat: &Program, request: &str, body: &str) -> String {
+    let headers = format!("host: chat\r\nconnection: close\r\nauthorization: Bearer {KEY}");
+    let content = format!("content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    let response = ask_to_end(chat.address(), &format!("{request} HTTP/1.1\r\n{headers}\r\n{content}"));
+    response.split(' ').nth(1).unwrap().to_owned()
 }
 
 #[test]
@@ -59,9 +35,9 @@ fn it_listens_where_the_option_or_a_variable_says() {
         (&[], ("PORT", "0")),
         (&[], ("WINGBEAT_LISTEN", "127.0.0.1:0")),
     ] {
-        let chat = Chat::start(arguments, &[variable]);
-        assert_ne!(chat.address, "127.0.0.1:4000");
-        assert_eq!([chat.status("GET /", ""), chat.status("GET /ready", "")], ["200", "200"]);
+        let chat = start(arguments, &[variable]);
+        assert!(chat.place.starts_with("http://") && chat.place != "http://127.0.0.1:4000", "{}", chat.place);
+        assert_eq!([status(&chat, "GET /", ""), status(&chat, "GET /ready", "")], ["200", "200"]);
     }
 }
 
@@ -70,26 +46,26 @@ fn a_key_turns_the_api_on() {
     let broadcast = r#"{"topic":"chat:a","event":"e","payload":{}}"#;
     let keys = format!("another-key-of-the-tests, {KEY}");
     for (keys, is_served) in [("", false), (&*keys, true)] {
-        let chat = Chat::start(&[], &[("PORT", "0"), ("WINGBEAT_API_KEY", keys)]);
-        let status = chat.status("POST /api/broadcast", broadcast);
+        let chat = start(&[], &[("PORT", "0"), ("WINGBEAT_API_KEY", keys)]);
+        let status = status(&chat, "POST /api/broadcast", broadcast);
         assert!(if is_served { status.starts_with('2') } else { status == "404" }, "{keys:?}: {status}");
     }
 }
 
 #[test]
 fn a_signal_ends_it_without_an_error() {
-    for signal in ["-INT", "-TERM"] {
-        let mut chat = Chat::start(&[], &[("PORT", "0")]);
+    for signal in ["INT", "TERM"] {
+        let mut chat = start(&[], &[("PORT", "0")]);
         chat.signal(signal);
-        assert!(chat.child.wait().unwrap().success(), "{signal}");
+        assert!(chat.wait().success(), "{signal}");
     }
 }
 
 #[test]
 fn a_hangup_does_not_end_it() {
-    let chat = Chat::start(&[], &[("PORT", "0")]);
-    chat.signal("-HUP");
-    assert_eq!(chat.status("GET /", ""), "200");
+    let chat = start(&[], &[("PORT", "0")]);
+    chat.signal("HUP");
+    assert_eq!(status(&chat, "GET /", ""), "200");
 }
 
 /// Runs the program, which must fail with one line. Returns the line.

@@ -47,13 +47,13 @@ fn the_package_lists_its_files_and_goes_to_a_new_or_empty_folder() {
 fn an_update_changes_only_files_of_the_package() {
     let place = Place::outside("client-update");
     write(&place, "client");
-    place.write("client/wingbeat/notes.txt", "mine");
+    place.0.write("client/wingbeat/notes.txt", "mine");
     let wanted = place.files();
     let inode = || fs::metadata(place.0.join("client/wingbeat/socket.js")).unwrap().ino();
     let unchanged = inode();
 
-    place.write("client/wingbeat.js", "older");
-    place.write("client/older/module.js", "older");
+    place.0.write("client/wingbeat.js", "older");
+    place.0.write("client/older/module.js", "older");
     edit_list(&place, |files| files.push("older/module.js".into()));
     fs::remove_file(place.0.join("client/wingbeat.d.ts")).unwrap();
     write(&place, "client");
@@ -66,9 +66,9 @@ fn an_update_changes_only_files_of_the_package() {
 #[test]
 fn other_folders_are_refused() {
     let place = Place::outside("client-others");
-    place.write("notes/a.txt", "mine");
-    place.write("namesake/package.json", r#"{ "name": "wingbeat", "files": ["wingbeat.js"] }"#);
-    place.write("broken/package.json", "{");
+    place.0.write("notes/a.txt", "mine");
+    place.0.write("namesake/package.json", r#"{ "name": "wingbeat", "files": ["wingbeat.js"] }"#);
+    place.0.write("broken/package.json", "{");
     for out in ["notes", "namesake", "broken", "."] {
         assert_refused(&place, out, "expected an empty folder or a package that `wingbeat client` wrote");
     }
@@ -82,7 +82,7 @@ fn other_folders_are_refused() {
 fn an_update_that_would_touch_other_files_is_refused() {
     let place = Place::outside("client-guards");
     write(&place, "client");
-    place.write("outside/mine.js", "mine");
+    place.0.write("outside/mine.js", "mine");
     symlink(place.0.join("outside"), place.0.join("client/link")).unwrap();
     for (path, expected) in [
         ("../outside/mine.js", "expected paths inside the package"),
@@ -94,6 +94,6 @@ fn an_update_that_would_touch_other_files_is_refused() {
         edit_list(&place, |files| drop(files.pop()));
     }
     edit_list(&place, |files| files.retain(|path| path != "README.md"));
-    place.write("client/README.md", "mine");
+    place.0.write("client/README.md", "mine");
     assert_refused(&place, "client", "README.md is not a file of the package");
 }

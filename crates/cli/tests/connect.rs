@@ -4,16 +4,14 @@
 mod secrets;
 
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::path::PathBuf;
-use std::sync::Arc;
 use std::thread;
 
-use crate::support::{Ended, Peer, accept, listen, read_request, read_some, run, wingbeat};
-use rustls::pki_types::PrivateKeyDer;
-use rustls::{ServerConfig, ServerConnection, StreamOwned};
+use crate::support::{Ended, Peer, accept, listen, read_request, run, wingbeat};
+use rustls::{ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use wingbeat::websocket::Received;
 use wingbeat_engine::testing::HeldPort;
+use wingbeat_testkit::{Folder, Identity, Program, read_some, signal};
 
 /// Runs a server on its own thread. Tests join the thread, to check that the server has finished its part.
 fn serving<T: Send + 'static>(serve: impl FnOnce() -> T + Send + 'static) -> thread::JoinHandle<T> {
@@ -297,8 +295,7 @@ fn ctrl_c_closes_the_connection() {
     let mut stdin = child.stdin.take().expect("piped");
     stdin.write_all(b"hello\n").expect("space");
     assert_eq!(peer.recv_text(), "hello");
-    let interrupted = std::process::Command::new("kill").args(["-INT", &child.id().to_string()]).status();
-    assert!(interrupted.expect("kill").success());
+    signal(&child, "INT");
     assert_eq!(peer.recv_close(), 1000);
     assert_eq!(Ended::of(child).status, Some(130));
 }
@@ -325,17 +322,13 @@ fn after_a_reconnect_it_sends_the_rest_of_the_input() {
 
 #[test]
 fn tls_with_a_private_authority() {
-    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
-    let key = PrivateKeyDer::try_from(own.signing_key.serialize_der()).expect("a key");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let config = builder.expect("versions").with_no_client_auth().with_single_cert(vec![own.cert.der().clone()], key);
-    let config = Arc::new(config.expect("they fit"));
+    let own = Identity::localhost();
+    let config = own.server_config();
     let (listener, url) = listen();
     let url = url.replace("ws://127.0.0.1", "wss://localhost");
     let folder = Folder::new("connect-tls");
-    let ca = folder.path("ca.pem");
-    std::fs::write(&ca, own.cert.pem()).expect("a file");
+    let ca = folder.arg("ca.pem");
+    std::fs::write(&ca, own.certificate).expect("a file");
 
     let server = serving(move || {
         for is_trusted in [false, true, true] {
@@ -398,7 +391,7 @@ fn through_the_proxy_of_the_environment() {
 #[test]
 fn a_unix_socket() {
     let folder = Folder::new("connect-unix");
-    let path = folder.path("a.sock");
+    let path = folder.arg("a.sock");
     let listener = std::os::unix::net::UnixListener::bind(&path).expect("a socket");
     let server = serving(move || Peer::accept(listener.accept().expect("a connection").0, None).echo());
     let ended = run(&["connect", "--unix", &path, "ws://localhost/there"], b"hello\n");
@@ -406,36 +399,13 @@ fn a_unix_socket() {
     server.join().expect("its part");
 }
 
-/// A temporary folder, which is deleted at the end of the test.
-struct Folder(PathBuf);
-
-impl Folder {
-    fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("wingbeat-cli-{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&path).expect("a folder");
-        Self(path)
-    }
-
-    fn path(&self, name: &str) -> String {
-        self.0.join(name).to_str().expect("text").to_owned()
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
 #[test]
 fn reconnect_waits_as_long_as_the_server_asks() {
     let (listener, url) = listen();
-    let mut child = wingbeat(&["connect", "--reconnect", &url]).spawn().expect("the binary");
+    let mut program = Program::start(&mut wingbeat(&["connect", "--reconnect", &url]));
     let mut stream = accept(&listener);
     crate::support::read_request(&mut stream);
     stream.write_all(b"HTTP/1.1 503 Busy\r\nRetry-After: 600\r\nContent-Length: 0\r\n\r\n").expect("space");
-    let remark = BufReader::new(child.stderr.take().expect("piped")).lines().next().expect("a line").expect("text");
-    child.kill().expect("it runs");
-    child.wait().expect("it ends");
+    let remark = program.stderr.next().expect("a line");
     assert!(remark.contains("trying again in 60"), "{remark}");
 }

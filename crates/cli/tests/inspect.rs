@@ -1,49 +1,26 @@
 //! `wingbeat inspect`: as a proxy between a client and a server, and with files that it has recorded.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Child, ChildStdout};
+use std::io::Write as _;
 use std::thread;
 
 use serde_json::Value;
+use wingbeat_testkit::{Folder, Program, dial};
 
 use crate::support::screen::Screen;
 use crate::support::{Peer, listen, run, wingbeat};
 
 /// A running `wingbeat inspect`, which is killed at the end of the test.
 struct Inspecting {
-    child: Child,
-    stdout: BufReader<ChildStdout>,
+    program: Program,
     /// The URL for clients.
     url: String,
 }
 
 impl Inspecting {
     fn new(args: &[&str]) -> Self {
-        let mut child =
-            wingbeat(&[&["inspect", "--listen", "127.0.0.1:0"], args].concat()).spawn().expect("the binary");
-        let mut line = String::new();
-        BufReader::new(child.stderr.take().expect("piped")).read_line(&mut line).expect("text");
-        let url = line.split(' ').find(|word| word.starts_with("ws://")).expect(&line).to_owned();
-        let stdout = BufReader::new(child.stdout.take().expect("piped"));
-        Self { child, stdout, url }
-    }
-
-    /// Reads lines up to the first one that contains `end`.
-    fn lines(&mut self, end: &str) -> Vec<String> {
-        let mut lines = Vec::new();
-        while !lines.last().is_some_and(|line: &String| line.contains(end)) {
-            let mut line = String::new();
-            assert!(self.stdout.read_line(&mut line).expect("text") > 0, "it has ended after {lines:?}");
-            lines.push(line);
-        }
-        lines
-    }
-}
-
-impl Drop for Inspecting {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        let mut program = Program::start(wingbeat(&["inspect", "--listen", "127.0.0.1:0"]).args(args));
+        let line = program.stderr.next().expect("a line");
+        Self { url: line.split(' ').find(|word| word.starts_with("ws://")).expect(&line).to_owned(), program }
     }
 }
 
@@ -54,9 +31,9 @@ fn cl_in1_in13_what_passes_is_a_recording_that_can_be_replayed() {
     let mut inspecting = Inspecting::new(&["--json", &url]);
     let ended = run(&["connect", &inspecting.url], b"one\ntwo\n");
     assert_eq!((ended.status, &*ended.stdout), (Some(0), "one\ntwo\n"), "{}", ended.stderr);
-    let lines = inspecting.lines("\"kind\":\"end\"");
+    let lines = inspecting.program.stdout.up_to("\"kind\":\"end\"");
     let said: Vec<String> = lines
-        .iter()
+        .lines()
         .map(|line| {
             let line: Value = serde_json::from_str(line).expect("JSON");
             assert!(line["connection"] == 1 && line["time"].is_f64(), "{line}");
@@ -69,10 +46,8 @@ fn cl_in1_in13_what_passes_is_a_recording_that_can_be_replayed() {
     assert_eq!(texts, ["text client one", "text client two", "text server one", "text server two"]);
     assert_eq!(said[0], format!("open  {url}"));
 
-    let mut file = std::env::temp_dir();
-    file.push(format!("wingbeat-inspect-{}.ndjson", std::process::id()));
-    std::fs::File::create(&file).and_then(|mut file| file.write_all(lines.concat().as_bytes())).expect("a file");
-    let path = file.to_str().expect("text");
+    let folder = Folder::new("replay");
+    let path = &file(&folder, "recording.ndjson", &lines);
     let ended = run(&["inspect", path, "--replay", &url], b"");
     assert_eq!((ended.status, &*ended.stdout), (Some(0), ""), "{}", ended.stderr);
     assert_eq!(echoing.join().expect("it echoes"), [Some(1000); 2]);
@@ -89,28 +64,12 @@ fn cl_in1_in13_what_passes_is_a_recording_that_can_be_replayed() {
     let ended = run(&["inspect", path, "--replay", &url], b"");
     assert_eq!((ended.status, &*ended.stdout), (Some(1), "~ server 2: $ was two, is three\n"), "{}", ended.stderr);
     answering.join().expect("it answers");
-    std::fs::remove_file(file).expect("it is there");
 }
 
-/// A temporary file, which is deleted at the end of the test.
-struct File(std::path::PathBuf);
-
-impl File {
-    fn new(name: &str, bytes: impl AsRef<[u8]>) -> Self {
-        let path = std::env::temp_dir().join(format!("wingbeat-inspect-{}-{name}", std::process::id()));
-        std::fs::write(&path, bytes).expect("a file");
-        Self(path)
-    }
-
-    fn path(&self) -> &str {
-        self.0.to_str().expect("text")
-    }
-}
-
-impl Drop for File {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.0);
-    }
+/// Writes a file, and returns its path.
+fn file(folder: &Folder, name: &str, content: impl AsRef<[u8]>) -> String {
+    folder.write(name, content);
+    folder.arg(name)
 }
 
 const RECORDING: &str = r#"{"kind":"open","connection":1,"time":1766439000.25,"url":"ws://h/echo","method":"GET","status":101}
@@ -120,10 +79,11 @@ const RECORDING: &str = r#"{"kind":"open","connection":1,"time":1766439000.25,"u
 
 #[test]
 fn cl_in10_a_recording_is_shown_as_far_as_it_goes() {
-    let cut = File::new("cut.ndjson", &RECORDING[..RECORDING.len() - 20]);
-    let ended = run(&["inspect", cut.path(), "--text"], b"");
+    let folder = Folder::new("inspect");
+    let cut = file(&folder, "cut.ndjson", &RECORDING[..RECORDING.len() - 20]);
+    let ended = run(&["inspect", &cut, "--text"], b"");
     assert!(ended.status == Some(0) && ended.stdout.ends_with("→ hello\n"), "{ended:?}");
-    assert_eq!(ended.stderr, format!("{} ends in the middle of line 3; all frames before it were read\n", cut.path()));
+    assert_eq!(ended.stderr, format!("{cut} ends in the middle of line 3; all frames before it were read\n"));
 }
 
 #[test]
@@ -132,8 +92,9 @@ fn cl_in16_rules_in_a_file_can_be_utf16() {
     let echoing = thread::spawn(move || Peer::accept_on(&listener).echo());
     let rules: Vec<u8> =
         "\u{feff}# mine\r\nreplace \"one\" \"zwölf\" client\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let rules = File::new("rules.txt", rules);
-    let inspecting = Inspecting::new(&[&url, "--text", "--faults", rules.path()]);
+    let folder = Folder::new("inspect");
+    let rules = file(&folder, "rules.txt", rules);
+    let inspecting = Inspecting::new(&[&url, "--text", "--faults", &rules]);
     let ended = run(&["connect", &inspecting.url], b"one\n");
     assert_eq!((ended.status, &*ended.stdout), (Some(0), "zwölf\n"), "{}", ended.stderr);
     echoing.join().expect("it echoes");
@@ -142,28 +103,30 @@ fn cl_in16_rules_in_a_file_can_be_utf16() {
 #[test]
 fn recorded_text_stays_text_at_a_terminal() {
     let said = |number| format!(r#"{{\"\\u001b[2J\":{number},\"b\":\"{}\"}}"#, '\u{202e}');
-    let [one, other] = [1, 2].map(|it| File::new(&format!("signs-{it}"), RECORDING.replace("hello", &said(it))));
+    let folder = Folder::new("inspect");
+    let [one, other] = [1, 2].map(|it| file(&folder, &format!("signs-{it}"), RECORDING.replace("hello", &said(it))));
     for (args, expected) in [
-        (&["inspect", one.path(), "--text"][..], r#""b":"\u{202e}""#),
-        (&["inspect", one.path(), "--json"], r#"\"b\":\"\u{202e}\""#),
-        (&["inspect", one.path(), "--compare", other.path()], r"$.\u{1b}[2J was 1, is 2"),
+        (&["inspect", &one, "--text"][..], r#""b":"\u{202e}""#),
+        (&["inspect", &one, "--json"], r#"\"b\":\"\u{202e}\""#),
+        (&["inspect", &one, "--compare", &other], r"$.\u{1b}[2J was 1, is 2"),
     ] {
         let (shown, _) = Screen::start(args).end();
         assert!(shown.contains(expected), "{args:?}: {shown}");
     }
     // Programs get the characters as they are.
-    let ended = run(&["inspect", one.path(), "--text"], b"");
+    let ended = run(&["inspect", &one, "--text"], b"");
     assert!(ended.stdout.contains("\"b\":\"\u{202e}\""), "{}", ended.stdout);
 }
 
 /// Standard output has no reader, as after `| head` has ended.
 #[test]
 fn commands_end_quietly_without_a_reader() {
-    let [one, other] = ["one", "other"].map(|said| File::new(said, RECORDING.replace("hello", said)));
+    let folder = Folder::new("inspect");
+    let [one, other] = ["one", "other"].map(|said| file(&folder, said, RECORDING.replace("hello", said)));
     for (args, status) in [
-        (&["inspect", one.path(), "--compare", other.path()][..], 1),
-        (&["inspect", one.path(), "--text"], 0),
-        (&["inspect", one.path(), "--json"], 0),
+        (&["inspect", &one, "--compare", &other][..], 1),
+        (&["inspect", &one, "--text"], 0),
+        (&["inspect", &one, "--json"], 0),
         (&["token", "sign", "--secret", "a secret of more than twenty bytes", "1"], 0),
     ] {
         let mut command = wingbeat(args);
@@ -181,15 +144,10 @@ fn commands_end_quietly_without_a_reader() {
 #[test]
 fn ws_sec1_a_refused_name_is_told_with_the_option_that_allows_it() {
     let (_listener, url) = listen();
-    let mut child = wingbeat(&["inspect", "--listen", "127.0.0.1:0", "--text", &url]).spawn().expect("the binary");
-    let mut remarks = BufReader::new(child.stderr.take().expect("piped")).lines().map(|line| line.expect("text"));
-    let line = remarks.next().expect("a line");
-    let address = line.split(' ').find_map(|word| word.strip_prefix("ws://")).expect(&line);
-    let mut client = std::net::TcpStream::connect(address).expect("it listens");
+    let mut inspecting = Inspecting::new(&["--text", &url]);
+    let mut client = dial(inspecting.url["ws://".len()..].parse().expect("an address"));
     client.write_all(b"GET / HTTP/1.1\r\nHost: host.docker.internal:4001\r\n\r\n").expect("space");
-    let told = remarks.next().expect("a line");
-    let _ = child.kill();
-    let _ = child.wait();
+    let told = inspecting.program.stderr.next().expect("a line");
     assert!(told.contains("--name host.docker.internal"), "{told}");
 }
 
@@ -201,7 +159,7 @@ fn cl_in16_rules_are_given_on_the_command_line() {
     let mut inspecting = Inspecting::new(&[&[&*url, "--text"], &rules[..]].concat());
     let ended = run(&["connect", &inspecting.url], b"one\nthree\nfour\n");
     assert_eq!((ended.status, &*ended.stdout), (Some(0), "two\nfour\n"), "{}", ended.stderr);
-    let lines = inspecting.lines("closed with").concat();
+    let lines = inspecting.program.stdout.up_to("closed with");
     assert!(lines.contains("#1 → two (edited)") && lines.contains("#1 ← three (dropped)"), "{lines}");
     echoing.join().expect("it echoes");
 

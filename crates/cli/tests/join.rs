@@ -2,7 +2,6 @@
 //! kind of end.
 
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::Command;
 use std::time::Duration;
 
 use crate::support::reference::Reference;
@@ -11,6 +10,7 @@ use crate::support::{Ended, Peer, listen, run, wingbeat};
 use serde_json::{Value, json};
 use wingbeat::websocket::Received;
 use wingbeat_engine::testing::HeldPort;
+use wingbeat_testkit::signal;
 
 /// The lines without their times, sorted, because replies and events can arrive in any order.
 fn sorted(stdout: &str) -> Vec<String> {
@@ -245,20 +245,18 @@ fn replies_that_arrive_while_the_program_is_stopped_are_not_late_in_real_time() 
         let (listener, url) = listen();
         let mut child = wingbeat(&["join", &url, "room:1", "--timeout", "1"]).spawn().expect("the binary");
         child.stdin.take().expect("piped").write_all(b"say\n").expect("space");
-        let id = child.id().to_string();
-        let signal = |name: &str| assert!(Command::new("kill").args([name, &id]).status().expect("kill").success());
         let mut peer = Peer::accept_on(&listener);
         while let Some(Received::Text(text)) = peer.recv() {
             let [join_ref, message_ref, topic, event, _]: [Value; 5] = serde_json::from_str(&text).expect("a message");
             let reply = json!([join_ref, message_ref, topic, "phx_reply", { "status": "ok", "response": {} }]);
             if event == stopped_at {
-                signal("-STOP");
+                signal(&child, "STOP");
             }
             peer.send_text(&reply.to_string());
             if event == stopped_at {
                 // The timeout must pass, which no event shows.
                 std::thread::sleep(Duration::from_millis(1_500));
-                signal("-CONT");
+                signal(&child, "CONT");
             }
         }
         drop(peer);

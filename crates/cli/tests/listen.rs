@@ -1,60 +1,14 @@
 //! The options of `wingbeat serve` for addresses, Unix sockets, TLS and the PROXY protocol.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
-use std::process::{Child, ChildStderr, ChildStdout, Command, Stdio};
-use std::sync::Arc;
+use std::process::Command;
 
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use wingbeat_testkit::{Folder, Identity, dial};
+
+use crate::support::serve;
 
 const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
-
-/// A running server, which is killed at the end of the test.
-pub(crate) struct Server {
-    child: Child,
-    stderr: BufReader<ChildStderr>,
-    /// The addresses that it has printed.
-    pub(crate) places: Vec<String>,
-    /// It stays open, because the server ends if it cannot print its other lines.
-    _stdout: BufReader<ChildStdout>,
-}
-
-impl Server {
-    pub(crate) fn start(places: usize, args: &[&str]) -> Self {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_wingbeat"));
-        command.arg("serve").args(args).env_clear().env("WINGBEAT_SECRET", "a secret of the tests, long enough");
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary");
-        let mut stdout = BufReader::new(child.stdout.take().expect("piped"));
-        let lines = stdout.by_ref().lines().take(places).map(|line| line.expect("text"));
-        let place = |line: String| line.strip_prefix("listening on ").expect("a place").to_owned();
-        let places = lines.map(place).collect();
-        let stderr = BufReader::new(child.stderr.take().expect("piped"));
-        Self { child, stderr, places, _stdout: stdout }
-    }
-
-    pub(crate) fn signal(&self, signal: &str) {
-        assert!(Command::new("kill").args([signal, &self.child.id().to_string()]).status().expect("kill").success());
-    }
-
-    /// Reads the log up to the next line that contains `what`, and returns these lines.
-    pub(crate) fn expect_log(&mut self, what: &str) -> String {
-        let mut lines = String::new();
-        while !lines.contains(what) {
-            assert!(self.stderr.read_line(&mut lines).expect("text") > 0, "it ended before it said {what:?}");
-        }
-        lines
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
 
 /// Requests the page, and returns the status of the response.
 fn status(mut stream: impl Read + Write) -> std::io::Result<String> {
@@ -65,100 +19,68 @@ fn status(mut stream: impl Read + Write) -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&answer[9..]).into_owned())
 }
 
-/// A temporary folder, which is deleted at the end of the test.
-pub(crate) struct Folder(PathBuf);
-
-impl Folder {
-    pub(crate) fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("wingbeat-cli-{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&path).expect("a folder");
-        Self(path)
-    }
-
-    pub(crate) fn path(&self, name: &str) -> String {
-        self.0.join(name).to_str().expect("text").to_owned()
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
-/// Opens a TLS connection to a server with exactly this certificate.
-fn encrypt(certificate: &CertificateDer<'static>, address: &str) -> StreamOwned<ClientConnection, TcpStream> {
-    let mut roots = RootCertStore::empty();
-    roots.add(certificate.clone()).expect("a root");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let config = builder.expect("versions").with_root_certificates(roots).with_no_client_auth();
-    let name = ServerName::try_from("localhost").expect("a name");
-    let session = ClientConnection::new(Arc::new(config), name).expect("a session");
-    StreamOwned::new(session, TcpStream::connect(address.strip_prefix("https://").expect("TLS")).expect("it listens"))
-}
-
 #[test]
 fn a_unix_socket_alone_or_beside_an_address() {
     let folder = Folder::new("unix");
-    let path = folder.path("a.sock");
-    let mut server = Server::start(1, &["--unix", &path]);
-    assert_eq!(server.places, [format!("unix:{path}")]);
+    let path = folder.arg("a.sock");
+    let mut server = serve(&["--unix", &path]);
+    assert_eq!(server.place, format!("unix:{path}"));
     assert_eq!(status(UnixStream::connect(&path).expect("it listens")).expect("an answer"), "200");
-    server.signal("-TERM");
-    assert!(server.child.wait().expect("it ends").success());
+    server.signal("TERM");
+    assert!(server.wait().success());
     assert!(!std::fs::exists(&path).expect("a path"), "the file is gone");
 
-    let server = Server::start(2, &["--unix", &path, "--listen", "127.0.0.1:0"]);
+    let mut server = serve(&["--unix", &path, "--listen", "127.0.0.1:0"]);
+    assert_eq!(server.stdout.next(), Some(format!("listening on unix:{path}")));
     assert_eq!(status(UnixStream::connect(&path).expect("it listens")).expect("an answer"), "200");
-    let address = server.places[0].strip_prefix("http://").expect("an address first");
-    assert_eq!(status(TcpStream::connect(address).expect("it listens")).expect("an answer"), "200");
+    assert!(server.place.starts_with("http://"), "an address first");
+    assert_eq!(status(dial(server.address())).expect("an answer"), "200");
 }
 
 #[test]
 fn sighup_reads_the_tls_files_again() {
     let folder = Folder::new("tls");
-    let (chain, key) = (folder.path("chain.pem"), folder.path("key.pem"));
+    let (chain, key) = (folder.arg("chain.pem"), folder.arg("key.pem"));
     let renew = || {
-        let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
+        let own = Identity::localhost();
         // As Windows PowerShell 5 saves a file, and as an environment variable holds one.
-        let utf16: Vec<_> = format!("\u{FEFF}{}", own.cert.pem()).encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let utf16: Vec<_> = format!("\u{FEFF}{}", own.certificate).encode_utf16().flat_map(u16::to_le_bytes).collect();
         std::fs::write(&chain, utf16).expect("a file");
-        std::fs::write(&key, format!("{:?}", own.signing_key.serialize_pem())).expect("a file");
-        own.cert.der().clone()
+        std::fs::write(&key, format!("{:?}", own.key)).expect("a file");
+        own
     };
     let first = renew();
     let args = ["--listen", "127.0.0.1:0", "--tls-cert", &chain, "--tls-key", &key];
-    let mut server = Server::start(1, &args);
-    let address = server.places[0].clone();
-    assert_eq!(status(encrypt(&first, &address)).expect("an answer"), "200");
+    let mut server = serve(&args);
+    assert!(server.place.starts_with("https://"));
+    let address = server.address();
+    assert_eq!(status(first.encrypt(dial(address))).expect("an answer"), "200");
     let second = renew();
-    server.signal("-HUP");
-    server.expect_log("reloaded the TLS certificates");
-    assert_eq!(status(encrypt(&second, &address)).expect("an answer"), "200");
-    assert!(status(encrypt(&first, &address)).is_err());
+    server.signal("HUP");
+    server.stderr.up_to("reloaded the TLS certificates");
+    assert_eq!(status(second.encrypt(dial(address))).expect("an answer"), "200");
+    assert!(status(first.encrypt(dial(address))).is_err());
     std::fs::write(&key, "nothing").expect("a file");
-    server.signal("-HUP");
-    server.expect_log("there is no private key in it");
-    assert_eq!(status(encrypt(&second, &address)).expect("an answer"), "200", "it goes on with what it had");
+    server.signal("HUP");
+    server.stderr.up_to("there is no private key in it");
+    assert_eq!(status(second.encrypt(dial(address))).expect("an answer"), "200", "it goes on with what it had");
 }
 
 #[test]
 #[cfg(feature = "dev-cert")]
 fn dev_cert_creates_a_certificate() {
-    let server = Server::start(1, &["--listen", "127.0.0.1:0", "--dev-cert"]);
-    let stranger = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
-    let error = status(encrypt(stranger.cert.der(), &server.places[0])).expect_err("nobody trusts it");
+    let server = serve(&["--listen", "127.0.0.1:0", "--dev-cert"]);
+    let stranger = Identity::localhost();
+    let error = status(stranger.encrypt(dial(server.address()))).expect_err("nobody trusts it");
     assert!(error.to_string().contains("invalid peer certificate"), "{error}");
 }
 
 #[test]
 fn the_proxy_protocol_is_required() {
     let args = ["--listen", "127.0.0.1:0", "--proxy-protocol", "--trusted-proxy", "127.0.0.0/8"];
-    let server = Server::start(1, &args);
-    let connect = || TcpStream::connect(server.places[0].strip_prefix("http://").expect("an address"));
-    assert!(status(connect().expect("it listens")).is_err(), "no PROXY header");
-    let mut stream = connect().expect("it listens");
+    let server = serve(&args);
+    assert!(status(dial(server.address())).is_err(), "no PROXY header");
+    let mut stream = dial(server.address());
     stream.write_all(b"PROXY TCP4 192.0.2.7 127.0.0.1 5555 80\r\n").expect("space");
     assert_eq!(status(stream).expect("an answer"), "200");
 }

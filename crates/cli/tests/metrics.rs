@@ -1,19 +1,23 @@
 //! `wingbeat serve --metrics`: the metrics match what has happened, and are not served at the public address.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::io::{Read, Write};
+use std::net::SocketAddr;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, masked};
+use wingbeat_testkit::{PATIENCE, Program, ask_to_end, dial, eventually, upgrade};
+
+use crate::support::{SECRET, wingbeat};
+
 const SOCKET: &str = "wingbeat_chat::character::CharacterSocket";
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A running server with its addresses. It is killed at the end of the test.
 struct Server {
-    child: Child,
-    public: String,
-    metrics: String,
+    _program: Program,
+    public: SocketAddr,
+    metrics: SocketAddr,
 }
 
 impl Server {
@@ -22,25 +26,16 @@ impl Server {
     }
 
     fn start_with(args: &[&str], log: Stdio) -> Self {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_wingbeat"))
-            .args(["serve", "--listen", "127.0.0.1:0", "--metrics", "0"])
-            .args(args)
-            .stderr(log)
-            .env_clear()
-            .env("WINGBEAT_SECRET", "a secret of the tests, long enough")
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
-        let public = lines.next().unwrap().strip_prefix("listening on http://").unwrap().to_owned();
-        let metrics = lines.next().unwrap().strip_prefix("metrics at http://").unwrap().to_owned();
-        let metrics = metrics.strip_suffix("/metrics").unwrap().to_owned();
-        Self { child, public, metrics }
+        let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--metrics", "0"]);
+        let mut program = Program::listening(command.args(args).stderr(log).env("WINGBEAT_SECRET", SECRET));
+        let line = program.stdout.next().unwrap();
+        let metrics = line.strip_prefix("metrics at http://").unwrap().strip_suffix("/metrics").unwrap();
+        Self { public: program.address(), metrics: metrics.parse().unwrap(), _program: program }
     }
 
     /// Returns the values of the metrics by name and labels.
     fn scrape(&self) -> BTreeMap<String, f64> {
-        let answer = ask(&self.metrics, "GET /metrics HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n");
+        let answer = ask_to_end(self.metrics, "GET /metrics HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n");
         let (head, body) = answer.split_once("\r\n\r\n").unwrap();
         assert!(head.starts_with("HTTP/1.1 200"), "{head}");
         let lines = body.lines().filter(|line| !line.starts_with('#') && line.contains(' '));
@@ -66,46 +61,15 @@ impl Server {
     }
 }
 
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-fn connect(address: &str) -> TcpStream {
-    let stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    stream
-}
-
-/// Sends a request unchanged, and reads until the connection ends.
-fn ask(address: &str, request: &str) -> String {
-    let mut stream = connect(address);
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).unwrap();
-    String::from_utf8_lossy(&answer).into_owned()
-}
-
-/// Encodes a short frame of a client, with a masking key of zeros.
-fn frame(opcode: u8, payload: &[u8]) -> Vec<u8> {
-    assert!(payload.len() < 126);
-    [&[0x80 | opcode, 0x80 | payload.len() as u8, 0, 0, 0, 0], payload].concat()
-}
-
 #[test]
 fn the_metrics_match_a_session() {
     let server = Server::start();
     server.expect(&[("wingbeat_connections", 0.0), ("wingbeat_messages_received_total", 0.0)]);
     let path = "/socket/websocket?vsn=2.0.0";
-    let upgrade = format!(
-        "GET {path} HTTP/1.1\r\nHost: h\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
-         Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n\r\n"
-    );
     let heartbeat = br#"[null,"1","phoenix","heartbeat",{}]"#;
-    let session = [upgrade.as_bytes(), &frame(1, heartbeat), &frame(1, heartbeat)].concat();
-    let mut stream = connect(&server.public);
+    let session =
+        [upgrade(path, "h", "").as_bytes(), &masked(FIN | TEXT, heartbeat), &masked(FIN | TEXT, heartbeat)].concat();
+    let mut stream = dial(server.public);
     stream.write_all(&session).unwrap();
     server.expect(&[
         ("wingbeat_connections", 1.0),
@@ -117,14 +81,14 @@ fn the_metrics_match_a_session() {
         ("wingbeat_output_bytes", 0.0),
         (&format!("wingbeat_channels_connect_duration_seconds_bucket{{socket=\"{SOCKET}\",le=\"+Inf\"}}"), 1.0),
     ]);
-    let goodbye = frame(8, &4321_u16.to_be_bytes());
+    let goodbye = masked(FIN | CLOSE, &4321_u16.to_be_bytes());
     stream.write_all(&goodbye).unwrap();
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer).unwrap();
     drop(stream);
     let refused = format!("GET {path} HTTP/1.1\r\nHost: h\r\n\r\n");
-    let refusal = ask(&server.public, &refused);
-    let page = ask(&server.public, "GET /nothing HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
+    let refusal = ask_to_end(server.public, &refused);
+    let page = ask_to_end(server.public, "GET /nothing HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
     let status = |answer: &str| answer.split(' ').nth(1).unwrap().to_owned();
     assert_eq!(status(&page), "404");
     server.expect(&[
@@ -142,8 +106,8 @@ fn the_metrics_match_a_session() {
 #[test]
 fn the_public_address_has_no_metrics() {
     let server = Server::start();
-    assert!(server.metrics.starts_with("127.0.0.1:"), "{}", server.metrics);
-    let answer = ask(&server.public, "GET /metrics HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
+    assert!(server.metrics.to_string().starts_with("127.0.0.1:"), "{}", server.metrics);
+    let answer = ask_to_end(server.public, "GET /metrics HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
     assert!(answer.starts_with("HTTP/1.1 404"), "{answer}");
 }
 
@@ -179,7 +143,7 @@ fn the_causes_and_limits_of_the_guides_start_at_zero() {
 #[test]
 fn the_process_reports_its_memory_and_descriptors() {
     let server = Server::start();
-    let _clients: Vec<_> = (0..100).map(|_| connect(&server.metrics)).collect();
+    let _clients: Vec<_> = (0..100).map(|_| dial(server.metrics)).collect();
     let figures = server.scrape();
     assert!((1e6..1e10).contains(&figures["process_resident_memory_bytes"]), "{figures:?}");
     assert!((100.0..figures["process_max_fds"]).contains(&figures["process_open_fds"]), "{figures:?}");
@@ -188,7 +152,7 @@ fn the_process_reports_its_memory_and_descriptors() {
 #[test]
 fn a_probe_needs_no_proxy_header_at_the_address_of_the_metrics() {
     let server = Server::start_with(&["--proxy-protocol"], Stdio::inherit());
-    let answer = ask(&server.metrics, "GET /ready HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
+    let answer = ask_to_end(server.metrics, "GET /ready HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
 }
 
@@ -199,8 +163,5 @@ async fn with_a_closed_log_clients_are_served_and_lost_lines_are_counted() {
     for _ in 0..6 {
         wingbeat::client::connect(&format!("ws://{}/socket/websocket?vsn=2.0.0", server.public)).await.unwrap();
     }
-    let begun = Instant::now();
-    while server.scrape()["wingbeat_log_lines_lost_total"] < 6.0 {
-        assert!(begun.elapsed() < PATIENCE);
-    }
+    eventually("they are counted", || server.scrape()["wingbeat_log_lines_lost_total"] >= 6.0);
 }

@@ -4,6 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use wingbeat_testkit::Folder;
+
 use crate::support::place::Place;
 
 #[test]
@@ -50,7 +52,7 @@ fn assert_is_finished(place: &Place) {
 
 #[test]
 fn ch_x7_a_project_gets_wingbeat_from_where_the_program_was_installed_from() {
-    let place = Place::new(Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("installed-{}", std::process::id())));
+    let place = Place(Folder::within(Path::new(env!("CARGO_TARGET_TMPDIR")), "installed"));
     fs::create_dir(place.0.join("bin")).unwrap();
     let program = place.0.join("bin/wingbeat");
     fs::hard_link(env!("CARGO_BIN_EXE_wingbeat"), &program).unwrap();
@@ -58,7 +60,7 @@ fn ch_x7_a_project_gets_wingbeat_from_where_the_program_was_installed_from() {
     let package = format!("wingbeat-cli {} (git+https://a.test/wingbeat#0123abc)", env!("CARGO_PKG_VERSION"));
     let notes = serde_json::json!({ "installs": { package: { "bins": ["wingbeat"] } } });
     fs::write(place.0.join(".crates2.json"), notes.to_string()).unwrap();
-    let made = Command::new(program).args(["new", "chat"]).current_dir(&place.0).output().unwrap();
+    let made = Command::new(program).args(["new", "chat"]).current_dir(&*place.0).output().unwrap();
     assert!(made.status.success(), "{made:?}");
     let manifest = fs::read_to_string(place.0.join("chat/Cargo.toml")).unwrap();
     let source = r#"git = "https://a.test/wingbeat", rev = "0123abc""#;

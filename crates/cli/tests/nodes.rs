@@ -1,14 +1,8 @@
 //! `wingbeat serve` with a real broker: each option reaches the adapter.
 
-use std::fs;
-use std::io::{BufRead as _, BufReader};
-use std::sync::mpsc;
-use std::thread;
-use std::time::{Duration, Instant};
-
 use wingbeat_engine::testing::Server;
+use wingbeat_testkit::{Folder, Identity, Program};
 
-use crate::listen::Folder;
 use crate::support::{run, wingbeat};
 
 /// Runs a server with these options until it logs `expected`. Panics with its log if it does not.
@@ -18,27 +12,12 @@ fn logs(options: &[&str], expected: &str) {
 
 fn logs_with(variables: &[(&str, &str)], options: &[&str], expected: &str) {
     let mut serve = wingbeat(&["serve", "--listen", "127.0.0.1:0"]);
-    let mut child = serve.envs(variables.to_vec()).args(options).spawn().expect("the binary");
-    let (stderr, (sender, lines)) = (child.stderr.take().expect("piped"), mpsc::channel());
-    thread::spawn(move || BufReader::new(stderr).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
-    let (deadline, mut log) = (Instant::now() + Duration::from_secs(30), String::new());
-    while !log.contains(expected)
-        && let Ok(line) = lines.recv_timeout(deadline.saturating_duration_since(Instant::now()))
-    {
-        log += &format!("{line}\n");
-    }
-    child.kill().expect("it can be killed");
-    child.wait().expect("it ends");
-    assert!(log.contains(expected), "expected {expected:?} in:\n{log}");
+    Program::start(serve.envs(variables.to_vec()).args(options)).stderr.up_to(expected);
 }
 
 /// Writes a certificate for 127.0.0.1 and its key, and returns their paths.
 fn certificate(folder: &Folder) -> [String; 2] {
-    let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
-    [("certificate.pem", own.cert.pem()), ("key.pem", own.signing_key.serialize_pem())].map(|(name, pem)| {
-        fs::write(folder.path(name), pem).expect("it can be written");
-        folder.path(name)
-    })
+    Identity::new(&["127.0.0.1"]).save(folder).map(|path| path.display().to_string())
 }
 
 #[test]
@@ -72,13 +51,9 @@ fn nats_credentials_are_read_from_the_file() {
 fn nats_replicas_are_asked_for() {
     let Some(nats) = Server::nats("") else { return };
     let url = nats.url();
-    let mut first = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--nats", &url]).spawn().expect("the binary");
+    let _first = Program::start(&mut wingbeat(&["serve", "--listen", "127.0.0.1:0", "--nats", &url]));
     // One server cannot have three replicas. The second node says so once the first has created the log.
-    let warns = || logs(&["--nats", &url, "--nats-replicas", "3"], "expected 3 replicas, it has 1");
-    let warned = thread::scope(|scope| scope.spawn(warns).join());
-    first.kill().expect("it can be killed");
-    first.wait().expect("it ends");
-    warned.expect("a warning");
+    logs(&["--nats", &url, "--nats-replicas", "3"], "expected 3 replicas, it has 1");
 }
 
 #[test]

@@ -1,14 +1,10 @@
 //! Gives the program a marked secret in every place that takes one, and in places where users put one by mistake. No
 //! error, help text or log line may show it.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
-use std::sync::mpsc;
-
 use wingbeat_engine::testing::Server;
+use wingbeat_testkit::{Folder, Identity, Program, ask, upgrade};
 
-use crate::listen::Folder;
-use crate::support::{Ended, PATIENCE, wingbeat};
+use crate::support::{Ended, wingbeat};
 
 /// It is base64, so that it can be the content of a key.
 const MARKER: &str = "MarkedSecret0MarkedSecret0Marked";
@@ -25,9 +21,9 @@ fn assert_hidden(ended: &Ended, case: &str) {
 fn no_error_repeats_a_secret_of_the_command_line_or_a_file() {
     let folder = Folder::new("secrets");
     let pem = format!("-----BEGIN PRIVATE KEY-----\n{MARKER}\n-----END PRIVATE KEY-----");
-    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
+    let own = Identity::localhost();
     for (name, content) in [
-        ("cert", own.cert.pem()),
+        ("cert", own.certificate),
         ("cut", format!("-----BEGIN PRIVATE KEY-----\\n{MARKER}\\n")),
         ("label", format!("-----BEGIN PRIVATE KEY {MARKER} -----END PRIVATE KEY-----")),
         ("string", format!("\"{MARKER}\"")),
@@ -37,7 +33,7 @@ fn no_error_repeats_a_secret_of_the_command_line_or_a_file() {
             format!(r#"{{"keys":["{MARKER}",{{"kty":"oct","key_ops":"{MARKER}"}},{{"kty":"oct","k":"{MARKER}!"}}]}}"#),
         ),
     ] {
-        std::fs::write(folder.path(name), content).expect("a file");
+        folder.write(name, content);
     }
     // `$` is the secret, `PEM` the text of a key, and `~` a space within an argument.
     for (line, expected) in [
@@ -75,7 +71,7 @@ fn no_error_repeats_a_secret_of_the_command_line_or_a_file() {
     ] {
         let expand = |word: &str| word.replace('~', " ").replace('$', MARKER).replace("PEM", &pem);
         let words: Vec<_> = line.split(' ').map(expand).collect();
-        let ended = Ended::of(wingbeat(&[]).args(words).current_dir(folder.path("")).spawn().expect("the binary"));
+        let ended = Ended::of(wingbeat(&[]).args(words).current_dir(&*folder).spawn().expect("the binary"));
         assert!(ended.status != Some(0) && ended.stderr.contains(expected), "{line}: {ended:?}");
         assert_hidden(&ended, line);
     }
@@ -99,36 +95,21 @@ fn the_help_shows_no_secret_of_the_environment() {
 fn log_of(args: &[&str], requests: &[String], expected: &[&str]) -> Ended {
     let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0"]);
     command.args(args).env("RUST_LOG", "trace").env("WINGBEAT_SECRET", MARKER);
-    let mut child = command.spawn().expect("the binary");
-    let (stderr, (sender, lines)) = (BufReader::new(child.stderr.take().expect("piped")), mpsc::channel());
-    std::thread::spawn(move || stderr.lines().try_for_each(|line| sender.send(line.expect("text") + "\n")));
-    let mut line = String::new();
-    BufReader::new(child.stdout.as_mut().expect("piped")).read_line(&mut line).expect("text");
+    let mut server = Program::listening(&mut command);
     for request in requests {
-        let address = line.trim_end().strip_prefix("listening on http://").expect("an address");
-        let mut stream = TcpStream::connect(address).expect("it listens");
-        stream.write_all(request.as_bytes()).expect("it reads");
-        stream.read_exact(&mut [0; 12]).expect("an answer");
+        assert!(ask(server.address(), request).starts_with("HTTP/1.1 "));
     }
     // A worker may answer before it logs.
-    let (mut log, is_complete) = (String::new(), |log: &str| expected.iter().all(|text| log.contains(text)));
-    while !is_complete(&log)
-        && let Ok(line) = lines.recv_timeout(PATIENCE)
-    {
-        log += &line;
-    }
-    child.kill().expect("it runs");
-    log.extend(lines);
-    assert!(is_complete(&log), "expected {expected:?} in:\n{log}");
-    Ended { stderr: log, ..Ended::of(child) }
+    let log = server.stderr.read_until(&expected.join(", "), |log| expected.iter().all(|text| log.contains(text)));
+    server.signal("KILL");
+    Ended { stderr: log + &server.stderr.rest(), stdout: server.stdout.rest(), status: None }
 }
 
 #[test]
 fn the_log_shows_no_secret_of_a_request() {
     let headers = format!(
-        "host: localhost\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
-         sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\nsec-websocket-protocol: {MARKER}\r\ncookie: a={MARKER}\r\n\
-         authorization: Bearer {MARKER}\r\nx-original-uri: /?token={MARKER}\r\n\r\n"
+        "sec-websocket-protocol: {MARKER}\r\ncookie: a={MARKER}\r\n\
+         authorization: Bearer {MARKER}\r\nx-original-uri: /?token={MARKER}\r\n"
     );
     let requests = [
         "GET /socket/websocket?vsn=2.0.0&token=$",
@@ -137,7 +118,10 @@ fn the_log_shows_no_secret_of_a_request() {
         "GET /realtime/v1/websocket?apikey=sb_secret_$",
         "POST /realtime/v1/api/broadcast?apikey=$",
     ];
-    let requests = requests.map(|start| format!("{} HTTP/1.1\r\n{headers}", start.replace('$', MARKER)));
+    let requests = requests.map(|start| {
+        let (method, target) = start.split_once(' ').expect("two words");
+        upgrade(&target.replace('$', MARKER), "localhost", &headers).replacen("GET", method, 1)
+    });
     let secret_key = format!("sb_secret_{MARKER}");
     let args = ["--supabase", "--supabase-jwt-secret", MARKER, "--supabase-secret-key", &secret_key];
     let ended = log_of(&args, &requests, &["CONNECTED", "a handshake was refused"]);

@@ -1,72 +1,30 @@
 //! `wingbeat serve`: what it prints, how it ends, the responses of its page and its login, and its errors, which have
 //! one line.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::Write;
 use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use wingbeat::client::{Message, OwnedMessage, WebSocket};
+use wingbeat_testkit::{Program, ask_to_end};
 
-const SECRET: &str = "a secret of the tests, long enough";
+use crate::support::{SECRET, serve, wingbeat};
 
-fn wingbeat(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_wingbeat"));
-    command.args(args).env_clear().stdout(Stdio::piped()).stderr(Stdio::piped());
-    command
+fn local() -> Program {
+    serve(&["--listen", "127.0.0.1:0"])
 }
 
-/// A running server, which is killed at the end of the test.
-struct Server {
-    child: Child,
-    address: String,
+fn get(server: &Program, path: &str) -> String {
+    let address = server.address();
+    ask_to_end(address, &format!("GET {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n"))
 }
 
-impl Server {
-    fn start(command: &mut Command) -> Self {
-        let mut child = command.spawn().unwrap();
-        let mut line = String::new();
-        BufReader::new(child.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
-        let address = line.trim_end().strip_prefix("listening on http://").unwrap_or_else(|| panic!("{line:?}"));
-        Self { address: address.to_owned(), child }
-    }
-
-    fn local() -> Self {
-        Self::start(wingbeat(&["serve", "--listen", "127.0.0.1:0"]).env("WINGBEAT_SECRET", SECRET))
-    }
-
-    /// Sends a request unchanged, and reads the response until the connection ends.
-    fn ask(&self, request: &str) -> String {
-        let mut stream = TcpStream::connect(&self.address).unwrap();
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        answer
-    }
-
-    fn get(&self, path: &str) -> String {
-        self.ask(&format!("GET {path} HTTP/1.1\r\nhost: {}\r\nconnection: close\r\n\r\n", self.address))
-    }
-
-    fn post(&self, path: &str, media_type: &str, body: &str) -> String {
-        self.ask(&format!(
-            "POST {path} HTTP/1.1\r\nhost: {}\r\nconnection: close\r\ncontent-type: {media_type}\r\ncontent-length: {}\r\n\r\n{body}",
-            self.address,
-            body.len()
-        ))
-    }
-
-    fn signal(&self, signal: &str) {
-        assert!(Command::new("kill").args([signal, &self.child.id().to_string()]).status().unwrap().success());
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+fn post(server: &Program, path: &str, media_type: &str, body: &str) -> String {
+    let head = format!("POST {path} HTTP/1.1\r\nhost: {}\r\nconnection: close", server.address());
+    let content = format!("content-type: {media_type}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    ask_to_end(server.address(), &format!("{head}\r\n{content}"))
 }
 
 fn status(answer: &str) -> &str {
@@ -85,8 +43,8 @@ fn assert_refused(output: &Output, expected: &str) {
 
 #[test]
 fn the_page_and_its_policy() {
-    let server = Server::local();
-    let answer = server.get("/");
+    let server = local();
+    let answer = get(&server, "/");
     assert_eq!(status(&answer), "200");
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     assert!(
@@ -98,31 +56,31 @@ fn the_page_and_its_policy() {
     for path in
         ["/page/chat.css", "/page/chat.js", "/page/session.js", "/page/wing.svg", "/wingbeat.js", "/wingbeat/socket.js"]
     {
-        assert_eq!(status(&server.get(path)), "200", "{path}");
+        assert_eq!(status(&get(&server, path)), "200", "{path}");
     }
-    assert_eq!(status(&server.get("/nothing")), "404");
+    assert_eq!(status(&get(&server, "/nothing")), "404");
 }
 
 #[test]
 fn the_login_returns_a_valid_token() {
-    let server = Server::local();
-    let answer = server.post("/login", "application/json", r#"{"name":" Ada  Lovelace "}"#);
+    let server = local();
+    let answer = post(&server, "/login", "application/json", r#"{"name":" Ada  Lovelace "}"#);
     assert_eq!(status(&answer), "200", "{answer}");
     let body: Value = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();
     assert_eq!(body["character"]["name"], "Ada Lovelace");
     let token = body["token"].as_str().unwrap();
 
-    let holds = server.post("/session", "application/json", &format!(r#"{{"token":"{token}"}}"#));
+    let holds = post(&server, "/session", "application/json", &format!(r#"{{"token":"{token}"}}"#));
     assert_eq!(status(&holds), "200");
     assert!(holds.contains("Ada Lovelace"), "{holds}");
-    let forged = server.post("/session", "application/json", r#"{"token":"SFMyNTY.AAAA.AAAA"}"#);
+    let forged = post(&server, "/session", "application/json", r#"{"token":"SFMyNTY.AAAA.AAAA"}"#);
     assert_eq!(status(&forged), "401");
     assert!(forged.ends_with(r#"{"reason":"the token is invalid"}"#), "{forged}");
 }
 
 #[test]
 fn the_login_refuses_invalid_requests() {
-    let server = Server::local();
+    let server = local();
     let long = format!(r#"{{"name":"{}"}}"#, "n".repeat(25));
     let longer = format!(r#"{{"name":"{}"}}"#, "n".repeat(3000));
     for (media_type, body, expected) in [
@@ -133,41 +91,40 @@ fn the_login_refuses_invalid_requests() {
         ("application/json", &longer, "413"),
         ("text/plain", r#"{"name":"Ada"}"#, "415"),
     ] {
-        let answer = server.post("/login", media_type, body);
+        let answer = post(&server, "/login", media_type, body);
         assert_eq!(status(&answer), expected, "{body}: {answer}");
         assert!(answer.contains(r#"{"reason":""#), "{answer}");
     }
-    assert_eq!(status(&server.get("/login")), "405");
+    assert_eq!(status(&get(&server, "/login")), "405");
 }
 
 #[test]
 fn serve_is_the_default_command() {
-    let server = Server::start(wingbeat(&[]).env("PORT", "0").env("WINGBEAT_SECRET", SECRET));
-    assert!(server.address.starts_with("127.0.0.1:"), "{}", server.address);
-    assert_eq!(status(&server.get("/")), "200");
+    let server = Program::listening(wingbeat(&[]).env("PORT", "0").env("WINGBEAT_SECRET", SECRET));
+    assert!(server.place.starts_with("http://127.0.0.1:"), "{}", server.place);
+    assert_eq!(status(&get(&server, "/")), "200");
 }
 
 #[test]
 fn without_a_secret_it_uses_a_random_one() {
-    let mut server = Server::start(wingbeat(&["--listen", "127.0.0.1:0"]).env("WINGBEAT_THREADS", "1"));
-    assert_eq!(status(&server.get("/")), "200");
-    server.signal("-INT");
-    assert!(server.child.wait().unwrap().success());
-    let mut stderr = String::new();
-    server.child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
+    let mut server = Program::listening(wingbeat(&["--listen", "127.0.0.1:0"]).env("WINGBEAT_THREADS", "1"));
+    assert_eq!(status(&get(&server, "/")), "200");
+    server.signal("INT");
+    assert!(server.wait().success());
+    let stderr = server.stderr.rest();
     assert!(stderr.contains("the server uses a random one") && stderr.contains("WINGBEAT_SECRET"), "{stderr}");
 }
 
 #[test]
 fn sigint_and_sigterm_end_it_within_five_seconds_in_real_time() {
-    for signal in ["-INT", "-TERM"] {
-        let mut server = Server::local();
+    for signal in ["INT", "TERM"] {
+        let mut server = local();
         // An open connection with an incomplete request must not delay the end.
-        let mut silent = TcpStream::connect(&server.address).unwrap();
+        let mut silent = TcpStream::connect(server.address()).unwrap();
         silent.write_all(b"GET / HT").unwrap();
         let began = Instant::now();
         server.signal(signal);
-        assert!(server.child.wait().unwrap().success(), "{signal}");
+        assert!(server.wait().success(), "{signal}");
         assert!(began.elapsed() < Duration::from_secs(5), "{signal} took {:?}", began.elapsed());
     }
 }
@@ -201,21 +158,21 @@ fn empty_variables_count_as_not_set() {
     let empty: Vec<_> = words.filter(|word| word.contains('_') || *word == "PORT").map(|name| (name, "")).collect();
     assert!(empty.contains(&("WINGBEAT_REDIS", "")) && empty.contains(&("WINGBEAT_SECRET", "")));
     for args in [&["serve", "--listen", "127.0.0.1:0"][..], &["--listen", "127.0.0.1:0"]] {
-        let server = Server::start(wingbeat(args).envs(empty.clone()));
-        assert_eq!(status(&server.get("/ready")), "200");
+        let server = Program::listening(wingbeat(args).envs(empty.clone()));
+        assert_eq!(status(&get(&server, "/ready")), "200");
     }
 }
 
 #[test]
 fn no_chat_leaves_out_only_the_chat() {
     let args = ["serve", "--listen", "127.0.0.1:0", "--no-chat", "--supabase", "--api-key", "0123456789abcdef"];
-    let server = Server::start(&mut wingbeat(&args));
+    let server = Program::listening(&mut wingbeat(&args));
     for path in ["/", "/page/chat.js", "/login", "/session", "/socket/websocket", "/socket/longpoll"] {
-        assert_eq!(status(&server.get(path)), "404", "{path}");
+        assert_eq!(status(&get(&server, path)), "404", "{path}");
     }
-    assert_eq!(status(&server.get("/ready")), "200");
+    assert_eq!(status(&get(&server, "/ready")), "200");
     for path in ["/api/broadcast", "/realtime/v1/api/broadcast"] {
-        assert_eq!(status(&server.post(path, "application/json", "{}")), "401", "{path}");
+        assert_eq!(status(&post(&server, path, "application/json", "{}")), "401", "{path}");
     }
 }
 
@@ -223,19 +180,17 @@ fn no_chat_leaves_out_only_the_chat() {
 #[test]
 fn a_full_disk_for_standard_output_does_not_stop_the_start() {
     let full = std::fs::File::create("/dev/full").unwrap();
-    let child = wingbeat(&["--listen", "127.0.0.1:0"]).stdout(full).spawn().unwrap();
-    let mut server = Server { child, address: String::new() };
-    let mut log = BufReader::new(server.child.stderr.take().unwrap()).lines();
-    assert!(log.any(|line| line.unwrap().contains("cannot write to standard output")));
-    server.signal("-TERM");
-    assert!(server.child.wait().unwrap().success());
+    let mut server = Program::start(wingbeat(&["--listen", "127.0.0.1:0"]).stdout(full));
+    server.stderr.up_to("cannot write to standard output");
+    server.signal("TERM");
+    assert!(server.wait().success());
 }
 
 #[test]
 fn a_server_that_listens_already_keeps_its_port() {
-    let first = Server::local();
-    let output = wingbeat(&["--listen", &first.address]).env("WINGBEAT_SECRET", SECRET).output().unwrap();
-    assert_refused(&output, &format!("cannot listen on {}", first.address));
+    let first = local();
+    let output = wingbeat(&["--listen", &first.address().to_string()]).env("WINGBEAT_SECRET", SECRET).output().unwrap();
+    assert_refused(&output, &format!("cannot listen on {}", first.address()));
 }
 
 /// The URL and the API key in the example code that the server prints.
@@ -259,19 +214,19 @@ fn supabase_prints_a_url_and_a_valid_key() {
     ] {
         let mut command = wingbeat(&[&arguments[..], more].concat());
         command.env("WINGBEAT_SECRET", SECRET).envs(environment.map(|secret| ("SUPABASE_JWT_SECRET", secret)));
-        let mut child = command.spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
-        let address = lines.next().unwrap().strip_prefix("listening on http://").unwrap().to_owned();
-        let (url, key) = client_example(&mut lines);
-        let server = Server { child, address };
-        assert_eq!(url, format!("http://{}", server.address));
+        let mut server = Program::listening(&mut command);
+        let (url, key) = client_example(&mut server.stdout);
+        assert_eq!(url, format!("http://{}", server.address()));
         assert!(expected.is_none_or(|expected| expected == key), "{key}");
         let body = r#"{"messages":[{"topic":"a","event":"e","payload":{}}]}"#;
         let ask = |key: &str| {
-            server.ask(&format!(
-                "POST /realtime/v1/api/broadcast HTTP/1.1\r\nhost: h\r\nconnection: close\r\napikey: {key}\r\ncontent-length: {}\r\n\r\n{body}",
-                body.len()
-            ))
+            ask_to_end(
+                server.address(),
+                &format!(
+                    "POST /realtime/v1/api/broadcast HTTP/1.1\r\nhost: h\r\nconnection: close\r\napikey: {key}\r\ncontent-length: {}\r\n\r\n{body}",
+                    body.len()
+                ),
+            )
         };
         assert_eq!(status(&ask("nonsense")), "401");
         assert_eq!(status(&ask("x\r\nauthorization: Basic x")), "401", "a token of another scheme is an empty one");
@@ -298,18 +253,17 @@ fn an_invalid_jwks_file_is_refused_in_one_line() {
 #[test]
 fn supabase_is_off_by_default() {
     let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0"]);
-    let server = Server::start(command.env("WINGBEAT_SECRET", SECRET).env("SUPABASE_JWT_SECRET", "short"));
-    assert_eq!(status(&server.post("/realtime/v1/api/broadcast", "application/json", "{}")), "404");
+    let server = Program::listening(command.env("WINGBEAT_SECRET", SECRET).env("SUPABASE_JWT_SECRET", "short"));
+    assert_eq!(status(&post(&server, "/realtime/v1/api/broadcast", "application/json", "{}")), "404");
 }
 
 #[test]
 fn the_server_accepts_more_connections_than_the_soft_limit_for_files() {
     let mut command = Command::new("sh");
     command.args(["-c", "ulimit -Sn 64 && exec \"$0\" serve --listen 127.0.0.1:0", env!("CARGO_BIN_EXE_wingbeat")]);
-    let server =
-        Server::start(command.env("WINGBEAT_SECRET", SECRET).env("WINGBEAT_THREADS", "1").stdout(Stdio::piped()));
-    let waiting: Vec<_> = (0..100).map(|_| TcpStream::connect(&server.address).unwrap()).collect();
-    assert!(server.get("/").starts_with("HTTP/1.1 200"));
+    let server = Program::listening(command.env("WINGBEAT_SECRET", SECRET).env("WINGBEAT_THREADS", "1"));
+    let waiting: Vec<_> = (0..100).map(|_| TcpStream::connect(server.address()).unwrap()).collect();
+    assert!(get(&server, "/").starts_with("HTTP/1.1 200"));
     // The first connection has not had to end to make space for the last.
     waiting[0].set_nonblocking(true).unwrap();
     assert_eq!(waiting[0].peek(&mut [0]).map_err(|error| error.kind()), Err(std::io::ErrorKind::WouldBlock));
@@ -319,11 +273,12 @@ fn the_server_accepts_more_connections_than_the_soft_limit_for_files() {
 async fn messages_that_a_silent_broker_does_not_take_are_refused_and_logged() {
     let broker = TcpListener::bind("127.0.0.1:0").unwrap();
     let redis = format!("redis://{}", broker.local_addr().unwrap());
-    let mut serve = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--redis", &redis]);
-    let mut server = Server::start(serve.env("WINGBEAT_RATE_LIMITS", "off").env("RUST_LOG", "warn"));
-    let answer = server.post("/login", "application/json", r#"{"name":"Ada"}"#);
+    let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--redis", &redis]);
+    let mut server = Program::listening(command.env("WINGBEAT_RATE_LIMITS", "off").env("RUST_LOG", "warn"));
+    let answer = post(&server, "/login", "application/json", r#"{"name":"Ada"}"#);
     let login: Value = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();
-    let url = format!("ws://{}/socket/websocket?vsn=2.0.0&token={}", server.address, login["token"].as_str().unwrap());
+    let url =
+        format!("ws://{}/socket/websocket?vsn=2.0.0&token={}", server.address(), login["token"].as_str().unwrap());
     let mut socket = wingbeat::client::connect(&url).await.unwrap();
 
     // 8 MiB may wait for the broker. A room accepts a burst of 30 messages, and each has 4 kB.
@@ -341,9 +296,8 @@ async fn messages_that_a_silent_broker_does_not_take_are_refused_and_logged() {
     assert_eq!(refusal.unwrap(), "the broadcast did not leave this node: the adapter's queue is full");
 
     drop(socket);
-    server.signal("-TERM");
-    let mut log = String::new();
-    server.child.stderr.take().unwrap().read_to_string(&mut log).unwrap();
+    server.signal("TERM");
+    let log = server.stderr.rest();
     assert!(log.contains("a broadcast did not reach all subscribers"), "{log}");
     assert!(log.contains("any unconfirmed broadcasts may be lost"), "{log}");
 }

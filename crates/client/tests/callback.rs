@@ -4,7 +4,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use crate::support::{Log, Peer, hold_clock, listen, read_request, refuse};
+use crate::support::{Log, Peer, listen, read_request, refuse};
 use futures_util::FutureExt as _;
 use http::header::{AUTHORIZATION, HOST};
 use http::{HeaderValue, Response};
@@ -18,6 +18,7 @@ use wingbeat_client::{
     Backoff, ClientSendError, CloseCode, ConnectError, ConnectOptions, EndCause, Limits, Message, OwnedMessage,
     PingOptions, Received,
 };
+use wingbeat_testkit::hold_clock;
 
 /// The callbacks of a client, as the test sees them.
 #[derive(Clone, Debug, PartialEq)]

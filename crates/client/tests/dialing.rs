@@ -5,12 +5,12 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use http::header::{AUTHORIZATION, PROXY_AUTHORIZATION};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
-use rustls::pki_types::PrivateKeyDer;
 use rustls::{HandshakeKind, ServerConfig};
 use tokio::io::AsyncWriteExt as _;
 use tokio_rustls::TlsAcceptor;
 use wingbeat_client::callback::{Client, ClientContext, Options, spawn};
 use wingbeat_client::{ConnectError, ConnectOptions, DialOptions, Message, Proxy, Target, TlsOptions, WebSocket};
+use wingbeat_testkit::Identity;
 
 use crate::connection::dials::dials;
 use crate::hostile::tls::Authority;
@@ -85,8 +85,8 @@ async fn tls_sessions_are_resumed_but_not_with_other_settings() {
         assert_eq!((connect(&tls, &config).await.unwrap(), connect(&tls, &config).await.unwrap()), (false, true));
         assert!(connect(&trusting(tls, &Authority::new("another").pem()), &config).await.is_err());
     }
-    let own = rcgen::generate_simple_self_signed(["client.test".to_owned()]).unwrap();
-    let tls = tls.with_certificate_pem(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes());
+    let own = Identity::new(&["client.test"]);
+    let tls = tls.with_certificate_pem(own.certificate.as_bytes(), own.key.as_bytes());
     assert!(!connect(&tls.unwrap(), &config).await.unwrap());
 }
 
@@ -94,12 +94,9 @@ async fn tls_sessions_are_resumed_but_not_with_other_settings() {
 async fn the_certificate_of_an_authority_as_that_of_a_server_gives_a_hint() {
     let (mut params, key) = (CertificateParams::new(["server.test".to_owned()]).unwrap(), KeyPair::generate().unwrap());
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let certificate = params.self_signed(&key).unwrap();
-    let builder = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-    let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
-    let config = Arc::new(builder.with_single_cert(vec![certificate.der().clone()], key).unwrap());
-    let error = connect(&trusting(TlsOptions::system(), &certificate.pem()), &config).await.unwrap_err();
+    let identity = Identity { certificate: params.self_signed(&key).unwrap().pem(), key: key.serialize_pem() };
+    let tls = trusting(TlsOptions::system(), &identity.certificate);
+    let error = connect(&tls, &identity.server_config()).await.unwrap_err();
     assert!(error.to_string().contains("CA:FALSE") && !error.is_transient(), "{error}");
 }
 

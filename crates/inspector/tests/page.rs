@@ -7,7 +7,6 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, History, Joined, Outcome, Params, Payload, RawEvent, Refusal,
@@ -16,6 +15,7 @@ use wingbeat_channels::{
 use wingbeat_channels_client as client;
 use wingbeat_client::{ConnectOptions, WebSocket};
 use wingbeat_inspector::{Access, Inspector, RecorderOptions};
+use wingbeat_testkit::{ask, upgrade};
 use wingbeat_transport::{CloseCode, OwnedMessage};
 
 /// A socket with a user name.
@@ -254,28 +254,22 @@ async fn a_new_filter_does_not_wait_for_the_old_one() {
 }
 
 /// Sends a handshake with `headers` and returns the status of the response.
-async fn connect(running: &Running, query: &str, headers: &[(&str, &str)]) -> String {
+fn connect(running: &Running, query: &str, headers: &[(&str, &str)]) -> String {
     let address = running.local_addr().to_string();
-    let host = if headers.iter().any(|(name, _)| *name == "Host") { &[][..] } else { &[("Host", &*address)] };
-    let fields: String = host.iter().chain(headers).map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-    let request = format!(
-        "GET /inspector/socket/websocket?vsn=2.0.0{query} HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
-         Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n{fields}\r\n"
-    );
-    let mut stream = TcpStream::connect(&address).await.unwrap();
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut status = [0; 12];
-    stream.read_exact(&mut status).await.unwrap();
-    String::from_utf8_lossy(&status[9..]).into_owned()
+    let (hosts, others): (Vec<_>, Vec<_>) = headers.iter().partition(|(name, _)| *name == "Host");
+    let host = hosts.first().map_or(&*address, |&&(_, host)| host);
+    let more: String = others.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
+    let request = upgrade(&format!("/inspector/socket/websocket?vsn=2.0.0{query}"), host, &more);
+    ask(running.local_addr(), &request)[9..12].to_owned()
 }
 
 /// Rejects requests from other origins, with other host names, through proxies and without the token.
-#[tokio::test]
-async fn only_who_may_look_can() {
+#[test]
+fn only_who_may_look_can() {
     let running = serve(Access::Loopback);
     let own = format!("http://{}", running.local_addr());
-    assert_eq!(connect(&running, "", &[]).await, "101");
-    assert_eq!(connect(&running, "", &[("Origin", &own)]).await, "101");
+    assert_eq!(connect(&running, "", &[]), "101");
+    assert_eq!(connect(&running, "", &[("Origin", &own)]), "101");
     for (name, value) in [
         ("Origin", "https://evil.example"),
         ("Origin", "null"),
@@ -284,19 +278,19 @@ async fn only_who_may_look_can() {
         ("Forwarded", "for=10.1.2.3"),
         ("Via", "1.1 proxy"),
     ] {
-        assert_eq!(connect(&running, "", &[(name, value)]).await, "403", "{name}: {value}");
+        assert_eq!(connect(&running, "", &[(name, value)]), "403", "{name}: {value}");
     }
     // DNS rebinding: a foreign host name that resolves to this machine.
     let rebound = [("Host", "evil.example:4000"), ("Origin", "http://evil.example:4000")];
-    assert_eq!(connect(&running, "", &rebound).await, "403");
+    assert_eq!(connect(&running, "", &rebound), "403");
 
     let running = serve(Access::Token("0123456789abcdef".into()));
-    assert_eq!(connect(&running, "&token=0123456789abcdef", &[]).await, "101");
+    assert_eq!(connect(&running, "&token=0123456789abcdef", &[]), "101");
     for query in ["", "&token=", "&token=0123456789abcdeg", "&token[]=0123456789abcdef"] {
-        assert_eq!(connect(&running, query, &[]).await, "403", "{query}");
+        assert_eq!(connect(&running, query, &[]), "403", "{query}");
     }
     let foreign = [("Origin", "https://evil.example")];
-    assert_eq!(connect(&running, "&token=0123456789abcdef", &foreign).await, "403");
+    assert_eq!(connect(&running, "&token=0123456789abcdef", &foreign), "403");
 }
 
 /// Browsers with HTTP/2 send `:authority` instead of a `Host` header.

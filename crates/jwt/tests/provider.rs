@@ -1,14 +1,13 @@
 //! Tests when a verifier fetches keys, and what it does if the provider fails.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use jsonwebtoken::Algorithm::ES256;
-use rustls::pki_types::PrivateKeyDer;
 use serde_json::json;
 use wingbeat_jwt::{DialOptions, Jwks, TlsOptions, Verifier};
+use wingbeat_testkit::Identity;
 
 use crate::support::{Answer, ISSUER, Provider, Signer, base64, claims, logged, now, verifier, verify};
 
@@ -174,22 +173,17 @@ async fn a_token_that_no_new_key_can_help_causes_no_fetch() {
 
 #[tokio::test]
 async fn over_tls_the_certificate_must_come_from_a_trusted_authority() {
-    let certified = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    let (own, signer) = (certified(), Signer::new("k1", ES256));
-    let config = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-    let key = PrivateKeyDer::try_from(own.signing_key.serialize_der()).unwrap();
-    let config = Arc::new(config.with_single_cert(vec![own.cert.der().clone()], key).unwrap());
-    let provider = Provider::start_with(Answer::keys(&[&signer]), Some(config.into())).await;
+    let (own, signer) = (Identity::new(&["127.0.0.1"]), Signer::new("k1", ES256));
+    let provider = Provider::start_with(Answer::keys(&[&signer]), Some(own.server_config().into())).await;
     let trusting = |pem: String| {
         let tls = TlsOptions::system().with_authorities_pem(pem.as_bytes()).unwrap();
         verifier(provider.jwks().with_dial(DialOptions::default().with_tls(tls)))
     };
-    let error = verify(&trusting(certified().cert.pem()), &signer.token()).await.unwrap_err();
+    let error = verify(&trusting(Identity::new(&["127.0.0.1"]).certificate), &signer.token()).await.unwrap_err();
     assert!(error.is_temporary() && error.to_string().contains("certificate"), "{error}");
     assert!(verify(&provider.verifier(), &signer.token()).await.unwrap_err().is_temporary());
     assert_eq!(provider.fetches(), 0);
-    verify(&trusting(own.cert.pem()), &signer.token()).await.unwrap();
+    verify(&trusting(own.certificate), &signer.token()).await.unwrap();
 }
 
 #[tokio::test]

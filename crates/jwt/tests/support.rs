@@ -1,8 +1,8 @@
 //! Keys that sign tokens, a provider on loopback, and the log.
 
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, Mutex};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -15,6 +15,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use wingbeat_jwt::{Jwks, Verifier, VerifyError};
+use wingbeat_testkit::{LogBuffer, PATIENCE};
 
 pub(crate) const ISSUER: &str = "https://login.example.org/";
 pub(crate) const AUDIENCE: &str = "chat";
@@ -173,7 +174,7 @@ impl Provider {
     pub(crate) async fn wait_for_fetches(&self, count: usize) {
         let mut requests = self.requests.subscribe();
         let reached = requests.wait_for(|requests| requests.len() >= count);
-        tokio::time::timeout(Duration::from_secs(20), reached).await.expect("the verifier fetches").unwrap();
+        tokio::time::timeout(PATIENCE, reached).await.expect("the verifier fetches").unwrap();
     }
 }
 
@@ -199,30 +200,14 @@ async fn serve(
 }
 
 /// The log of all tests, at the default level. It must be global, because workers and fetches have their own threads.
-static LOG: LazyLock<Log> = LazyLock::new(|| {
-    let log = Log::default();
-    let writer = log.clone();
+static LOG: LazyLock<LogBuffer> = LazyLock::new(|| {
+    let log = LogBuffer::default();
     let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::INFO).with_ansi(false);
-    subscriber.with_writer(move || writer.clone()).init();
+    subscriber.with_writer(log.writer()).init();
     log
 });
 
-#[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<u8>>>);
-
 /// Returns the lines of the log that contain `mark`.
 pub(crate) fn logged(mark: &str) -> Vec<String> {
-    let log = String::from_utf8(LOG.0.lock().unwrap().clone()).unwrap();
-    log.lines().filter(|line| line.contains(mark)).map(str::to_owned).collect()
-}
-
-impl std::io::Write for Log {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0.lock().unwrap().extend_from_slice(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
-    }
+    LOG.text().lines().filter(|line| line.contains(mark)).map(str::to_owned).collect()
 }

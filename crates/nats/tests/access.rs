@@ -6,8 +6,9 @@ use std::time::Duration;
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_engine::testing::{HeldPort, Server, a_log_keeps_its_order, a_node_serves_alone_and_comes_back, skip};
 use wingbeat_nats::Nats;
+use wingbeat_testkit::{Folder, eventually_async};
 
-use crate::node::{Folder, Node, eventually};
+use crate::node::{Node, certify};
 
 /// The permissions that docs/guide/nats.md recommends, without those for rooms.
 pub(crate) const RIGHTS: &str = r#"
@@ -45,7 +46,7 @@ fn start(adapter: Nats) -> Result<bool, String> {
 #[tokio::test]
 async fn tls_needs_an_authority_that_is_trusted() {
     let folder = Folder::new("tls");
-    let (certificate, tls) = folder.certificate("127.0.0.1");
+    let (certificate, tls) = certify(&folder, "127.0.0.1");
     let Some(server) = Server::nats(&format!("tls {{ {tls} }}")) else { return };
     let url = format!("tls://{}", server.address());
     assert_eq!(start(Nats::connect(&url).with_root_certificates(&certificate)), Ok(true));
@@ -55,9 +56,9 @@ async fn tls_needs_an_authority_that_is_trusted() {
 /// Writes a new certificate and its key into one file, as a quoted line of an environment variable. Returns that file,
 /// and the configuration of a server that has the same certificate and asks clients for it.
 fn renew_in_one_line(folder: &Folder) -> (std::path::PathBuf, String) {
-    let (certificate, tls) = folder.certificate("127.0.0.1");
-    let both = ["key.pem", "certificate.pem"].map(|name| std::fs::read_to_string(folder.path(name)).expect("a file"));
-    let file = folder.write("both.pem", &format!("\u{FEFF}{:?}", both.concat()));
+    let (certificate, tls) = certify(folder, "127.0.0.1");
+    let both = ["key.pem", "certificate.pem"].map(|name| std::fs::read_to_string(folder.join(name)).expect("a file"));
+    let file = folder.write("both.pem", format!("\u{FEFF}{:?}", both.concat()));
     (file, format!("tls {{ {tls}, ca_file: {certificate:?}, verify: true }}"))
 }
 
@@ -70,12 +71,12 @@ async fn pem_in_one_line_is_read_and_read_again_after_a_renewal() {
     let node = Node::start(nats.with_client_certificate(&file, &file));
     assert!(node.adapter.is_connected());
     server.kill();
-    eventually("the node notices", async || (!node.adapter.is_connected()).then_some(())).await;
+    eventually_async("the node notices", async || !node.adapter.is_connected()).await;
     // The node begins its next attempt within 250 ms, and reports nothing of it. The renewal must come after that.
     tokio::time::sleep(Duration::from_millis(500)).await;
     renew_in_one_line(&folder);
     server.start();
-    eventually("the node has the new certificate", async || node.adapter.is_connected().then_some(())).await;
+    eventually_async("the node has the new certificate", async || node.adapter.is_connected()).await;
 }
 
 #[tokio::test]
@@ -102,7 +103,7 @@ async fn a_server_can_expect_the_tls_handshake_first() {
         return skip("needs NATS 2.11, which `cargo xtask test --all` runs it with");
     }
     let folder = Folder::new("handshake-first");
-    let (certificate, tls) = folder.certificate("127.0.0.1");
+    let (certificate, tls) = certify(&folder, "127.0.0.1");
     let Some(server) = Server::nats(&format!("tls {{ {tls}, handshake_first: true }}")) else { return };
     let url = format!("tls://{}?handshake_first", server.address());
     a_log_keeps_its_order(|| Nats::connect(&url).with_root_certificates(&certificate)).await;
@@ -114,7 +115,7 @@ async fn the_log_can_be_in_another_domain() {
     let (folder, port) = (Folder::new("domain"), HeldPort::take());
     let address = port.address();
     let in_domain = |domain: &str, config: &str| {
-        Server::nats(&format!("jetstream {{ domain: {domain}, store_dir: {:?} }}\n{config}", folder.path(domain)))
+        Server::nats(&format!("jetstream {{ domain: {domain}, store_dir: {:?} }}\n{config}", folder.join(domain)))
     };
     let Some(hub) = in_domain("hub", &format!("leafnodes {{ listen: \"{address}\" }}")) else { return };
     let remote = format!("leafnodes {{ remotes: [{{ url: \"nats://{address}\" }}] }}");

@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_engine::testing::Server;
 use wingbeat_nats::Nats;
+use wingbeat_testkit::{Folder, eventually_async};
 
-use crate::node::{Folder, Node, eventually};
+use crate::node::Node;
 
 fn token(issuer: &KeyPair, subject: &KeyPair, claims: Value) -> String {
     let header = json!({ "typ": "JWT", "alg": "ed25519-nkey" });
@@ -43,15 +44,14 @@ fn credentials(account: &KeyPair) -> String {
 #[tokio::test]
 async fn a_node_that_is_refused_after_a_restart_reads_its_credentials_again() {
     let (folder, [old, new]) = (Folder::new("credentials"), [(); 2].map(|()| KeyPair::new_account()));
-    let (included, file) =
-        (folder.write("accounts.conf", &config(&old)), folder.write("user.creds", &credentials(&old)));
+    let (included, file) = (folder.write("accounts.conf", config(&old)), folder.write("user.creds", credentials(&old)));
     // The path is relative to the server's own folder.
     let relative = included.strip_prefix(std::env::temp_dir()).expect("it is there").display();
     let Some(mut server) = Server::nats(&format!("include \"../{relative}\"")) else { return };
     let node = Node::start(Nats::connect(server.url()).with_credentials_file(&file));
     assert!(node.adapter.is_connected());
     server.kill();
-    eventually("the node notices", async || (!node.adapter.is_connected()).then_some(())).await;
+    eventually_async("the node notices", async || !node.adapter.is_connected()).await;
     fs::write(&included, config(&new)).expect("it can be written");
     server.start();
     assert!(!Node::start(Nats::connect(server.url()).with_credentials_file(&file)).adapter.is_connected());

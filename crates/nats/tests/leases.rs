@@ -15,9 +15,10 @@ use wingbeat_channels::pubsub::{Claim, Leases};
 use wingbeat_channels::testing::epoch_suite;
 use wingbeat_engine::testing::{Server, skip};
 use wingbeat_nats::Nats;
+use wingbeat_testkit::{Folder, eventually_async};
 
 use crate::access::RIGHTS;
-use crate::node::{Folder, Node, eventually};
+use crate::node::Node;
 use crate::servers::cluster;
 use crate::stream::operator;
 
@@ -40,20 +41,20 @@ impl Owner {
     async fn start(adapter: Nats) -> Self {
         let node = Node::start(adapter.with_node_name("a"));
         let leases = node.leases(LONG);
-        let epoch = eventually("JetStream is ready", async || leases.begin(1).await.ok()).await;
+        let epoch = eventually_async("JetStream is ready", async || leases.begin(1).await.ok()).await;
         Self { generation: take(&*leases, 1, TOPIC).await, leases, epoch, node }
     }
 
     /// Checks that the lease has ended with its epoch, and that the generations of the next one are greater.
     async fn expect_new_epoch(&self) {
-        assert!(!eventually("NATS answers", async || self.leases.renew(1).await.ok()).await);
+        assert!(!eventually_async("NATS answers", async || self.leases.renew(1).await.ok()).await);
         assert_ne!(self.leases.begin(2).await.expect("a lease"), self.epoch);
         assert_eq!(self.leases.claim(1, TOPIC).await.expect("an answer"), Claim::NoLease);
         assert!(take(&*self.leases, 2, TOPIC).await > self.generation);
     }
 
     async fn expect_same_epoch(&self) {
-        assert!(eventually("NATS answers", async || self.leases.renew(1).await.ok()).await);
+        assert!(eventually_async("NATS answers", async || self.leases.renew(1).await.ok()).await);
         assert_eq!(self.leases.begin(2).await.expect("a lease"), self.epoch);
         assert_eq!(self.leases.claim(2, TOPIC).await.expect("an answer"), Claim::Held { node: "a".into() });
     }
@@ -83,7 +84,7 @@ async fn records_of(server: &Server, filter: &str) -> usize {
 
 /// Settings that replace all those of JetStream, so they need a folder, too.
 fn jetstream(folder: &Folder, limit: &str) -> String {
-    format!("jetstream {{ store_dir: {:?}\n{limit}\n}}", folder.path("store"))
+    format!("jetstream {{ store_dir: {:?}\n{limit}\n}}", folder.join("store"))
 }
 
 fn copy(from: &Path, to: &Path) {
@@ -101,12 +102,12 @@ fn copy(from: &Path, to: &Path) {
 async fn lose(server: &mut Server, test: &str, writes: impl Future) {
     let folder = Folder::new(test);
     server.stop();
-    copy(server.folder(), &folder.path("files"));
+    copy(server.folder(), &folder.join("files"));
     server.start();
     writes.await;
     server.kill();
     server.remove_files();
-    copy(&folder.path("files"), server.folder());
+    copy(&folder.join("files"), server.folder());
     server.start();
 }
 
@@ -195,7 +196,7 @@ async fn after_the_loss_of_the_stream_a_node_reads_nothing_before_the_first_reco
         let watcher = operator(&server).await.client();
         let mut reads = watcher.subscribe(format!("$JS.API.STREAM.MSG.GET.{STREAM}")).await.expect("a subscription");
         watcher.request("nobody", "".into()).await.expect_err("NATS has the subscription, and no responder");
-        eventually("NATS answers", async || owner.leases.end(7).await.ok()).await;
+        eventually_async("NATS answers", async || owner.leases.end(7).await.ok()).await;
         owner.expect_new_epoch().await;
         // The new lease is the first thing that a node looks for after it has written the epoch.
         let first = reads.next().await.expect("a read").payload;
@@ -256,27 +257,28 @@ async fn a_lost_claim_ends_its_lease_and_no_other() {
         let (leases, others) = (&owner.leases, other.leases(LONG));
         others.begin(2).await.expect("a lease");
         let mut lost = Claim::NoLease;
-        let claim = async { lost = eventually("NATS answers", async || leases.claim(1, "lost").await.ok()).await };
+        let claim =
+            async { lost = eventually_async("NATS answers", async || leases.claim(1, "lost").await.ok()).await };
         lose(&mut server, "lost-claim", claim).await;
         let Claim::Granted { generation } = lost else { panic!("expected a grant, got {lost:?}") };
 
         // The other node gets the sequence number of the lost record, and the stream grows beyond it.
-        let claim = eventually("NATS answers", async || others.claim(2, "lost").await.ok()).await;
+        let claim = eventually_async("NATS answers", async || others.claim(2, "lost").await.ok()).await;
         assert!(matches!(claim, Claim::Granted { generation: new } if new > generation), "{claim:?}");
         join_all((0..10).map(async |number| take(&*others, 2, &format!("later:{number}")).await)).await;
         match next {
             "claim" => {
-                let claim = eventually("NATS answers", async || leases.claim(1, "next").await.ok()).await;
+                let claim = eventually_async("NATS answers", async || leases.claim(1, "next").await.ok()).await;
                 assert_eq!(claim, Claim::NoLease);
             }
             "release" => {
                 // A power failure takes longer than this.
                 sleep(Duration::from_millis(1_500)).await;
-                eventually("NATS answers", async || leases.release("lost", generation).await.ok()).await;
+                eventually_async("NATS answers", async || leases.release("lost", generation).await.ok()).await;
             }
             _ => {}
         }
-        assert!(!eventually("NATS answers", async || leases.renew(1).await.ok()).await, "after a {next}");
+        assert!(!eventually_async("NATS answers", async || leases.renew(1).await.ok()).await, "after a {next}");
         assert!(others.renew(2).await.expect("an answer"));
         assert_eq!(leases.begin(3).await.expect("a lease"), owner.epoch);
         assert_eq!(leases.claim(3, "lost").await.expect("an answer"), Claim::Held { node: "b".into() });
@@ -394,7 +396,7 @@ async fn a_node_removes_the_records_of_its_releases() {
         leases.release(topic, take(&*leases, 1, topic).await).await.expect("an answer");
     }
     take(&*leases, 1, "taken again").await;
-    eventually("the record is removed", async || {
+    eventually_async("the record is removed", async || {
         assert!(leases.renew(1).await.expect("an answer"));
         (records_of(&server, "topic.*").await == 1).then_some(())
     })
@@ -413,7 +415,7 @@ async fn killed_nodes_leave_no_records() {
     // This replaces the duration, so the lease cannot end before it has its topics, and is overdue afterwards.
     owner.node.leases(Duration::from_micros(1)).begin(3).await.expect("a lease");
     let mut lease = 10;
-    eventually("the records are removed", async || {
+    eventually_async("the records are removed", async || {
         // The first renewal of a node starts a sweep.
         let leases = owner.node.leases(Duration::from_secs(1));
         lease += 1;

@@ -10,9 +10,10 @@ use wingbeat_engine::testing::{
     Server, a_node_receives_only_its_topics, topics_are_subscribed_again, topics_keep_their_order_with_other_broadcasts,
 };
 use wingbeat_nats::{Nats, Routing};
+use wingbeat_testkit::{PATIENCE, eventually_async};
 
 use crate::access::RIGHTS;
-use crate::node::{Node, TIMEOUT, eventually};
+use crate::node::Node;
 
 fn by_topic(url: &str) -> Nats {
     Nats::connect(url).with_routing(Routing::ByTopic)
@@ -75,7 +76,7 @@ async fn join<'a>(node: &Node, topics: &'a [String]) -> Vec<&'a String> {
     let mut confirmed = Vec::new();
     for (topic, answer) in joins {
         let is_confirmed = match answer {
-            Some(answer) => timeout(TIMEOUT, answer).await.expect("an answer in time").is_ok(),
+            Some(answer) => timeout(PATIENCE, answer).await.expect("an answer in time").is_ok(),
             None => true,
         };
         if is_confirmed {
@@ -103,7 +104,7 @@ async fn only_joins_beyond_the_limit_of_subscriptions_are_refused() {
     assert!(join(&node, &late).await.is_empty());
 
     other.handle.broadcast("room:1", "said", json!({})).expect("a broadcast");
-    timeout(TIMEOUT, member.recv()).await.expect("the member keeps its topic").expect("no lag");
+    timeout(PATIENCE, member.recv()).await.expect("the member keeps its topic").expect("no lag");
 
     node.adapter.unsubscribe(confirmed[0]);
     assert_eq!(join(&node, &late).await.len(), 1);
@@ -115,9 +116,9 @@ async fn refused_topics_leave_space_for_the_log_and_are_tried_again() {
     let node = Node::start(by_topic(&server.url()));
     let tasks = Vec::from_iter(topics(50).iter().map(|topic| node.handle.subscribe(topic.as_str())));
     server.kill();
-    eventually("the node notices", async || (!node.adapter.is_connected()).then_some(())).await;
+    eventually_async("the node notices", async || !node.adapter.is_connected()).await;
     server.start();
-    eventually("the node is back", async || node.adapter.is_connected().then_some(())).await;
+    eventually_async("the node is back", async || node.adapter.is_connected()).await;
 
     let log = node.log(Duration::from_secs(60));
     log.append(1, "entry".into()).await.expect("a request");
@@ -127,7 +128,7 @@ async fn refused_topics_leave_space_for_the_log_and_are_tried_again() {
     node.adapter.flush().await;
     drop(tasks);
     let other = Node::start(by_topic(&server.url()));
-    eventually("the topic is subscribed", async || {
+    eventually_async("the topic is subscribed", async || {
         other.handle.broadcast("room:1", "said", json!({})).expect("a broadcast");
         timeout(Duration::from_millis(50), refused.recv()).await.ok().map(drop)
     })

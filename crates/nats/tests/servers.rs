@@ -9,8 +9,9 @@ use futures_util::StreamExt as _;
 use tokio::time::timeout;
 use wingbeat_engine::testing::{HeldPort, Server};
 use wingbeat_nats::Nats;
+use wingbeat_testkit::{Folder, PATIENCE, eventually_async};
 
-use crate::node::{Folder, Node, TIMEOUT, eventually};
+use crate::node::{Node, certify};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -31,7 +32,7 @@ pub(crate) fn cluster(config: impl Fn(usize) -> String) -> Option<[Server; 3]> {
 #[tokio::test]
 async fn a_node_moves_to_a_server_that_it_has_learnt_of() {
     let folder = Folder::new("learnt");
-    let (certificate, tls) = folder.certificate("localhost");
+    let (certificate, tls) = certify(&folder, "localhost");
     let Some([mut seed, mut second, _third]) = cluster(|_| format!("tls {{ {tls} }}")) else { return };
     let connect = |server: &Server| {
         let url = server.url().replace("nats://127.0.0.1", "tls://localhost");
@@ -68,7 +69,7 @@ async fn a_node_leaves_a_server_in_lame_duck_mode() {
     observer.request("nowhere", "".into()).await.expect_err("the server has the subscription when it answers");
     let pid = std::fs::read_to_string(&pid_files[0]).expect("the server has written its id");
     assert!(Command::new("sh").args(["-c", &format!("kill -USR2 {pid}")]).status().expect("a shell").success());
-    timeout(TIMEOUT, checks.next()).await.expect("the node connects to another server");
+    timeout(PATIENCE, checks.next()).await.expect("the node connects to another server");
     drop((checks, observer));
     node.reaches(&other).await;
 }
@@ -78,12 +79,13 @@ async fn a_node_adds_replicas_and_removes_none() {
     let Some(servers) = cluster(|_| String::new()) else { return };
     let operator = jetstream::new(async_nats::connect(servers[0].url()).await.expect("a connection"));
     let replicas = async || {
-        let stream = eventually("the stream answers", async || operator.get_stream("wingbeat-default").await.ok());
+        let stream =
+            eventually_async("the stream answers", async || operator.get_stream("wingbeat-default").await.ok());
         stream.await.cached_info().config.num_replicas
     };
     let use_log = async |adapter| {
         let node = Node::start(adapter);
-        eventually("the log answers", async || {
+        eventually_async("the log answers", async || {
             node.log(HOUR).bounds().await.inspect_err(|error| eprintln!("{error}")).ok()
         })
         .await;
@@ -92,7 +94,7 @@ async fn a_node_adds_replicas_and_removes_none() {
     use_log(connect()).await;
     assert_eq!(replicas().await, 1);
     // NATS refuses three replicas until the third server has joined.
-    eventually("the log has three replicas", async || {
+    eventually_async("the log has three replicas", async || {
         use_log(connect().with_log_replicas(3)).await;
         (replicas().await == 3).then_some(())
     })

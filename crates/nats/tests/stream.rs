@@ -9,8 +9,9 @@ use tokio::time::timeout;
 use wingbeat_channels::pubsub::{Adapter as _, LogLimits};
 use wingbeat_engine::testing::{Server, skip};
 use wingbeat_nats::Nats;
+use wingbeat_testkit::PATIENCE;
 
-use crate::node::{Node, TIMEOUT};
+use crate::node::Node;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -116,7 +117,7 @@ async fn a_delivery_that_is_lost_is_read_again() {
             offsets.extend(log.read(after).await.into_iter().flatten().map(|entry| entry.offset));
         }
     };
-    timeout(TIMEOUT, read).await.expect("entries in time");
+    timeout(PATIENCE, read).await.expect("entries in time");
     assert_eq!(offsets, Vec::from_iter(1..=300));
 }
 

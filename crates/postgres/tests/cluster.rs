@@ -11,8 +11,9 @@ use wingbeat_engine::testing::{
     Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
 };
 use wingbeat_postgres::Postgres;
+use wingbeat_testkit::eventually_async;
 
-use crate::node::{Node, Sql, expect, until};
+use crate::node::{Node, Sql, expect};
 
 /// An adapter whose endpoint leaves the shared log alone, so that it has only the entries of a test.
 struct QuietLog(Postgres);
@@ -112,7 +113,7 @@ async fn a_node_that_reconnects_gets_the_broadcasts_that_it_has_missed() {
     let (_, mut heard) = (sender.subscribe("t").await, away.subscribe("t").await);
     sql.run("ALTER USER away NOLOGIN").await;
     sql.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'away'").await;
-    until("the node has lost its connection", async || !away.adapter.is_connected()).await;
+    eventually_async("the node has lost its connection", async || !away.adapter.is_connected()).await;
     sender.handle.broadcast("t", "said", json!({ "n": 1 })).unwrap();
     sender.handle.flush().await;
     sql.run("ALTER USER away LOGIN").await;
@@ -127,12 +128,12 @@ async fn packets_do_not_wait_for_the_commit_of_an_entry() {
     let (_, mut heard) = (sender.subscribe("t").await, receiver.subscribe("t").await);
     sql.run("ALTER SYSTEM SET synchronous_standby_names = 'absent'").await;
     sql.run("SELECT pg_reload_conf(); SET synchronous_commit = local").await;
-    until("a commit waits for the replica", async || {
+    eventually_async("a commit waits for the replica", async || {
         sql.run("SELECT wingbeat.broadcast('other', 'e', '{}')").await;
         sql.run("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'").await != "0"
     })
     .await;
-    until("a packet arrives", async || {
+    eventually_async("a packet arrives", async || {
         let _ = sender.handle.broadcast("t", "e", json!({}));
         heard.try_recv().unwrap().is_some()
     })
@@ -163,7 +164,7 @@ async fn a_crash_ends_no_lease_and_a_lost_claim_only_its_own() {
     assert!(matches!(leases.claim(1, "room").await.unwrap(), Claim::Granted { .. }));
     server.kill();
     server.start();
-    until("the lease is renewed", async || leases.renew(1).await.is_ok_and(|is_renewed| is_renewed)).await;
+    eventually_async("the lease is renewed", async || leases.renew(1).await.is_ok_and(|is_renewed| is_renewed)).await;
     assert_eq!(leases.begin(3).await.unwrap(), epoch);
     assert_eq!(leases.claim(2, "room").await.unwrap(), Claim::Held { node: "a".into() });
 

@@ -1,16 +1,13 @@
 //! A node for tests, and the connection of an application to its database.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde_json::Value;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 use wingbeat_channels::{Broadcast, Config, Endpoint, EndpointHandle, Running, Subscription, not_found};
 use wingbeat_postgres::Postgres;
-
-/// Only a failing test waits that long.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
+use wingbeat_testkit::{PATIENCE, eventually_async};
 
 pub(crate) struct Node {
     pub(crate) adapter: Arc<Postgres>,
@@ -31,7 +28,7 @@ impl Node {
 
     /// Subscribes, once the node has read the old entries of the log.
     pub(crate) async fn subscribe(&self, topic: &str) -> Subscription {
-        timeout(TIMEOUT, self.handle.ready()).await.expect("the node reads the log");
+        timeout(PATIENCE, self.handle.ready()).await.expect("the node reads the log");
         self.handle.subscribe(topic)
     }
 }
@@ -52,11 +49,11 @@ impl Sql {
 
     /// Repeats a statement that locks whole tables, because it can be the victim of a deadlock with a node.
     pub(crate) async fn insist(&self, sql: &str) {
-        until(sql, async || self.try_run(sql).await.is_ok()).await;
+        eventually_async(sql, async || self.try_run(sql).await.is_ok()).await;
     }
 
     pub(crate) async fn try_run(&self, sql: &str) -> Result<String, String> {
-        let answer = timeout(TIMEOUT, self.0.simple_query(sql)).await.expect("an answer in time");
+        let answer = timeout(PATIENCE, self.0.simple_query(sql)).await.expect("an answer in time");
         let messages = answer.map_err(|error| error.as_db_error().expect("an answer").message().to_owned())?;
         let value =
             |message: &_| if let SimpleQueryMessage::Row(row) = message { row.get(0).map(String::from) } else { None };
@@ -70,7 +67,7 @@ impl Sql {
 }
 
 pub(crate) async fn next(subscription: &mut Subscription) -> Broadcast {
-    timeout(TIMEOUT, subscription.recv()).await.expect("a broadcast in time").expect("no lag")
+    timeout(PATIENCE, subscription.recv()).await.expect("a broadcast in time").expect("no lag")
 }
 
 pub(crate) fn number(broadcast: &Broadcast) -> u64 {
@@ -82,14 +79,4 @@ pub(crate) async fn expect(subscription: &mut Subscription, numbers: impl IntoIt
     for expected in numbers {
         assert_eq!(number(&next(subscription).await), expected);
     }
-}
-
-/// Asks until the answer is yes, for changes that neither the server nor an adapter reports.
-pub(crate) async fn until(what: &str, mut ask: impl AsyncFnMut() -> bool) {
-    let answer = async {
-        while !ask().await {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(TIMEOUT, answer).await.unwrap_or_else(|_| panic!("not within {TIMEOUT:?}: {what}"));
 }

@@ -8,8 +8,9 @@ use wingbeat_channels::History;
 use wingbeat_channels::pubsub::{Adapter as _, Claim};
 use wingbeat_engine::testing::Server;
 use wingbeat_postgres::Postgres;
+use wingbeat_testkit::eventually_async;
 
-use crate::node::{Node, Sql, expect, until};
+use crate::node::{Node, Sql, expect};
 
 /// The guide's statements that grant rights to this role.
 fn grants(role: &str) -> String {
@@ -58,7 +59,7 @@ async fn nodes_create_the_schema_together_and_again_when_it_is_gone() {
     assert!(nodes.iter().all(|node| node.adapter.is_connected()));
     let (mut heard, sql) = (nodes[0].subscribe("t").await, Sql::connect(&server.url()).await);
     sql.insist("DROP SCHEMA wingbeat_shop CASCADE").await;
-    until("a message arrives", async || {
+    eventually_async("a message arrives", async || {
         let _ = sql.try_run("SELECT wingbeat_shop.broadcast('t', 'e', '{}')").await;
         heard.try_recv().unwrap().is_some()
     })

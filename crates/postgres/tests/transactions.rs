@@ -9,8 +9,9 @@ use wingbeat_channels::{ConnectInfo, History, Params, Refusal, Routes, Socket};
 use wingbeat_client::WebSocket;
 use wingbeat_engine::testing::Server;
 use wingbeat_postgres::Postgres;
+use wingbeat_testkit::{PATIENCE, eventually_async};
 
-use crate::node::{Node, Sql, TIMEOUT, expect, next, number, until};
+use crate::node::{Node, Sql, expect, next, number};
 
 #[allow(dead_code, reason = "only its rules for one broadcast are compared")]
 #[path = "../../channels/src/api/request.rs"]
@@ -88,7 +89,8 @@ async fn messages_wait_while_no_node_runs_and_then_enter_the_history_in_order() 
     let payload = "json_build_object('n', n, 'text', repeat('x', CASE WHEN n % 2500 < 3 THEN 200000 END))";
     sql.run(&format!("SELECT wingbeat.broadcast('t', 'said', {payload}) FROM generate_series(1, 10000) n")).await;
     for node in &[with_history(&server.url()), with_history(&server.url())] {
-        until("the history has all", async || node.handle.history("t").last().map(number) == Some(10_000)).await;
+        eventually_async("the history has all", async || node.handle.history("t").last().map(number) == Some(10_000))
+            .await;
         assert!(node.handle.history("t").iter().map(number).eq(1..=10_000));
     }
     assert_eq!(sql.run("SELECT count(*) FROM wingbeat.outbox").await, "0");
@@ -101,7 +103,7 @@ async fn a_message_without_history_outlasts_a_crash() {
     let mut heard = node.subscribe("t").await;
     Sql::connect(&server.url()).await.say(1).await;
     server.kill();
-    until("the node has lost its connection", async || !node.adapter.is_connected()).await;
+    eventually_async("the node has lost its connection", async || !node.adapter.is_connected()).await;
     server.start();
     Sql::connect(&server.url()).await.say(2).await;
     expect(&mut heard, [1, 2]).await;
@@ -127,7 +129,7 @@ async fn a_node_that_reads_the_log_from_its_start_delivers_the_new_messages_with
 
     sql.run("ALTER USER away NOLOGIN").await;
     sql.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'away'").await;
-    until("the node has lost its connection", async || !away.adapter.is_connected()).await;
+    eventually_async("the node has lost its connection", async || !away.adapter.is_connected()).await;
     say(3).await;
     // With other marks, the log looks like that of a replica that was behind.
     sql.run("UPDATE wingbeat.log SET id = ~id; ALTER USER away LOGIN").await;
@@ -239,7 +241,7 @@ async fn connect(node: &Node, query: &str) -> WebSocket {
 }
 
 async fn expect_close(mut socket: WebSocket) {
-    assert!(timeout(TIMEOUT, socket.recv()).await.expect("a Close in time").is_none());
+    assert!(timeout(PATIENCE, socket.recv()).await.expect("a Close in time").is_none());
     let end = format!("{:?}", socket.outcome());
     assert!(end.contains("1001"), "{end}");
 }

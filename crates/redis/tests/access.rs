@@ -6,8 +6,9 @@ use std::fs;
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_engine::testing::{Server, a_log_keeps_its_order, a_node_serves_alone_and_comes_back};
 use wingbeat_redis::Redis;
+use wingbeat_testkit::Folder;
 
-use crate::node::{Folder, Node};
+use crate::node::{Node, certify};
 
 /// The permissions that docs/guide/redis.md recommends, without `+info`, which only Sentinel needs.
 pub(crate) const RIGHTS: &str = "user default off ~* +@all
@@ -33,7 +34,7 @@ fn start(adapter: Redis) -> Result<bool, String> {
 #[tokio::test]
 async fn tls_needs_an_authority_that_is_trusted() {
     let folder = Folder::new("tls");
-    let (certificate, config) = folder.certificate();
+    let (certificate, config) = certify(&folder);
     let Some(server) = Server::redis(&config) else { return };
     let url = format!("rediss://{}", server.address());
     assert_eq!(start(Redis::connect(&url).with_root_certificates(&certificate)), Ok(true));
@@ -43,7 +44,7 @@ async fn tls_needs_an_authority_that_is_trusted() {
 #[tokio::test]
 async fn pem_in_one_line_is_read_and_an_encrypted_key_is_named() {
     let folder = Folder::new("one-line");
-    let (certificate, config) = folder.certificate();
+    let (certificate, config) = certify(&folder);
     let Some(server) = Server::redis(&config.replace("tls-auth-clients no", "tls-auth-clients yes")) else { return };
     let file = certificate.with_file_name("both.pem");
     let both =

@@ -8,8 +8,9 @@ use wingbeat_engine::testing::{
     Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
 };
 use wingbeat_redis::Redis;
+use wingbeat_testkit::PATIENCE;
 
-use crate::node::{Node, TIMEOUT};
+use crate::node::Node;
 
 #[tokio::test]
 async fn ch_p13_p14_it_does_what_every_adapter_must() {
@@ -48,7 +49,7 @@ async fn a_node_hears_others_after_a_large_broadcast_of_its_own() {
     for (sender, receiver, bytes) in [(0, 1, 32 << 10), (1, 0, 1)] {
         let mut subscription = nodes[receiver].handle.subscribe("room:1");
         nodes[sender].handle.broadcast("room:1", "said", json!({ "text": "x".repeat(bytes) })).expect("a broadcast");
-        timeout(TIMEOUT, subscription.recv()).await.expect("a broadcast in time").expect("no lag");
+        timeout(PATIENCE, subscription.recv()).await.expect("a broadcast in time").expect("no lag");
         assert_eq!(nodes[sender].log().bounds().await.expect("an answer").last, 0);
     }
 }

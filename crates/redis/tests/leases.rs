@@ -9,9 +9,10 @@ use wingbeat_channels::pubsub::{Adapter as _, Claim, Leases};
 use wingbeat_channels::testing::epoch_suite;
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::Redis;
+use wingbeat_testkit::eventually_async;
 
 use crate::access::RIGHTS;
-use crate::node::{Node, eventually, host_and_port, primary_and_replica, run, says};
+use crate::node::{Node, host_and_port, primary_and_replica, run, says};
 
 const KEY: &str = "wingbeat:{default}:leases";
 
@@ -38,7 +39,7 @@ impl Owner {
 
     /// Checks that the lease has ended with its epoch, and that the generations of the next one are greater.
     async fn expect_new_epoch(&self) {
-        let claim = eventually("Redis answers", async || self.leases.claim(1, "room:2").await.ok()).await;
+        let claim = eventually_async("Redis answers", async || self.leases.claim(1, "room:2").await.ok()).await;
         assert_eq!(claim, Claim::NoLease);
         assert!(!self.leases.renew(1).await.expect("an answer"));
         assert_ne!(self.leases.begin(2).await.expect("a lease"), self.epoch);
@@ -46,7 +47,7 @@ impl Owner {
     }
 
     pub(crate) async fn expect_same_epoch(&self) {
-        assert!(eventually("Redis answers", async || self.leases.renew(1).await.ok()).await);
+        assert!(eventually_async("Redis answers", async || self.leases.renew(1).await.ok()).await);
         assert_eq!(self.leases.begin(2).await.expect("a lease"), self.epoch);
         assert_eq!(self.leases.claim(2, TOPIC).await.expect("an answer"), Claim::Held { node: "node a".into() });
     }
@@ -141,7 +142,7 @@ async fn a_planned_failover_keeps_the_leases() {
     let Some(servers) = primary_and_replica("").await else { return };
     let owner = Owner::start(Redis::connect(format!("{},{}", servers[0].url(), servers[1].url()))).await;
     for (old, new) in [(0, 1), (1, 0)] {
-        eventually("a failover starts", async || run::<()>(&servers[old], "FAILOVER").ok()).await;
+        eventually_async("a failover starts", async || run::<()>(&servers[old], "FAILOVER").ok()).await;
         says(&servers[new], "ROLE", "master").await;
         says(&servers[old], "INFO replication", "no-failover").await;
         owner.expect_same_epoch().await;
@@ -161,7 +162,7 @@ async fn a_lost_claim_ends_its_lease_and_no_other() {
         assert!(leases.renew(2).await.expect("an answer"));
         server.kill();
         server.start();
-        assert!(eventually("Redis answers", async || leases.renew(2).await.ok()).await);
+        assert!(eventually_async("Redis answers", async || leases.renew(2).await.ok()).await);
         assert!(take(leases, 2, "lost").await > lost);
         if claims_first {
             assert_eq!(leases.claim(1, "next").await.expect("an answer"), Claim::NoLease);
@@ -178,7 +179,7 @@ async fn after_a_restart_claims_wait_until_other_nodes_have_had_time_to_renew() 
     server.kill();
     let killed_at = std::time::Instant::now();
     server.start();
-    assert!(eventually("Redis answers", async || owner.leases.renew(1).await.ok()).await);
+    assert!(eventually_async("Redis answers", async || owner.leases.renew(1).await.ok()).await);
     take(&*owner.leases, 1, "room:2").await;
     assert!(killed_at.elapsed() >= Duration::from_secs(2), "{:?}", killed_at.elapsed());
 }

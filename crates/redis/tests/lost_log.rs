@@ -6,8 +6,9 @@ use redis::Value;
 use wingbeat_channels::pubsub::{Adapter as _, LogLimits};
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::Redis;
+use wingbeat_testkit::eventually_async;
 
-use crate::node::{Node, eventually, run};
+use crate::node::{Node, run};
 
 /// An item of Redis' slow log, with the words of the command.
 type Logged = (Value, Value, Value, Vec<Vec<u8>>, Value, Value);
@@ -78,6 +79,6 @@ async fn a_full_redis_drops_expired_entries_and_no_others() {
     let error = keeps.append(81, "entry".into()).await.expect_err("Redis is full").to_string();
     assert!(error.contains("maxmemory"), "{error}");
     assert_eq!(run::<u64>(&server, "XLEN wingbeat:{default}:log:entries").expect("a length"), 80);
-    eventually("Redis has space", async || expires.append(81, "entry".into()).await.ok()).await;
+    eventually_async("Redis has space", async || expires.append(81, "entry".into()).await.ok()).await;
     assert_eq!(node.last_offset().await, 81);
 }

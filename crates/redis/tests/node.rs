@@ -4,19 +4,17 @@ use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
-use std::{fs, thread};
 
 use redis::{FromRedisValue, RedisResult, Value};
 use serde_json::json;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use wingbeat_channels::pubsub::{Adapter as _, LogLimits, SharedLog};
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::Redis;
-
-/// Only a failing test waits that long.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
+use wingbeat_testkit::{Folder, Identity, eventually_async};
 
 pub(crate) struct Node {
     pub(crate) adapter: Arc<Redis>,
@@ -44,37 +42,24 @@ impl Node {
 
     /// Appends an entry, and repeats it after an error as an endpoint does.
     pub(crate) async fn append(&self, id: u64) {
-        eventually("the log takes an entry", async || self.log().append(id, "entry".into()).await.ok()).await;
+        eventually_async("the log takes an entry", async || self.log().append(id, "entry".into()).await.ok()).await;
     }
 
     /// The offset of the log's last entry, once this node is connected.
     pub(crate) async fn last_offset(&self) -> u64 {
-        eventually("the log answers", async || self.log().bounds().await.ok()).await.last
+        eventually_async("the log answers", async || self.log().bounds().await.ok()).await.last
     }
 
     /// Broadcasts until `other` hears it.
     pub(crate) async fn reaches(&self, other: &Self) {
         let mut subscription = other.handle.subscribe("room:1");
-        eventually("a broadcast reaches the other node", async || {
+        eventually_async("a broadcast reaches the other node", async || {
             let _ = self.handle.broadcast("room:1", "said", json!({}));
             timeout(Duration::from_millis(50), subscription.recv()).await.ok()
         })
         .await
         .expect("no lag");
     }
-}
-
-/// Asks until there is an answer, for changes that neither Redis nor an adapter reports.
-pub(crate) async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-    let answer = async {
-        loop {
-            match ask().await {
-                Some(answer) => return answer,
-                None => sleep(Duration::from_millis(20)).await,
-            }
-        }
-    };
-    timeout(TIMEOUT, answer).await.unwrap_or_else(|_| panic!("not within {TIMEOUT:?}: {what}"))
 }
 
 /// Runs a command as the operator of a server. Its words have spaces between them.
@@ -86,7 +71,7 @@ pub(crate) fn run<T: FromRedisValue>(server: &Server, command: &str) -> RedisRes
 /// Waits until the answer to a command contains `text`.
 pub(crate) async fn says(server: &Server, command: &str, text: &str) {
     let says = async || format!("{:?}", run::<Value>(server, command).ok()?).contains(text).then_some(());
-    eventually(&format!("{command} says {text}"), says).await;
+    eventually_async(&format!("{command} says {text}"), says).await;
 }
 
 /// The host and the port of a server, as two words.
@@ -127,37 +112,12 @@ pub(crate) fn with_hello(server: &Server, field: &'static str, value: &'static s
     url
 }
 
-/// A folder for the files of one test. Dropping it removes them.
-pub(crate) struct Folder(PathBuf);
-
-impl Folder {
-    pub(crate) fn new(test: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("wingbeat-redis-{test}-{}", std::process::id()));
-        fs::create_dir_all(&path).expect("there can be a folder");
-        Self(path)
-    }
-
-    fn write(&self, name: &str, content: &str) -> PathBuf {
-        let path = self.0.join(name);
-        fs::write(&path, content).expect("it can be written");
-        path
-    }
-
-    /// Creates a certificate. Returns its file, and the configuration of a server that speaks only TLS.
-    pub(crate) fn certificate(&self) -> (PathBuf, String) {
-        let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
-        let certificate = self.write("certificate.pem", &own.cert.pem());
-        let key = self.write("key.pem", &own.signing_key.serialize_pem());
-        let config = format!(
-            "port 0\ntls-port PORT\ntls-auth-clients no\ntls-replication yes\ntls-cluster yes\n\
-             tls-cert-file {certificate:?}\ntls-key-file {key:?}\ntls-ca-cert-file {certificate:?}"
-        );
-        (certificate, config)
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
+/// Creates a certificate. Returns its file, and the configuration of a server that speaks only TLS.
+pub(crate) fn certify(folder: &Folder) -> (PathBuf, String) {
+    let [certificate, key] = Identity::new(&["127.0.0.1"]).save(folder);
+    let config = format!(
+        "port 0\ntls-port PORT\ntls-auth-clients no\ntls-replication yes\ntls-cluster yes\n\
+         tls-cert-file {certificate:?}\ntls-key-file {key:?}\ntls-ca-cert-file {certificate:?}"
+    );
+    (certificate, config)
 }

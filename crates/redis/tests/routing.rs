@@ -14,10 +14,11 @@ use wingbeat_engine::testing::{
     Server, a_node_receives_only_its_topics, topics_are_subscribed_again, topics_keep_their_order_with_other_broadcasts,
 };
 use wingbeat_redis::{Redis, Routing};
+use wingbeat_testkit::{PATIENCE, eventually_async};
 
 use crate::access::RIGHTS;
 use crate::leases::Owner;
-use crate::node::{Node, TIMEOUT, eventually, run, says};
+use crate::node::{Node, run, says};
 use crate::slots::{KEY, cluster, id, kill};
 
 fn by_topic(url: &str) -> Redis {
@@ -54,7 +55,7 @@ fn subscribers(primary: &Server) -> BTreeSet<String> {
 
 async fn nodes_leave(server: &Server) {
     let has_left = async || (!run::<String>(server, "CLIENT LIST").ok()?.contains(" resp=3")).then_some(());
-    eventually("the nodes close their connections", has_left).await;
+    eventually_async("the nodes close their connections", has_left).await;
 }
 
 /// Starts a Cluster whose first server the nodes need only for their topics. The last server is its replica.
@@ -62,7 +63,7 @@ async fn cluster_with_the_log_on_the_second() -> Option<[Server; 4]> {
     let [shard, primary, third, replica] = cluster().await?;
     move_slot(KEY, [&primary, &shard, &third]);
     let slot: u16 = run(&primary, &format!("CLUSTER KEYSLOT {KEY}")).expect("a slot");
-    eventually("the replica knows of the move", async || {
+    eventually_async("the replica knows of the move", async || {
         let nodes: String = run(&replica, "CLUSTER NODES").ok()?;
         nodes.lines().any(|line| line.starts_with(&id(&primary)) && line.ends_with(&format!(" {slot}"))).then_some(())
     })
@@ -169,15 +170,15 @@ async fn a_shard_that_is_down_affects_only_its_topics() {
 
         shard.kill();
         let say = |topic: &str, event| other.handle.broadcast(topic, event, json!({}));
-        eventually("a broadcast is refused", async || say("room:1", "lost").err()).await;
+        eventually_async("a broadcast is refused", async || say("room:1", "lost").err()).await;
         assert!(other.adapter.is_topic_down("room:1") && !other.adapter.is_topic_down("elsewhere"));
         say("elsewhere", "said").expect("a broadcast");
         other.handle.direct_broadcast(node.adapter.node_name(), "room:1", "direct", json!({})).expect("a broadcast");
         for (subscription, event) in [(&mut elsewhere, "said"), (&mut member, "direct")] {
-            assert_eq!(timeout(TIMEOUT, subscription.recv()).await.expect(event).expect("no lag").event(), event);
+            assert_eq!(timeout(PATIENCE, subscription.recv()).await.expect(event).expect("no lag").event(), event);
         }
         let joined = node.adapter.subscribe("joined meanwhile").expect("a round");
-        timeout(TIMEOUT, joined).await.expect("a join does not wait for the shard").expect("no refusal");
+        timeout(PATIENCE, joined).await.expect("a join does not wait for the shard").expect("no refusal");
         room.expect_same_epoch().await;
         let late = Node::start(by_topic(&third.url()));
         assert!(late.adapter.is_connected(), "a node starts while the shard is down");
@@ -211,11 +212,11 @@ async fn a_shard_that_hangs_delays_other_broadcasts_once_in_real_time() {
         other.adapter.flush().await;
         assert!(other.adapter.is_topic_down("room:1"), "a flush has ended before the loss was known");
         other.handle.direct_broadcast(node.adapter.node_name(), "direct", "said", json!({})).expect("a broadcast");
-        timeout(TIMEOUT, direct.recv()).await.expect("a direct broadcast").expect("no lag");
+        timeout(PATIENCE, direct.recv()).await.expect("a direct broadcast").expect("no lag");
         assert!(since.elapsed() < Duration::from_millis(limit), "it has taken {:?}", since.elapsed());
     }
     shard.signal("CONT");
-    eventually("the shard is back", async || (!other.adapter.is_topic_down("room:1")).then_some(())).await;
+    eventually_async("the shard is back", async || !other.adapter.is_topic_down("room:1")).await;
     other.reaches(&node).await;
     assert_eq!(subscribers(&primary), before);
 }

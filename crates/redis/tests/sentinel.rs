@@ -8,9 +8,10 @@ use wingbeat_engine::testing::{
     HeldPort, Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
 };
 use wingbeat_redis::Redis;
+use wingbeat_testkit::{Folder, eventually_async};
 
 use crate::leases::Owner;
-use crate::node::{Folder, Node, eventually, host_and_port, primary_and_replica, run, says};
+use crate::node::{Node, certify, host_and_port, primary_and_replica, run, says};
 
 /// Starts a Sentinel that knows `primary` as `shop`.
 fn sentinel(primary: &Server, config: &str) -> Server {
@@ -66,7 +67,7 @@ async fn a_planned_failover_keeps_the_leases() {
     let sentinel = sentinel(&primary, "");
     let room = Owner::start(connect(&sentinel)).await;
     says(&replica, "HKEYS wingbeat:{default}:leases", "room:1").await;
-    eventually("a failover starts", async || run::<()>(&sentinel, "SENTINEL FAILOVER shop").ok()).await;
+    eventually_async("a failover starts", async || run::<()>(&sentinel, "SENTINEL FAILOVER shop").ok()).await;
     says(&replica, "PUBSUB NUMSUB wingbeat:{default}:all", "int(1)").await;
     room.expect_same_epoch().await;
 }
@@ -81,7 +82,7 @@ async fn a_node_leaves_a_primary_that_does_not_know_of_the_failover() {
     let sentinel = sentinel(&primary, "");
     let node = Node::start(connect(&sentinel));
     assert!(node.adapter.is_connected());
-    eventually("a failover starts", async || run::<()>(&sentinel, "SENTINEL FAILOVER shop").ok()).await;
+    eventually_async("a failover starts", async || run::<()>(&sentinel, "SENTINEL FAILOVER shop").ok()).await;
     says(&replica, "ROLE", "master").await;
     node.reaches(&Node::start(Redis::connect(replica.url()))).await;
 }
@@ -108,7 +109,7 @@ async fn a_sentinel_has_no_password_or_that_of_redis() {
 #[tokio::test]
 async fn the_primary_has_the_tls_settings_of_the_sentinel() {
     let folder = Folder::new("sentinel");
-    let (certificate, tls) = folder.certificate();
+    let (certificate, tls) = certify(&folder);
     let Some(primary) = Server::redis(&tls) else { return };
     let sentinel = sentinel(&primary, &tls);
     let adapter = Redis::connect(format!("rediss://{}?sentinel=shop", sentinel.address()));

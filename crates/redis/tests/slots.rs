@@ -6,9 +6,10 @@ use redis::TlsCertificates;
 use wingbeat_channels::testing::adapter_suite;
 use wingbeat_engine::testing::{HeldPort, Server, a_log_keeps_its_order};
 use wingbeat_redis::Redis;
+use wingbeat_testkit::{Folder, eventually_async};
 
 use crate::leases::Owner;
-use crate::node::{Folder, Node, eventually, host_and_port, run, says};
+use crate::node::{Node, certify, host_and_port, run, says};
 
 pub(crate) const KEY: &str = "wingbeat:{default}:log:state";
 
@@ -55,7 +56,7 @@ pub(crate) async fn cluster<const N: usize>() -> Option<[Server; N]> {
     let servers: Vec<_> = members.into_iter().map(|(server, _)| server).collect();
     for replica in &servers[3..] {
         let command = format!("CLUSTER REPLICATE {}", id(&servers[0]));
-        eventually("a replica knows its primary", async || run::<()>(replica, &command).ok()).await;
+        eventually_async("a replica knows its primary", async || run::<()>(replica, &command).ok()).await;
         says(replica, "INFO replication", "master_link_status:up").await;
         for server in &servers {
             says(server, &format!("CLUSTER REPLICAS {}", id(&servers[0])), &id(replica)).await;
@@ -130,7 +131,7 @@ async fn nodes_follow_a_slot_that_moves() {
 #[tokio::test]
 async fn the_owner_has_the_tls_settings_of_the_url() {
     let folder = Folder::new("slots");
-    let (certificate, tls) = folder.certificate();
+    let (certificate, tls) = certify(&folder);
     let Some((server, _)) = member(&format!("{tls}\ncluster-announce-ip 127.0.0.1")) else { return };
     let url = format!("rediss://{}", server.address());
     take_all_slots(&url, &certificate);

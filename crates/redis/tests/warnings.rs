@@ -4,8 +4,7 @@
 #[expect(dead_code, reason = "the other tests use the rest")]
 mod node;
 
-use std::sync::Mutex;
-use std::{io, mem};
+use std::sync::LazyLock;
 
 use serde_json::json;
 use tokio::time::timeout;
@@ -16,31 +15,20 @@ use wingbeat_channels::{Config, Endpoint, History, not_found};
 use wingbeat_engine::TopicKey;
 use wingbeat_engine::testing::{HeldPort, Server};
 use wingbeat_redis::{Phoenix, Redis, Routing};
+use wingbeat_testkit::{LogBuffer, PATIENCE, eventually_async};
 
-use crate::node::{Node, TIMEOUT, eventually, host_and_port, run, says, with_hello};
+use crate::node::{Node, host_and_port, run, says, with_hello};
 
-static LOG: Mutex<Vec<u8>> = Mutex::new(Vec::new());
-
-struct Capture;
-
-impl io::Write for Capture {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        LOG.lock().expect("no panic").write(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
+static LOG: LazyLock<LogBuffer> = LazyLock::new(LogBuffer::default);
 
 /// The warnings and errors since the last call.
 fn take_log() -> String {
-    String::from_utf8(mem::take(&mut *LOG.lock().expect("no panic"))).expect("text")
+    LOG.take()
 }
 
 async fn take_log_until(text: &str) -> String {
     let mut log = String::new();
-    eventually(&format!("the log says {text}"), async || {
+    eventually_async(&format!("the log says {text}"), async || {
         log += &take_log();
         log.contains(text).then_some(())
     })
@@ -56,7 +44,7 @@ fn start(urls: &str) -> String {
 
 #[tokio::test]
 async fn a_node_warns_of_what_is_wrong_and_of_nothing_else() {
-    tracing_subscriber::fmt().with_max_level(Level::WARN).with_ansi(false).with_writer(|| Capture).init();
+    tracing_subscriber::fmt().with_max_level(Level::WARN).with_ansi(false).with_writer(LOG.writer()).init();
     let Some(server) = Server::redis("") else { return };
     let node = Node::start(Redis::connect(server.url()));
     for _ in 0..2 {
@@ -111,7 +99,7 @@ async fn a_shard_that_is_down_is_two_lines() {
     node.adapter.flush().await;
     shard.kill();
     shard.start();
-    eventually("the topic is subscribed again", async || {
+    eventually_async("the topic is subscribed again", async || {
         let _ = node.handle.broadcast("room:1", "said", json!({}));
         (!run::<Vec<String>>(&shard, "PUBSUB SHARDCHANNELS").ok()?.is_empty()).then_some(())
     })
@@ -144,7 +132,7 @@ async fn phoenix_causes_one_warning_for_each_reason(server: &Server) {
         publish.exec(&mut connection).expect("it publishes");
     }
     for _ in 0..2 {
-        timeout(TIMEOUT, subscription.recv()).await.expect("a broadcast comes").expect("no lag");
+        timeout(PATIENCE, subscription.recv()).await.expect("a broadcast comes").expect("no lag");
     }
     let log = take_log();
     let [name, unknown, history] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 3 lines: {log}") };

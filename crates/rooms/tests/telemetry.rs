@@ -3,35 +3,20 @@
 #[allow(dead_code, reason = "the other tests use the rest")]
 mod app;
 
-use std::sync::{Arc, Mutex};
-
 use app::*;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use tokio::time::sleep;
 use wingbeat_channels::pubsub::Hub;
 use wingbeat_rooms::RoomOptions;
+use wingbeat_testkit::LogBuffer;
 use wingbeat_transport::Drain;
-
-#[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<u8>>>);
-
-impl std::io::Write for Log {
-    fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
-        self.0.lock().unwrap().write(line)
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
-    }
-}
 
 #[test]
 fn metrics_and_the_log_show_loads_saves_failed_saves_and_changes_of_owner() {
-    let (recorder, log) = (PrometheusBuilder::new().build_recorder(), Log::default());
+    let (recorder, log) = (PrometheusBuilder::new().build_recorder(), LogBuffer::default());
     let _installed = metrics::set_default_local_recorder(&recorder);
-    let writer = log.clone();
     let subscriber = tracing_subscriber::fmt().with_env_filter("wingbeat=debug").with_ansi(false);
-    tracing::subscriber::set_global_default(subscriber.with_writer(move || writer.clone()).finish()).unwrap();
+    tracing::subscriber::set_global_default(subscriber.with_writer(log.writer()).finish()).unwrap();
     let (mut metrics, mut lines) = (String::new(), String::new());
     run(async {
         let (hub, store) = (Hub::new(), Store::default());
@@ -45,7 +30,7 @@ fn metrics_and_the_log_show_loads_saves_failed_saves_and_changes_of_owner() {
         a.0.drain(Drain::default()).await;
         b.call(Edit::Panic).await.unwrap_err();
         b.call(Edit::Members).await.unwrap();
-        (metrics, lines) = (recorder.handle().render(), String::from_utf8(log.0.lock().unwrap().clone()).unwrap());
+        (metrics, lines) = (recorder.handle().render(), log.text());
     });
     for expected in [
         "wingbeat_rooms_loaded 1",
@@ -73,12 +58,12 @@ fn metrics_and_the_log_show_loads_saves_failed_saves_and_changes_of_owner() {
         let is_logged = lines.lines().any(|line| expected.iter().all(|part| line.contains(part)));
         assert!(is_logged, "{expected:?} is not in\n{lines}");
     }
-    log.0.lock().unwrap().clear();
+    log.take();
     an_outage_writes_a_few_lines_with_counts(&log);
 }
 
 /// Not a test of its own, because a process has one log.
-fn an_outage_writes_a_few_lines_with_counts(log: &Log) {
+fn an_outage_writes_a_few_lines_with_counts(log: &LogBuffer) {
     two_nodes(RoomOptions::new(), async |(owner, link), _, store| {
         let call =
             async |topic: String| wingbeat_rooms::call::<List>(owner.0.handle(), topic, Edit::Add { n: 1 }).await;
@@ -92,7 +77,7 @@ fn an_outage_writes_a_few_lines_with_counts(log: &Log) {
         link.cut(true);
         sleep(20 * SECOND).await;
     });
-    let lines = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
+    let lines = log.text();
     let lines: Vec<_> = lines.lines().filter(|line| !line.contains("DEBUG")).collect();
     assert!(lines.len() < 100, "{lines:#?}");
     for expected in [

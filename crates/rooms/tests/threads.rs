@@ -1,7 +1,6 @@
 //! Rooms on a real server with several workers, and clients on TCP.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
@@ -10,6 +9,7 @@ use tokio::runtime::Runtime;
 use wingbeat_channels::pubsub::Hub;
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
 use wingbeat_rooms::{RoomOptions, WithRoom};
+use wingbeat_testkit::{PATIENCE, Peer};
 
 use crate::app::*;
 
@@ -24,44 +24,24 @@ fn start(options: RoomOptions) -> (Running, EndpointHandle) {
 }
 
 /// A WebSocket client that reads only when the test says so.
-struct Client(BufReader<TcpStream>);
+struct Client(Peer);
 
 impl Client {
     fn connect(running: &Running) -> Self {
-        let mut stream = TcpStream::connect(running.local_addr()).unwrap();
-        stream.set_nodelay(true).unwrap();
-        stream.set_read_timeout(Some(60 * SECOND)).unwrap();
-        let request = "GET /socket/websocket?vsn=2.0.0 HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\n\
-                       Connection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n";
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut reader = BufReader::new(stream);
-        let head: Vec<_> = reader.by_ref().lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
-        assert!(head[0].contains("101"), "{head:?}");
-        Self(reader)
+        let peer = Peer::open(running.local_addr(), "/socket/websocket?vsn=2.0.0");
+        // A large snapshot, or a blocked worker, takes seconds even on an idle machine.
+        peer.stream.set_read_timeout(Some(2 * PATIENCE)).unwrap();
+        Self(peer)
     }
 
     fn push(&mut self, event: &str, payload: Value) {
-        let text = json!(["1", "1", "list:1", event, payload]).to_string();
-        let frame = [&[0x81, 0x80 | u8::try_from(text.len()).unwrap(), 0, 0, 0, 0], text.as_bytes()].concat();
-        self.0.get_mut().write_all(&frame).unwrap();
-    }
-
-    fn read_bytes(&mut self, count: usize) -> Vec<u8> {
-        let mut bytes = vec![0; count];
-        self.0.read_exact(&mut bytes).unwrap();
-        bytes
+        self.0.send_text(&json!(["1", "1", "list:1", event, payload]).to_string());
     }
 
     /// Returns the event and the payload of the next message.
     fn read(&mut self) -> (String, Value) {
-        let head = self.read_bytes(2);
-        assert_eq!(head[0], 0x81, "the server has closed the connection");
-        let length = match head[1] {
-            126 => self.read_bytes(2),
-            127 => self.read_bytes(8),
-            short => vec![short],
-        };
-        let text = self.read_bytes(length.into_iter().fold(0, |sum, byte| sum << 8 | usize::from(byte)));
+        let (first, text) = self.0.frame();
+        assert_eq!(first, 0x81, "the server has closed the connection");
         let (_, _, _, event, payload): (Value, Value, Value, _, _) = serde_json::from_slice(&text).unwrap();
         (event, payload)
     }
@@ -125,7 +105,7 @@ fn a_client_that_is_still_reading_a_large_snapshot_gets_the_next_change() {
     let mut client = Client::connect(&running);
     client.push("phx_join", json!({}));
     // The reply has begun, and most of it cannot be written.
-    client.0.fill_buf().unwrap();
+    client.0.peek_frame();
     call(Edit::Add { n: 7 });
     // The worker lists its clients after the broadcast.
     assert_eq!(runtime.block_on(handle.list_sockets()).len(), 1);

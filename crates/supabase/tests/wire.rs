@@ -2,13 +2,14 @@
 //! on the frames and responses that are written out here.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use wingbeat_channels::{Config, Endpoint, History, Running, not_found};
 use wingbeat_supabase::{Claims, Denied, Grants, Keys, Limits, Policy, Supabase, sign};
-use wingbeat_websocket::{Connection, Limits as FrameLimits, Received, Role};
+use wingbeat_testkit::{Peer, dial, eventually, upgrade};
+use wingbeat_websocket::Received;
 
 use crate::clock::Clock;
 
@@ -48,12 +49,6 @@ fn user(sub: &str) -> String {
     token(json!({ "role": "authenticated", "sub": sub, "exp": u32::MAX }))
 }
 
-fn dial(address: SocketAddr) -> TcpStream {
-    let stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-    stream
-}
-
 /// A response: its status, its head in lower case, and its body.
 fn ask(address: SocketAddr, head: &str, body: &[u8]) -> (u16, String, Value) {
     let mut stream = dial(address);
@@ -75,61 +70,32 @@ fn post(address: SocketAddr, path: &str, headers: &str, body: &[u8]) -> (u16, Va
     (status, body)
 }
 
-/// A client over a blocking socket.
-struct Client {
-    stream: TcpStream,
-    protocol: Connection,
-    input: Vec<u8>,
-}
+/// A client whose text messages are JSON.
+struct Client(Peer);
 
 impl Client {
     fn connect(address: SocketAddr, vsn: &str) -> Self {
-        let mut stream = dial(address);
-        let request = format!(
-            "GET /realtime/v1/socket/websocket?vsn={vsn}&log_level=info HTTP/1.1\r\nhost: h\r\nx-api-key: {KEY}\r\nconnection: Upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
-        );
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut head = Vec::new();
-        while !head.ends_with(b"\r\n\r\n") {
-            let mut byte = [0];
-            stream.read_exact(&mut byte).unwrap();
-            head.push(byte[0]);
-        }
-        assert!(head.starts_with(b"HTTP/1.1 101"), "{:?}", String::from_utf8_lossy(&head));
-        let protocol = Connection::new(Role::Client { mask_key: || [1, 2, 3, 4] }, FrameLimits::DEFAULT);
-        Self { stream, protocol, input: Vec::new() }
+        let target = format!("/realtime/v1/socket/websocket?vsn={vsn}&log_level=info");
+        let (peer, response) =
+            Peer::request(address, &upgrade(&target, "h", &format!("x-api-key: {KEY}\r\n"))).unwrap();
+        assert_eq!(response.status, 101, "{response:?}");
+        Self(peer)
     }
 
     fn send(&mut self, text: &Value) {
-        let mut output = Vec::new();
-        self.protocol.send_text(&text.to_string(), &mut output).unwrap();
-        self.stream.write_all(&output).unwrap();
+        self.0.send_text(&text.to_string());
     }
 
     fn send_binary(&mut self, bytes: &[u8]) {
-        let mut output = Vec::new();
-        self.protocol.send_binary(bytes, &mut output).unwrap();
-        self.stream.write_all(&output).unwrap();
+        self.0.send_binary(bytes);
     }
 
     /// The next message: text, or bytes.
     fn recv(&mut self) -> Result<Value, Vec<u8>> {
-        loop {
-            let mut output = Vec::new();
-            let (used, received) = self.protocol.handle_input(&mut self.input, &mut output).unwrap();
-            let received = received.map(|received| match received {
-                Received::Text(text) => Ok(serde_json::from_str(&text).unwrap()),
-                Received::Binary(bytes) => Err(bytes.to_vec()),
-                other => panic!("{other:?}"),
-            });
-            self.input.drain(..used);
-            if let Some(received) = received {
-                return received;
-            }
-            let mut buffer = [0; 4096];
-            let count = self.stream.read(&mut buffer).expect("something comes in time");
-            assert_ne!(count, 0, "the server hung up");
-            self.input.extend_from_slice(&buffer[..count]);
+        match self.0.recv() {
+            Received::Text(text) => Ok(serde_json::from_str(&text).unwrap()),
+            Received::Binary(bytes) => Err(bytes.to_vec()),
+            other => panic!("{other:?}"),
         }
     }
 
@@ -177,11 +143,7 @@ fn refused_clients_get_the_reason_as_json() {
     assert_eq!(refused(&query, ""), (429, "Too many connected users".to_owned()));
     drop(first);
     // Another client can connect once the server has noticed that this one has disconnected.
-    let deadline = std::time::Instant::now() + Duration::from_secs(10);
-    while refused(&query, "").0 == 429 {
-        assert!(std::time::Instant::now() < deadline, "the place is never given back");
-        std::thread::yield_now();
-    }
+    eventually("the place is given back", || refused(&query, "").0 != 429);
 }
 
 #[test]

@@ -3,9 +3,10 @@
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::mpsc::channel;
 
+use wingbeat_testkit::{PATIENCE, Peer, upgrade};
 use wingbeat_transport::{Server, not_found};
 
-use crate::support::{PATIENCE, Peer, TestServer, config, echo, options, probe};
+use crate::support::{TestServer, config, echo, options, probe};
 
 /// Whether a thread passes connections to the workers in turn. Otherwise the kernel chooses by a hash.
 fn takes_turns() -> bool {
@@ -34,7 +35,7 @@ fn a_blocked_worker_does_not_keep_the_others_from_new_connections() {
     };
     workers.run(workers.ids().next().expect("one"), block).expect("a worker");
     is_blocked.recv_timeout(PATIENCE).expect("the job runs");
-    let request = crate::support::upgrade("/", server.addr(), "");
+    let request = upgrade("/", server.addr(), "");
     let mut peers: Vec<_> = (0..40).map(|_| server.connect()).collect();
     peers.iter_mut().for_each(|peer| peer.write(request.as_bytes()));
     assert_eq!(events.opened().id().worker().index(), 1);

@@ -6,10 +6,12 @@ use std::io::Write;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use wingbeat_testkit::PATIENCE;
+use wingbeat_testkit::frame::{BINARY, FIN, masked};
 use wingbeat_transport::{Cause, Context, EncodedMessage, Message, MessageKind, SendError};
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{BINARY, Event, FIN, PATIENCE, echo, masked, options, probe_server};
+use crate::support::{Event, echo, options, probe_server};
 
 /// Payloads from 4096 bytes on are not copied (`LENT_FROM_BYTES` in `output/answers.rs`). The other sizes are those
 /// where the frame header grows, and some between.

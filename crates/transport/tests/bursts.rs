@@ -4,16 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use wingbeat_testkit::{Identity, block_on, dial, eventually};
 use wingbeat_transport::{
     Cause, CloseCode, Config, ConnectionId, EncodedMessage, Listener, MemoryClient, MemoryLimits, Message, Server,
     SocketOptions, Upgrade, WhenFull, memory,
 };
 
 use crate::support::clock::Clock;
-use crate::support::wire::{self, Identity};
-use crate::support::{
-    Event, Events, TestServer, config, echo, eventually, in_turn, one_probe, options, probe, silent, wait_for,
-};
+use crate::support::wire::{self};
+use crate::support::{Event, Events, TestServer, config, echo, in_turn, one_probe, options, probe, silent};
 
 const MIB: usize = 1 << 20;
 const SECOND: Duration = Duration::from_secs(1);
@@ -50,7 +49,7 @@ fn broadcast(server: &TestServer, peers: &[&Peer], count: usize, bytes: usize) -
 impl Peer {
     #[track_caller]
     fn expect(&self, numbers: std::ops::Range<usize>, bytes: usize) {
-        wait_for(async {
+        block_on(async {
             for n in numbers {
                 let message = self.client.recv().await.expect("the connection is open");
                 let payload = message.as_message().as_bytes();
@@ -113,7 +112,7 @@ fn a_peer_that_reads_but_stays_behind_is_closed_after_a_minute() {
     let peer = open(&server, options());
     broadcast(&server, &[&peer], 2000, 1024);
     let is_open_after_five_seconds = || {
-        wait_for(async {
+        block_on(async {
             for _ in 0..200 {
                 peer.client.recv().await.expect("a message");
             }
@@ -199,9 +198,10 @@ fn send_apart(server: &TestServer, id: ConnectionId, count: usize) {
 /// TLS takes a whole write even if the socket is full.
 #[test]
 fn peers_with_tls_count_towards_the_budget() {
-    let identity = Identity::new();
-    let (server, _clock, events) = start_with_sockets(Listener::tcp(config().listen).with_tls(identity.tls()));
-    let open = || (wire::open(identity.encrypt(wire::tcp(server.addr())), "/", ""), events.opened().id());
+    let identity = Identity::localhost();
+    let (server, _clock, events) =
+        start_with_sockets(Listener::tcp(config().listen).with_tls(wire::tls_config(&identity)));
+    let open = || (wire::open(identity.encrypt(dial(server.addr())), "/", ""), events.opened().id());
     let peers = [open(), open(), open()];
     for (_, id) in &peers {
         send_apart(&server, *id, 1500);

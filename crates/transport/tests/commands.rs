@@ -5,15 +5,14 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
+use wingbeat_testkit::{PATIENCE, Peer, eventually};
 use wingbeat_transport::{
     Closed, ConnectionHandle, ConnectionId, Context, EncodedMessage, Handler, Info, Message, SendError, Server, Turn,
     WorkerId,
 };
 use wingbeat_websocket::CloseCode;
 
-use crate::support::{
-    self, Event, PATIENCE, Peer, TestServer, config, echo_server, eventually, options, probe_server, silent,
-};
+use crate::support::{self, Event, TestServer, config, echo_server, options, probe_server, silent};
 
 fn next<T>(receiver: &Receiver<T>) -> T {
     receiver.recv_timeout(PATIENCE).expect("it happens")

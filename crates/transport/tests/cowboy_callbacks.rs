@@ -7,13 +7,15 @@ use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, StatusCode};
 use tokio::sync::Notify;
+use wingbeat_testkit::frame::{FIN, PING, PONG, TEXT, masked};
+use wingbeat_testkit::{eventually, upgrade};
 use wingbeat_transport::{
     Accept, ConnectionHandle, Context, EncodedMessage, Handler, Limits, Message, Request, Server, refuse,
 };
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::support::log::{Callbacks, log_server, logged};
-use crate::support::{self, FIN, PING, TEXT, TestServer, config, echo, masked, options, upgrade};
+use crate::support::{TestServer, config, echo, options};
 
 #[test]
 fn ws_cb1_open_sees_the_whole_request() {
@@ -227,7 +229,7 @@ fn ws_cb3_cb37_whole_messages_pings_and_pongs_but_no_close() {
     peer.write(&masked(TEXT, b"one "));
     peer.ping(b"between");
     peer.write(&masked(FIN, b"message"));
-    peer.write(&masked(FIN | support::PONG, b""));
+    peer.write(&masked(FIN | PONG, b""));
     assert_eq!(peer.recv(), Received::Pong(b"between"[..].into()), "answered before the handler is told");
     assert_eq!(peer.recv_binary(), b"between");
     assert_eq!(peer.recv_text(), "one message");
@@ -329,6 +331,6 @@ fn ws_cb5_the_end_is_told_once_and_last() {
     peer.expect_fin();
     drop(peer);
     ["open", "text go", "info", "close Local 1000 \"\""].iter().for_each(|line| log.expect(line));
-    support::eventually("it is gone", || server.running().connections() == 0);
+    eventually("it is gone", || server.running().connections() == 0);
     assert!(log.rest().is_empty());
 }

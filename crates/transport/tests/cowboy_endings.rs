@@ -5,12 +5,12 @@
 use std::time::Duration;
 
 use http::StatusCode;
-use wingbeat_transport::{CloseCode, Limits, Message, Server, SocketOptions, refuse};
+use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, TEXT, close_payload, masked};
+use wingbeat_testkit::{PATIENCE, Peer, upgrade};
+use wingbeat_transport::{CloseCode, Limits, Server, SocketOptions, refuse};
 
 use crate::support::log::{Callbacks, Log, log_server, logged};
-use crate::support::{
-    self, BINARY, CLOSE, FIN, Peer, TEXT, TestServer, close_payload, config, masked, options, upgrade,
-};
+use crate::support::{TestServer, config, options};
 
 /// Opens a connection whose handler calls the functions in `acts`.
 fn open(options: SocketOptions, acts: Callbacks) -> (TestServer, Peer, Log) {
@@ -28,8 +28,8 @@ fn ws_cb25_a_request_answered_with_http_has_no_end_to_tell() {
     });
     let server = TestServer::start(server);
     assert_eq!(server.connect().ask(&upgrade("/", server.addr(), "")).status, 410);
-    let late = server.shutdown(CloseCode::GOING_AWAY, support::PATIENCE);
-    assert!(late < support::PATIENCE);
+    let late = server.shutdown(CloseCode::GOING_AWAY, PATIENCE);
+    assert!(late < PATIENCE);
     assert!(log.rest().is_empty());
 }
 
@@ -119,7 +119,7 @@ fn ws_cb35_a_socket_that_fails() {
 #[test]
 fn ws_cb36_the_server_goes() {
     let (server, mut peer, log) = open(options(), Callbacks::default());
-    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, support::PATIENCE));
+    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
     peer.expect_close(1012);
     peer.expect_fin();
     log.expect("close Shutdown 1012 \"\"");
@@ -136,7 +136,7 @@ fn ws_cb36_cb39_the_first_cause_counts() {
     peer.send_text("end");
     peer.expect_close(1000);
     log.expect("text end");
-    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, support::PATIENCE));
+    let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
     peer.write(&masked(FIN | CLOSE, &close_payload(1000, "")));
     peer.expect_fin();
     log.expect("close Local 1000 \"\"");
@@ -148,7 +148,7 @@ fn ws_cb36_cb39_the_first_cause_counts() {
 fn ws_cb30_a_panic_is_told_to_the_handler_that_panicked() {
     let acts = Callbacks { message: |_, _| panic!("on purpose"), ..Callbacks::default() };
     let (_server, mut peer, log) = open(options(), acts);
-    peer.send(Message::Text("boom"));
+    peer.send_text("boom");
     peer.expect_close(1011);
     log.expect("text boom");
     log.expect("close Panic 1011 \"\"");

@@ -4,13 +4,13 @@
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use wingbeat_testkit::frame::{BINARY, FIN, TEXT, masked};
+use wingbeat_testkit::{PATIENCE, Peer, upgrade};
 use wingbeat_transport::{Cause, Closed, Context, EncodedMessage, Handler, Message, Server, SocketOptions};
 use wingbeat_websocket::deflate::DeflateConfig;
 use wingbeat_websocket::{CloseCode, Limits, Received};
 
-use crate::support::{
-    self, BINARY, FIN, PATIENCE, TEXT, TestServer, config, in_turn, masked, options, probe, probe_server, upgrade,
-};
+use crate::support::{self, TestServer, config, in_turn, options, probe, probe_server};
 
 /// A frame as the server sends it, not masked.
 fn frame(first: u8, payload: &[u8]) -> Vec<u8> {
@@ -214,11 +214,11 @@ fn ws_cb40_cb41_each_mount_has_its_options_with_defaults_for_the_others() {
     peer.send_text("0123456789.");
     peer.expect_close(1009);
     let offer = DeflateConfig::DEFAULT;
-    let (mut peer, agreed) = support::Peer::open_deflating(server.addr(), "/compressing", offer);
+    let (mut peer, agreed) = Peer::open_deflating(server.addr(), "/compressing", offer);
     assert!(agreed.is_some());
     let text: String = (0..100_000).map(|number| number.to_string()).collect();
     peer.send_text(&text);
     assert!(peer.recv_text() == text, "the default allows it");
-    let (_, agreed) = support::Peer::open_deflating(server.addr(), "/small", offer);
+    let (_, agreed) = Peer::open_deflating(server.addr(), "/small", offer);
     assert_eq!(agreed, None);
 }

@@ -9,12 +9,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
+use wingbeat_testkit::frame::{FIN, TEXT, masked};
+use wingbeat_testkit::{PATIENCE, eventually, upgrade};
 use wingbeat_transport::{
     Answer, Closed, Config, Context, EncodedMessage, Handler, Handshake, Message, Mount, Request, Server, Upgrade,
 };
 use wingbeat_websocket::CloseCode;
 
-use crate::support::{self, FIN, PATIENCE, TEXT, TestServer, config, eventually, masked, options, upgrade};
+use crate::support::{self, PROMPTLY, TestServer, config, options};
 
 /// Echoes messages, and reports how the connection ended.
 struct Echo(Sender<Closed>);
@@ -145,7 +147,7 @@ fn who_is_not_decided_about_in_time_gets_503() {
     let (request, decide) = next(&requests);
     let took = clock.advance_until_input(&peer);
     assert_eq!(peer.response().status, 503);
-    assert!(took >= timeout && took < PATIENCE / 2, "{took:?}");
+    assert!(took >= timeout && took < PROMPTLY, "{took:?}");
     // The answer comes too late and has no effect.
     let (closed, closings) = channel();
     let _ = decide.send(accept(&request, Echo(closed)));

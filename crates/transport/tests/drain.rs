@@ -9,15 +9,14 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
+use wingbeat_testkit::{PATIENCE, Peer, block_on, upgrade};
 use wingbeat_transport::{
     Answer, Cause, Config, Drain, DrainRound, Drainer, Mount, Request, Running, Server, not_found,
 };
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::support::clock::{Clock, PRECISION};
-use crate::support::{
-    Events, PATIENCE, Peer, begin, config, config_with_kept_port, echo, hold, options, probe, silent, upgrade, wait_for,
-};
+use crate::support::{Events, PROMPTLY, begin, config, config_with_kept_port, echo, hold, options, probe, silent};
 
 fn server(config: Config) -> (Running, SocketAddr, Events) {
     let (open, events) = probe(echo);
@@ -30,7 +29,7 @@ fn server(config: Config) -> (Running, SocketAddr, Events) {
 fn drain(mut running: Running, drain: Drain) -> std::thread::JoinHandle<Duration> {
     std::thread::spawn(move || {
         let begun = Instant::now();
-        wait_for(running.drain(drain));
+        block_on(running.drain(drain));
         begun.elapsed()
     })
 }
@@ -56,7 +55,7 @@ fn ws_c11_a_drain_closes_in_batches_with_its_code() {
     }
     let mut leaving = pin!(leaving);
     let took = clock.advance_until("the end", || leaving.as_mut().now_or_never().is_some());
-    assert!(took < PATIENCE / 2, "it ends when the last is gone: {took:?}");
+    assert!(took < PROMPTLY, "it ends when the last is gone: {took:?}");
     for _ in 0..12 {
         assert_eq!(events.until_closed().cause, Cause::Shutdown);
     }
@@ -78,7 +77,7 @@ fn a_drain_that_is_too_slow_hurries_at_half_of_its_time() {
         peer.expect_fin();
     }
     // All have answered, so no more time needs to pass.
-    wait_for(leaving);
+    block_on(leaving);
 }
 
 /// Closes the connections one by one with its own code, and reports each batch.
@@ -132,7 +131,7 @@ fn each_mount_may_leave_in_its_own_way() {
         peer.expect_fin();
     }
     drop(peers);
-    assert!(leaving.join().expect("no panic") < PATIENCE / 2);
+    assert!(leaving.join().expect("no panic") < PROMPTLY);
     let rounds: Vec<_> = rounds.try_iter().map(|round| (round.count, round.total, round.index, round.rounds)).collect();
     assert_eq!(rounds, [(1, 2, 1, 2), (1, 2, 2, 2)]);
 }
@@ -143,14 +142,14 @@ fn a_drain_can_be_cut_short() {
     let mut peer = Peer::open(addr, "/").rude();
     events.opened();
     let begun = Instant::now();
-    wait_for(async {
+    block_on(async {
         let patient = Drain::default().with_within(Duration::from_secs(3600));
         // The peer does not answer the Close, so the drain would take an hour.
         tokio::time::timeout(Duration::from_millis(200), running.drain(patient)).await.expect_err("it waits");
         peer.expect_close(1012);
         running.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO).await;
     });
-    assert!(begun.elapsed() < PATIENCE / 2);
+    assert!(begun.elapsed() < PROMPTLY);
     assert_eq!(events.closed().cause, Cause::Shutdown);
 }
 
@@ -187,10 +186,10 @@ fn who_is_not_open_yet_gets_an_answer() {
     clock.advance_until_input(&half);
     half.expect_close(1012);
     half.expect_fin();
-    assert!(clock.advance_until_input(&mute) < PATIENCE / 2, "nobody is waited for who says nothing");
+    assert!(clock.advance_until_input(&mute) < PROMPTLY, "nobody is waited for who says nothing");
     mute.expect_fin();
     drop((undecided, half, mute, last));
-    wait_for(leaving);
+    block_on(leaving);
 }
 
 #[test]
@@ -215,7 +214,7 @@ fn who_waited_to_be_accepted_is_served_and_closed() {
     }
     early.expect_close(1012);
     drop((early, waiting));
-    wait_for(leaving);
+    block_on(leaving);
 }
 
 #[test]
@@ -238,5 +237,5 @@ fn a_new_server_takes_the_port_while_the_old_one_leaves() {
     let opened =
         new_events.rest().into_iter().filter(|event| matches!(event, crate::support::Event::Opened(_))).count();
     assert_eq!(opened, 20, "the new one has all of them");
-    wait_for(new.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO));
+    block_on(new.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO));
 }

@@ -4,9 +4,10 @@
 use std::sync::mpsc::channel;
 
 use futures_util::{SinkExt, StreamExt};
-use wingbeat_transport::{Message, OwnedMessage, SendError, Server, WebSocket};
+use wingbeat_testkit::{PATIENCE, eventually};
+use wingbeat_transport::{OwnedMessage, SendError, Server, WebSocket};
 
-use crate::support::{PATIENCE, TestServer, config, eventually, in_turn, options};
+use crate::support::{TestServer, config, in_turn, options};
 
 #[test]
 fn a_connection_forwards_its_messages_to_itself() {
@@ -22,7 +23,7 @@ fn a_connection_forwards_its_messages_to_itself() {
     let server = TestServer::start(Server::new(config()).socket("/", options(), serve));
     let mut peer = server.open("/");
     peer.send_text("one");
-    peer.send(Message::Binary(b"two"));
+    peer.send_binary(b"two");
     peer.send_text("three");
     assert_eq!(
         (peer.recv_text(), peer.recv_binary(), peer.recv_text()),

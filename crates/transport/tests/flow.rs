@@ -4,13 +4,12 @@
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
+use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, PING, TEXT, close_payload, masked};
+use wingbeat_testkit::{PATIENCE, eventually};
 use wingbeat_transport::{Cause, ConnectionHandle, Context, EncodedMessage, Handler, Info, Message, SendError, Server};
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{
-    BINARY, CLOSE, Event, FIN, PATIENCE, PING, TEXT, TestServer, close_payload, config, echo, eventually, in_turn,
-    masked, options, probe, probe_server, silent,
-};
+use crate::support::{Event, TestServer, config, echo, in_turn, options, probe, probe_server, silent};
 
 /// Much more than the kernel buffers for one connection. With less, nothing would wait in the server, and these tests
 /// would check nothing.

@@ -3,15 +3,14 @@
 
 use std::sync::mpsc::{Receiver, channel};
 
+use wingbeat_testkit::frame::{BINARY, CLOSE, CONTINUATION, FIN, PING, PONG, TEXT, masked};
+use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually};
 use wingbeat_transport::{
     Context, DeflateConfig, Fragment, Handler, Incoming, Limits, Message, MessageKind, Server, SocketOptions,
 };
 use wingbeat_websocket::Received;
 
-use crate::support::{
-    self, BINARY, CLOSE, CONTINUATION, FIN, PATIENCE, PING, Peer, TEXT, TestServer, config, eventually, masked,
-    options, wait_for,
-};
+use crate::support::{TestServer, config, options};
 
 /// Reports each part of a text message, and sends back the length of a binary message.
 struct Parts {
@@ -181,8 +180,8 @@ fn a_loop_receives_parts() {
     let mut peer = server.open("/");
     let mut socket = sockets.recv_timeout(PATIENCE).expect("open");
     peer.write(&[masked(TEXT, b"a"), masked(FIN | PING, b"p"), masked(FIN, b"b")].concat());
-    peer.write(&masked(FIN | support::PONG, b"q"));
-    wait_for(async {
+    peer.write(&masked(FIN | PONG, b"q"));
+    block_on(async {
         let Some(Incoming::Fragment(first)) = socket.recv_any().await else { panic!("a part") };
         assert_eq!((first.text(), first.is_first, first.is_final), (Some("a"), true, false));
         assert_eq!(socket.recv_any().await, Some(Incoming::Ping(b"p".to_vec())));

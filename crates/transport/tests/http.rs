@@ -11,12 +11,12 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use tower_service::Service;
+use wingbeat_testkit::frame::{FIN, PING, TEXT, masked};
+use wingbeat_testkit::{PATIENCE, eventually, upgrade};
 use wingbeat_transport::{Answer, Mount, Request, Server};
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{
-    self, FIN, PATIENCE, PING, TEXT, TestServer, config, echo, eventually, masked, options, probe, upgrade,
-};
+use crate::support::{self, PROMPTLY, TestServer, config, echo, options, probe};
 
 /// Responds with the method, path and body of the request. `/slow` takes longer, and reports when it begins.
 #[derive(Clone)]
@@ -225,8 +225,8 @@ fn shutdown_lets_a_request_end_that_is_being_answered() {
     let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
     assert_eq!(peer.response().body, "GET /slow ");
     peer.expect_fin();
-    assert!(stopping.join().expect("no panic") < PATIENCE / 2);
-    assert!(begun.elapsed() < PATIENCE / 2);
+    assert!(stopping.join().expect("no panic") < PROMPTLY);
+    assert!(begun.elapsed() < PROMPTLY);
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn shutdown_does_not_wait_for_kept_connections_that_ask_nothing() {
     assert_eq!(peer.ask(&get("/page")).status, 200);
     let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
     peer.expect_fin();
-    assert!(stopping.join().expect("no panic") < PATIENCE / 2);
+    assert!(stopping.join().expect("no panic") < PROMPTLY);
 }
 
 #[test]
@@ -248,7 +248,7 @@ fn shutdown_ends_in_time_although_a_request_does_not() {
     assert_eq!(peer.ask(&get("/page")).status, 200);
     peer.write(get("/later").as_bytes());
     begins.recv_timeout(PATIENCE).expect("the mount is asked");
-    assert!(server.shutdown(CloseCode::SERVICE_RESTART, Duration::from_millis(300)) < PATIENCE / 2);
+    assert!(server.shutdown(CloseCode::SERVICE_RESTART, Duration::from_millis(300)) < PROMPTLY);
 }
 
 #[test]

@@ -4,10 +4,11 @@
 use std::time::SystemTime;
 
 use http::StatusCode;
+use wingbeat_testkit::upgrade;
 use wingbeat_transport::{Context, Handler, Message, Request, Server, SocketOptions, refuse};
 
 use crate::frames::{DATA, HEADERS, Raw};
-use crate::support::{TestServer, config, options, upgrade};
+use crate::support::{TestServer, config, options};
 
 /// The handler of requests that are always refused, so it is never called.
 struct Never;

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use axum::Router;
 use bytes::Bytes;
+use wingbeat_testkit::{PATIENCE, block_on, upgrade};
 use wingbeat_transport::{
     BodyError, Config, HttpAnswer, HttpMount, Request, RequestBody, ResponseBody, Server, not_found,
 };
 use wingbeat_websocket::CloseCode;
 
-use crate::support::{PATIENCE, TestServer, config, echo, options, probe, upgrade, wait_for};
+use crate::support::{TestServer, config, echo, options, probe};
 
 /// Accepts a body of at most 10 bytes, and responds with what was requested.
 struct Mirror {
@@ -145,7 +146,7 @@ async fn over_http2(addr: SocketAddr) -> String {
 fn over_http2_and_in_a_server_of_others() {
     let (server, _fates) = mirror();
     let server = TestServer::start(server);
-    assert_eq!(wait_for(over_http2(server.addr())), r#"POST /form/two [("name", "two")] true hello"#);
+    assert_eq!(block_on(over_http2(server.addr())), r#"POST /form/two [("name", "two")] true hello"#);
 
     let (server, fates) = mirror_with(Config::default().with_threads(1));
     let (mounted, running) = server.into_service().expect("workers");
@@ -159,9 +160,9 @@ fn over_http2_and_in_a_server_of_others() {
         });
     });
     let addr = addr.recv_timeout(PATIENCE).expect("it listens");
-    assert_eq!(wait_for(over_http2(addr)), r#"POST /form/two [("name", "two")] false hello"#);
+    assert_eq!(block_on(over_http2(addr)), r#"POST /form/two [("name", "two")] false hello"#);
     assert_eq!(fates.recv_timeout(PATIENCE), Ok("taken"));
-    wait_for(running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO));
+    block_on(running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO));
 }
 
 #[test]

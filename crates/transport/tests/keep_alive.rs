@@ -4,13 +4,13 @@
 use std::io::Read;
 use std::time::Duration;
 
+use wingbeat_testkit::frame::{BINARY, FIN, masked};
+use wingbeat_testkit::{PATIENCE, Peer};
 use wingbeat_transport::{Cause, Context, KeepAlive, Message, Server, SocketOptions};
 use wingbeat_websocket::{CloseCode, MessageKind, Received};
 
 use crate::support::clock::{Clock, PRECISION, block_for};
-use crate::support::{
-    Act, BINARY, Events, FIN, PATIENCE, Peer, TestServer, config, echo, masked, options, probe, probe_server, silent,
-};
+use crate::support::{Act, Events, PROMPTLY, TestServer, config, echo, options, probe, probe_server, silent};
 
 const MS_100: Duration = Duration::from_millis(100);
 
@@ -107,7 +107,7 @@ fn ws_p6_sec6_a_peer_that_takes_nothing_is_given_up_although_it_has_said_somethi
     events.text();
     // The server does not read this message, because too much output is queued.
     peer.send_text("more");
-    clock.advance(PATIENCE / 2);
+    clock.advance(PROMPTLY);
     let closed = events.until_closed();
     assert_eq!((closed.sent, closed.cause), (Some(CloseCode::GOING_AWAY), Cause::Idle));
 }

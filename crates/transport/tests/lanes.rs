@@ -5,13 +5,13 @@ use std::io::{Read, Write};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use wingbeat_testkit::frame::{BINARY, CONTINUATION, FIN, PING, TEXT, masked};
+use wingbeat_testkit::{Folder, Identity, PATIENCE, dial};
 use wingbeat_transport::{Cause, Config, Listener, Message, Network, Server, not_found};
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::wire::{AnyPeer, Folder, Identity, open, tcp, unix};
-use crate::support::{
-    BINARY, CONTINUATION, FIN, PATIENCE, PING, TEXT, TestServer, config, echo, masked, options, probe,
-};
+use crate::support::wire::{AnyPeer, open, tls_config, unix};
+use crate::support::{PROMPTLY, TestServer, config, echo, options, probe};
 
 const ANY_PORT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 const PROXY_LINE: &[u8] = b"PROXY TCP4 192.0.2.7 127.0.0.1 5555 443\r\n";
@@ -29,19 +29,19 @@ fn all_lanes() -> impl Iterator<Item = &'static str> {
 
 impl Lanes {
     fn new(name: &str) -> Self {
-        Self { identity: Identity::new(), folder: Folder::new(name) }
+        Self { identity: Identity::localhost(), folder: Folder::new(name) }
     }
 
     fn config(&self) -> Config {
-        let (plain, tls) = (self.folder.path("plain.sock"), self.folder.path("tls.sock"));
+        let (plain, tls) = (self.folder.join("plain.sock"), self.folder.join("tls.sock"));
         let mut config = config()
             .with_listener(Listener::tcp(ANY_PORT))
             .with_listener(Listener::unix(plain).with_mode(0o600))
-            .with_listener(Listener::tcp(ANY_PORT).with_tls(self.identity.tls()))
-            .with_listener(Listener::unix(tls).with_tls(self.identity.tls()))
+            .with_listener(Listener::tcp(ANY_PORT).with_tls(tls_config(&self.identity)))
+            .with_listener(Listener::unix(tls).with_tls(tls_config(&self.identity)))
             .with_listener(Listener::tcp(ANY_PORT).with_proxy_protocol(Network::loopback()))
             .with_listener(
-                Listener::tcp(ANY_PORT).with_tls(self.identity.tls()).with_proxy_protocol(Network::loopback()),
+                Listener::tcp(ANY_PORT).with_tls(tls_config(&self.identity)).with_proxy_protocol(Network::loopback()),
             );
         config.listeners.retain(|listener| cfg!(unix) || listener.unix_path().is_none());
         config
@@ -50,15 +50,15 @@ impl Lanes {
     fn open(&self, server: &TestServer, lane: &str, path: &str) -> AnyPeer {
         let addrs = server.running().local_addrs();
         let proxied = |at: usize| {
-            let mut stream = tcp(addrs[at]);
+            let mut stream = dial(addrs[at]);
             stream.write_all(PROXY_LINE).expect("space");
             stream
         };
         match lane {
-            "tcp" => open(tcp(addrs[0]), path, ""),
-            "unix" => open(unix(&self.folder.path("plain.sock")), path, ""),
-            "tls" => open(self.identity.encrypt(tcp(addrs[1])), path, ""),
-            "tls over unix" => open(self.identity.encrypt(unix(&self.folder.path("tls.sock"))), path, ""),
+            "tcp" => open(dial(addrs[0]), path, ""),
+            "unix" => open(unix(&self.folder.join("plain.sock")), path, ""),
+            "tls" => open(self.identity.encrypt(dial(addrs[1])), path, ""),
+            "tls over unix" => open(self.identity.encrypt(unix(&self.folder.join("tls.sock"))), path, ""),
             "proxy" => open(proxied(2), path, ""),
             "proxy before tls" => open(self.identity.encrypt(proxied(3)), path, ""),
             other => panic!("no lane {other}"),
@@ -86,7 +86,7 @@ fn a_server_tells_every_place_where_it_listens() {
     let server = TestServer::start(Server::new(lanes.config()));
     let told: Vec<_> = server.running().addresses().iter().map(ToString::to_string).collect();
     let [first, second, third, fourth] = server.running().local_addrs() else { panic!("four ports") };
-    let socket = |name| format!("unix:{}", lanes.folder.path(name).display());
+    let socket = |name| format!("unix:{}", lanes.folder.join(name).display());
     let expected = [
         first.to_string(),
         socket("plain.sock"),
@@ -185,7 +185,7 @@ fn who_does_not_read_is_bounded_and_delays_nobody() {
         healthy.send_text("still there?");
         assert_eq!(healthy.recv_text(), "still there?", "{lane}");
         events.text();
-        clock.advance(PATIENCE / 4);
+        clock.advance(PROMPTLY / 2);
         let closed = events.until_closed();
         assert_eq!((closed.code, closed.cause), (CloseCode::TRY_AGAIN_LATER, Cause::SlowConsumer), "{lane}");
     }
@@ -236,8 +236,8 @@ fn a_shutdown_reaches_everyone() {
         peer.expect_fin();
     }
     drop(peers);
-    assert!(stopping.join().expect("no panic") < PATIENCE / 2);
-    assert!(!lanes.folder.path("plain.sock").exists(), "the file is gone");
+    assert!(stopping.join().expect("no panic") < PROMPTLY);
+    assert!(!lanes.folder.join("plain.sock").exists(), "the file is gone");
 }
 
 #[test]
@@ -247,7 +247,7 @@ fn what_hyper_has_answered_may_still_become_a_websocket() {
     let server = Server::new(lanes.config()).handler("/", options(), handler);
     let server = TestServer::of(server.start(not_found()).expect("ports"));
     let addr = server.running().local_addrs()[1];
-    let mut stream = lanes.identity.encrypt(tcp(addr));
+    let mut stream = lanes.identity.encrypt(dial(addr));
     // Read the response of hyper byte by byte.
     stream.write_all(b"GET /nothing HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("space");
     let mut answer = [0; 12];

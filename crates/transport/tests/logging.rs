@@ -8,10 +8,12 @@ use std::fmt::{Debug, Write as _};
 use std::sync::{LazyLock, Mutex};
 
 use proptest::prelude::*;
-use support::{FIN, TEXT, TestServer, config, eventually, masked, options, probe, upgrade};
+use support::{TestServer, config, options, probe};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
+use wingbeat_testkit::frame::{FIN, TEXT, masked};
+use wingbeat_testkit::{eventually, upgrade};
 use wingbeat_transport::{Context, Handler, Message, Redaction, Server, SocketOptions, refuse};
 
 /// Everything that was logged in this process, one line for each event.

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
+use wingbeat_testkit::{PATIENCE, block_on};
 use wingbeat_transport::{
     Cause, CloseCode, Closed, Config, Context, Handler, MemoryClient, MemoryLimits, Message, OpenError, OwnedMessage,
     Running, Server, SocketOptions, Upgrade, memory,
 };
 
-use crate::support::{PATIENCE, config, options, wait_for};
+use crate::support::{config, options};
 
 /// Echoes messages, except for the commands `close` and `flood`. Reports how the connection ended.
 struct Echo(std::sync::mpsc::Sender<Closed>);
@@ -50,7 +51,7 @@ fn a_connection_without_a_socket_is_like_any_other() {
     let running = start(config());
     let (client, end) = open(&running, options()).expect("space");
     let large = "x".repeat(1 << 20);
-    wait_for(async {
+    block_on(async {
         for text in ["", "hi", &large] {
             client.send(Message::Text(text)).expect("space");
             assert!(client.recv().await == Some(OwnedMessage::Text(text.into())), "{} bytes", text.len());
@@ -72,7 +73,7 @@ fn a_close_of_the_server_needs_nobody_who_waits() {
     let (client, end) = open(&running, options().with_close_timeout(PATIENCE * 9)).expect("space");
     client.send(Message::Text("close")).expect("space");
     assert_eq!(end.recv_timeout(PATIENCE).expect("the answer came by itself").code, CloseCode::GOING_AWAY);
-    wait_for(async { while client.recv().await.is_some() {} });
+    block_on(async { while client.recv().await.is_some() {} });
     let close = client.closed().expect("it is closed");
     assert_eq!((close.code(), close.reason()), (CloseCode::GOING_AWAY, "asked"));
 }
@@ -85,7 +86,7 @@ fn who_does_not_take_messages_is_a_slow_consumer() {
     client.send(Message::Text("flood")).expect("space");
     assert_eq!(end.recv_timeout(PATIENCE).expect("it ends").cause, Cause::SlowConsumer);
     let mut count = 0;
-    wait_for(async {
+    block_on(async {
         while client.recv().await.is_some() {
             count += 1;
         }
@@ -123,7 +124,7 @@ fn it_takes_a_seat() {
         std::thread::yield_now();
     }
     assert!(open(&running, options()).is_ok());
-    wait_for(running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO));
+    block_on(running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO));
 }
 
 #[test]
@@ -131,7 +132,7 @@ fn after_the_end_nothing_opens() {
     let running = start(config());
     let workers = running.workers().clone();
     let (_client, end) = open(&running, options()).expect("space");
-    wait_for(running.shutdown(CloseCode::SERVICE_RESTART, "", PATIENCE));
+    block_on(running.shutdown(CloseCode::SERVICE_RESTART, "", PATIENCE));
     assert_eq!(end.recv_timeout(PATIENCE).expect("it ends").code, CloseCode::SERVICE_RESTART);
     let (stream, _client) = memory(MemoryLimits::default());
     let upgrade = Upgrade::without_handshake(Box::new(Echo(channel().0)), Arc::new(options()));

@@ -18,14 +18,14 @@ use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
+use wingbeat_testkit::frame::{BINARY, FIN, TEXT, masked};
+use wingbeat_testkit::{PATIENCE, Peer, block_on, eventually, upgrade};
 use wingbeat_transport::{
     Cause, CheckOrigin, Config, Context, Handler, Message, Mounted, Request, Running, Server, SocketOptions,
 };
 use wingbeat_websocket::CloseCode;
 
-use crate::support::{
-    self, BINARY, Event, FIN, PATIENCE, Peer, TEXT, echo, eventually, masked, options, probe, upgrade, wait_for,
-};
+use crate::support::{self, Event, echo, options, probe};
 
 /// Runs another server on its own thread.
 fn foreign<F, Fut>(serve: F) -> SocketAddr
@@ -74,7 +74,7 @@ fn echoing(options: SocketOptions) -> (Mounted, Running, support::Events) {
 }
 
 fn stop(running: Running) {
-    wait_for(running.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO));
+    block_on(running.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO));
 }
 
 /// Sends the peer's address, from the connection and from the request, and the paths of the request.
@@ -136,9 +136,8 @@ fn an_axum_server_with_layers_and_routes_of_its_own() {
 #[cfg(unix)]
 fn an_axum_server_on_a_unix_socket() {
     let (mounted, running, events) = echoing(options());
-    let directory = std::env::temp_dir().join(format!("wingbeat-mounted-{}", std::process::id()));
-    std::fs::create_dir_all(&directory).expect("a directory");
-    let path = directory.join("axum.sock");
+    let folder = wingbeat_testkit::Folder::new("mounted");
+    let path = folder.join("axum.sock");
     let (told, listens) = std::sync::mpsc::channel();
     let app: Router = mounted.router();
     std::thread::spawn({
@@ -167,7 +166,6 @@ fn an_axum_server_on_a_unix_socket() {
     assert!(answer.starts_with(b"HTTP/1.1 101 "));
     drop(stream);
     assert_eq!(events.until_closed().code.value(), 1006);
-    std::fs::remove_dir_all(directory).expect("ours");
     stop(running);
 }
 
@@ -238,7 +236,7 @@ fn hyper_util_in_both_versions_of_http() {
     let mut peer = Peer::open(addr, "/ws");
     let own = peer.stream.local_addr().expect("an address");
     assert_eq!(peer.recv_text(), format!("Some({own}) None /ws None []"), "taken out of hyper-util's wrapper");
-    let text = wait_for(over_http2(addr, "first"));
+    let text = block_on(over_http2(addr, "first"));
     assert_eq!(text, "None None /ws None []", "a stream of HTTP/2 has no address of its own");
     stop(running);
 }
@@ -254,7 +252,7 @@ fn plain_hyper_over_http2() {
             async { drop(connection.await) }
         })
     });
-    assert_eq!(wait_for(over_http2(addr, "hello over there")), "hello over there");
+    assert_eq!(block_on(over_http2(addr, "hello over there")), "hello over there");
     assert!(matches!(events.next(), Event::Opened(_)));
     assert_eq!(events.text(), "hello over there");
     let closed = events.closed();
@@ -266,7 +264,7 @@ fn plain_hyper_over_http2() {
 fn axum_over_http2() {
     let (mounted, running, _events) = echoing(options());
     let app: Router = Router::new().nest("/nested", mounted.router()).merge(mounted.router());
-    assert_eq!(wait_for(over_http2(axum_server(app), "hello through axum")), "hello through axum");
+    assert_eq!(block_on(over_http2(axum_server(app), "hello through axum")), "hello through axum");
     stop(running);
 }
 
@@ -349,7 +347,7 @@ fn streams_that_cannot_be_taken_out_are_polled() {
     peer.send_text("a few bytes at a time");
     assert_eq!(peer.recv_text(), "a few bytes at a time");
     let long = vec![0xA5; 100_000];
-    peer.send(Message::Binary(&long));
+    peer.send_binary(&long);
     assert!(peer.recv_binary() == long);
     peer.close(4000, "enough");
     peer.expect_close(4000);
@@ -375,7 +373,7 @@ fn a_polled_peer_that_does_not_read_is_closed_and_frees_what_it_held() {
     let (mounted, running) = server.into_service().expect("workers");
     let addr = opaque_server(mounted, usize::MAX);
     let mut peer = Peer::open(addr, "/ws");
-    peer.send(Message::Binary(&[1; 8 << 10]));
+    peer.send_binary(&[1; 8 << 10]);
     assert_eq!(events.until_closed().cause, Cause::SlowConsumer);
     eventually("no seat is left", || running.connections() == 0);
     stop(running);
@@ -418,7 +416,7 @@ fn shut_down_every_connection_is_told_and_no_other_opens() {
     let (addr, opaque) = (axum_server(app), opaque_server(mounted, usize::MAX));
     let peers = [Peer::open(addr, "/ws"), Peer::open(opaque, "/ws")];
     let workers = running.workers().clone();
-    let stopping = std::thread::spawn(|| wait_for(running.shutdown(CloseCode::SERVICE_RESTART, "", PATIENCE)));
+    let stopping = std::thread::spawn(|| block_on(running.shutdown(CloseCode::SERVICE_RESTART, "", PATIENCE)));
     for mut peer in peers {
         peer.expect_close(1012);
         peer.expect_fin();

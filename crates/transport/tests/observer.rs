@@ -3,11 +3,12 @@
 //! names such as `ws_cb43_…`.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use wingbeat_testkit::frame::{BINARY, CLOSE, CONTINUATION, FIN, PING, PONG, TEXT, close_payload, masked};
+use wingbeat_testkit::{PATIENCE, Peer, dial, eventually, upgrade};
 use wingbeat_transport::{
     Answer, Cause, Closed, Compression, ConnectionId, Context, DeflateConfig, Direction, EncodedMessage, Exchange,
     Frame, Handler, Message, Mount, Observer, Redaction, Request, Server, Upgrade,
@@ -16,10 +17,7 @@ use wingbeat_websocket::deflate::DeflatePool;
 use wingbeat_websocket::handshake::UpgradeRequest;
 use wingbeat_websocket::{Connection, Limits, Opcode, ProtocolError, Received, Role};
 
-use crate::support::{
-    self, BINARY, CLOSE, CONTINUATION, FIN, PATIENCE, PING, TEXT, TestServer, close_payload, config, echo, eventually,
-    masked, options, probe, upgrade,
-};
+use crate::support::{TestServer, config, echo, options, probe};
 
 const RSV1: u8 = 0x40;
 
@@ -148,9 +146,7 @@ fn carried(seen: &[Seen], wanted: Direction) -> Vec<u8> {
 
 /// Sends `bytes` to a server in pieces of `size`, and returns what came back after the handshake response.
 fn play(server: &TestServer, bytes: &[u8], size: usize, more: &str) -> Vec<u8> {
-    let mut stream = TcpStream::connect(server.addr()).expect("it listens");
-    stream.set_nodelay(true).expect("an option");
-    stream.set_read_timeout(Some(PATIENCE)).expect("an option");
+    let mut stream = dial(server.addr());
     stream.write_all(upgrade("/", server.addr(), more).as_bytes()).expect("taken");
     let mut reading = stream.try_clone().expect("a second handle");
     let reader = std::thread::spawn(move || {
@@ -178,7 +174,7 @@ fn session() -> Vec<u8> {
         masked(FIN | TEXT, b"shared"),
         masked(FIN | TEXT, b"many"),
         masked(FIN | TEXT, b"flood"),
-        masked(FIN | support::PONG, b"unasked"),
+        masked(FIN | PONG, b"unasked"),
         masked(FIN | CLOSE, &close_payload(4000, "bye")),
     ]
     .concat()
@@ -279,7 +275,7 @@ fn compressed_frames_are_seen_as_they_are() {
         });
         let server = Server::new(config()).with_observer(observer);
         let server = TestServer::start(server.handler("/", options().with_deflate(deflate), open));
-        let (mut peer, params) = support::Peer::open_deflating(server.addr(), "/", deflate);
+        let (mut peer, params) = Peer::open_deflating(server.addr(), "/", deflate);
         let params = params.expect("agreed on");
         for round in 0..3 {
             let text = format!("{round} {}", "the same again and again ".repeat(40));
@@ -356,7 +352,7 @@ fn refusals_are_seen_however_they_came() {
         Err(http::Response::builder().status(403).body("not you".into()).expect("a response"))
     };
     let server = TestServer::start(server.handler("/ws/:room", options(), refuse));
-    let ask = |peer: &mut support::Peer, request: &str| peer.ask(request).status;
+    let ask = |peer: &mut Peer, request: &str| peer.ask(request).status;
     let refused = |target: Option<&str>, status, body: &str| {
         let expected = Seen::Refusal { target: target.map(str::to_owned), status, body: body.to_owned() };
         assert_eq!(moments.recv_timeout(PATIENCE).expect("it is seen").1, expected);

@@ -4,12 +4,14 @@
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 
+use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, masked};
+use wingbeat_testkit::{PATIENCE, eventually};
 use wingbeat_transport::{
     Cause, Closed, ConnectionHandle, Context, EncodedMessage, Handler, Info, Message, Server, Turn,
 };
 use wingbeat_websocket::CloseCode;
 
-use crate::support::{self, PATIENCE, TestServer, config, options};
+use crate::support::{TestServer, config, options};
 
 /// Panics in the callback with the name `place`, and reports when it is opened and closed.
 struct Panicking {
@@ -89,7 +91,7 @@ fn ws_cb30_sec14_a_panic_in_each_callback() {
         assert_eq!(peer.recv_text(), "open", "what was sent before the panic arrives");
         match place {
             "message" | "write" => {
-                peer.write(&support::masked(support::FIN | support::TEXT, b"boom").repeat(2));
+                peer.write(&masked(FIN | TEXT, b"boom").repeat(2));
                 assert_eq!(peer.recv_text(), "boom");
             }
             "info" => handle.info(()).expect("a worker"),
@@ -112,7 +114,7 @@ fn ws_sec14_a_panic_in_handle_close() {
     assert_eq!(bystander.recv_text(), "open");
     next(&opened);
     // The connection may end with a Close, a protocol error, or without either.
-    for bytes in [&support::masked(support::FIN | support::CLOSE, b"")[..], b"\x83\x80", b""] {
+    for bytes in [&masked(FIN | CLOSE, b"")[..], b"\x83\x80", b""] {
         let mut peer = server.open("/close");
         next(&opened);
         assert_eq!(peer.recv_text(), "open");
@@ -122,7 +124,7 @@ fn ws_sec14_a_panic_in_handle_close() {
         bystander.send_text("unharmed");
         assert_eq!(bystander.recv_text(), "unharmed");
     }
-    support::eventually("they are gone", || server.running().connections() == 1);
+    eventually("they are gone", || server.running().connections() == 1);
     assert!(closed.try_recv().is_err(), "each end is told once");
 }
 

@@ -4,15 +4,14 @@
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 
+use wingbeat_testkit::{PATIENCE, Peer, eventually};
 use wingbeat_transport::{
     Cause, ConnectionHandle, ConnectionId, Context, DeflateConfig, DeflateParams, EncodedMessage, Handler, Info,
     Message, SendError, Server, Shedding, SocketOptions, Turn, WhenFull, WhenShed,
 };
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{
-    Event, PATIENCE, Peer, TestServer, config, echo, eventually, options, probe, probe_server, silent,
-};
+use crate::support::{Event, TestServer, config, echo, options, probe, probe_server, silent};
 
 /// Runs `job` in a turn of the first worker, and returns its result.
 fn in_turn<T: Send + 'static>(server: &TestServer, job: impl FnOnce(&mut Turn) -> T + Send + 'static) -> T {

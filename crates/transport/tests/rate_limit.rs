@@ -4,14 +4,14 @@
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
+use wingbeat_testkit::PATIENCE;
+use wingbeat_testkit::frame::{BINARY, FIN, PING, TEXT, masked};
 use wingbeat_transport::{
     Cause, ConnectionHandle, Context, Handler, Info, Message, RateLimit, RateLimitAction, Server,
 };
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{
-    self, BINARY, FIN, PATIENCE, PING, TEXT, TestServer, config, echo, masked, options, probe, probe_server, silent,
-};
+use crate::support::{self, TestServer, config, echo, options, probe, probe_server, silent};
 
 /// A rate so low that the allowance does not grow during a test.
 const NO_MORE: u32 = 1;

@@ -3,12 +3,11 @@
 
 use std::time::{Duration, Instant};
 
+use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, close_payload, masked};
+use wingbeat_testkit::{Peer, Response, eventually, upgrade};
 use wingbeat_transport::{CheckOrigin, Http2Config, Server, SocketOptions};
 
-use crate::support::{
-    self, CLOSE, FIN, PATIENCE, Peer, TEXT, TestServer, close_payload, config, echo, echo_server, masked, options,
-    probe, upgrade,
-};
+use crate::support::{PROMPTLY, TestServer, config, echo, echo_server, options, probe};
 
 /// The valid request with one line replaced, or removed if `line` is empty.
 fn with_line(server: &TestServer, name: &str, line: &str) -> String {
@@ -21,7 +20,7 @@ fn with_line(server: &TestServer, name: &str, line: &str) -> String {
 
 /// Checks that the response to `request` has this `status`, and a body that contains `said`, and that a FIN follows.
 #[track_caller]
-fn check_refused(request: &str, server: &TestServer, status: u16, said: &str) -> support::Response {
+fn check_refused(request: &str, server: &TestServer, status: u16, said: &str) -> Response {
     let mut peer = server.connect();
     let response = peer.ask(request);
     assert_eq!(response.status, status, "{request:?} {response:?}");
@@ -335,7 +334,7 @@ fn ws_sec17_a_head_byte_by_byte_costs_no_quadratic_time() {
         peer.write(byte);
     }
     assert_eq!(peer.response().status, 101);
-    assert!(begun.elapsed() < PATIENCE / 2, "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < PROMPTLY, "{:?}", begun.elapsed());
 }
 
 /// ws crashed when a request had more headers than its parser kept (CVE-2024-37890).
@@ -383,7 +382,7 @@ fn ws_s15_l6_sec5_cb24_a_slow_head_is_cut_at_the_deadline() {
     });
     let response = peer.response();
     assert_eq!(response.status, 408, "{response:?}");
-    assert!(took >= timeout && took < PATIENCE / 2, "{took:?}");
+    assert!(took >= timeout && took < PROMPTLY, "{took:?}");
 }
 
 #[test]
@@ -391,7 +390,7 @@ fn who_says_nothing_at_all_is_hung_up_on() {
     let server = Server::new(config().with_handshake_timeout(Duration::from_millis(100)));
     let server = TestServer::start(server.handler("/", options(), |_| Ok(Silent)));
     server.connect().expect_fin();
-    support::eventually("no connection is left", || server.running().connections() == 0);
+    eventually("no connection is left", || server.running().connections() == 0);
 }
 
 #[test]
@@ -405,7 +404,7 @@ fn ws_s15_l11_cb24_over_the_connection_limit_503() {
     assert_eq!((response.status, response.all("connection")), (503, vec!["close"]));
     third.expect_fin();
     drop(first);
-    support::eventually("the seat is free", || server.running().connections() == 1);
+    eventually("the seat is free", || server.running().connections() == 1);
     let _fourth = server.open("/");
 }
 
@@ -435,7 +434,7 @@ fn a_peer_may_leave_in_the_middle_of_its_head() {
             if is_reset { peer.reset() } else { drop(peer) }
         }
     }
-    support::eventually("no connection is left", || server.running().connections() == 0);
+    eventually("no connection is left", || server.running().connections() == 0);
     assert!(events.rest().is_empty());
     let _still_there: Peer = server.open("/");
 }

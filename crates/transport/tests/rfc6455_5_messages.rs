@@ -3,13 +3,12 @@
 
 use std::time::Duration;
 
-use wingbeat_transport::{Cause, Message, Server, SocketOptions};
+use wingbeat_testkit::frame::{BINARY, CLOSE, CONTINUATION, FIN, PING, PONG, TEXT, close_payload, masked};
+use wingbeat_testkit::{Peer, eventually};
+use wingbeat_transport::{Cause, Server, SocketOptions};
 use wingbeat_websocket::{CloseCode, Limits, MessageKind, Received};
 
-use crate::support::{
-    self, BINARY, CLOSE, CONTINUATION, Event, FIN, PATIENCE, PING, PONG, Peer, TEXT, TestServer, close_payload, config,
-    echo, echo_server, eventually, masked, options, probe_server,
-};
+use crate::support::{self, Event, PROMPTLY, TestServer, config, echo, echo_server, options, probe_server};
 
 /// A payload of varied bytes, or of letters.
 fn payload(length: usize, is_text: bool) -> Vec<u8> {
@@ -20,11 +19,10 @@ fn payload(length: usize, is_text: bool) -> Vec<u8> {
 #[track_caller]
 fn check_echo(peer: &mut Peer, length: usize, is_text: bool) {
     let sent = payload(length, is_text);
-    let message = match std::str::from_utf8(&sent) {
-        Ok(text) if is_text => Message::Text(text),
-        _ => Message::Binary(&sent),
-    };
-    peer.send(message);
+    match std::str::from_utf8(&sent) {
+        Ok(text) if is_text => peer.send_text(text),
+        _ => peer.send_binary(&sent),
+    }
     let same = match peer.recv() {
         Received::Text(text) => is_text && text.as_bytes() == sent,
         Received::Binary(bytes) => !is_text && *bytes == sent,
@@ -219,7 +217,7 @@ fn ws_sec9_too_large_frames_and_messages_are_1009_before_their_payload() {
     let limits = Limits::DEFAULT.with_max_frame_bytes(1000).with_max_message_bytes(1500).with_max_fragments(4);
     let (server, events) = probe_server(options().with_limits(limits), echo);
     let mut peer = server.open("/");
-    peer.send(Message::Binary(&[7; 1000]));
+    peer.send_binary(&[7; 1000]);
     assert_eq!(peer.recv_binary(), [7; 1000]);
     peer.send_fragment(MessageKind::Binary, &[7; 1000], false);
     peer.send_fragment(MessageKind::Binary, &[7; 500], true);
@@ -304,7 +302,7 @@ fn ws_l7_sec6_cb13_silence_beyond_the_idle_timeout_is_closed_with_its_code() {
     }
     let took = clock.advance_until_input(&peer);
     peer.expect_close(4321);
-    assert!(took >= timeout && took < PATIENCE / 2, "{took:?}");
+    assert!(took >= timeout && took < PROMPTLY, "{took:?}");
     peer.expect_fin();
     let closed = events.closed();
     assert_eq!((closed.code.value(), closed.cause), (4321, Cause::Idle));

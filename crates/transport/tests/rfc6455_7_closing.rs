@@ -4,13 +4,12 @@
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
+use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, close_payload, masked};
+use wingbeat_testkit::{PATIENCE, eventually};
 use wingbeat_transport::{Cause, Context, EncodedMessage, Message, SendError};
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{
-    self, CLOSE, Events, FIN, PATIENCE, TEXT, close_payload, echo, echo_server, eventually, masked, options,
-    probe_server, silent,
-};
+use crate::support::{self, Events, PROMPTLY, echo, echo_server, options, probe_server, silent};
 
 /// Closes with 4001 at the message "close", and echoes all others.
 fn close_when_told(message: Message<'_>, cx: &mut Context<'_>) {
@@ -115,7 +114,7 @@ fn ws_c3_l8_a_peer_that_never_answers_is_dropped_after_the_close_timeout() {
     peer.expect_close(4001);
     let took = clock.advance_until_input(&peer);
     peer.expect_fin();
-    assert!(took >= timeout && took < PATIENCE / 2, "{took:?}");
+    assert!(took >= timeout && took < PROMPTLY, "{took:?}");
     check_closed(&events, 1006, "", Cause::Local);
     clock.advance_until("it is gone", || server.running().connections() == 0);
 }
@@ -282,7 +281,7 @@ fn pause_does_not_stop_the_closing_handshake() {
     peer.send_text("close");
     peer.expect_close(1000);
     peer.expect_fin();
-    assert!(begun.elapsed() < PATIENCE / 2);
+    assert!(begun.elapsed() < PROMPTLY);
     check_closed(&events, 1000, "", Cause::Local);
 }
 

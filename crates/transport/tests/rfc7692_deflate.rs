@@ -4,13 +4,14 @@
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
+use wingbeat_testkit::{PATIENCE, Peer, eventually};
 use wingbeat_transport::{
     Cause, Compression, Context, DeflateBudget, DeflateConfig, EncodedMessage, Message, SocketOptions, Turn,
 };
 use wingbeat_websocket::deflate::DeflateParams;
 use wingbeat_websocket::{CloseCode, Limits};
 
-use crate::support::{self, PATIENCE, Peer, TestServer, echo, eventually, options, probe_server, silent};
+use crate::support::{self, TestServer, echo, options, probe_server, silent};
 
 const PLAIN: DeflateConfig = DeflateConfig::DEFAULT;
 const TAKEOVER: DeflateConfig = PLAIN.with_server_takeover(true).with_client_takeover(true);
@@ -67,7 +68,7 @@ fn ws_d23_messages_are_compressed_from_the_threshold_on() {
             assert_eq!(peer.peek_frame()[0] & RSV1, RSV1);
             assert_eq!(peer.recv_text(), long_text());
             let binary = vec![7; 200_000];
-            peer.send(Message::Binary(&binary));
+            peer.send_binary(&binary);
             assert_eq!(peer.recv_binary(), binary);
         }
         assert_eq!(peer.inflated_messages(), 6);

@@ -9,6 +9,8 @@ use h2::client::SendRequest;
 use h2::ext::Protocol;
 use h2::{RecvStream, SendStream};
 use http::{Method, Request, StatusCode, Version};
+use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, TEXT, close_payload, masked};
+use wingbeat_testkit::{PATIENCE, block_on, eventually};
 use wingbeat_transport::{
     Cause, CheckOrigin, Config, ConnectionHandle, Context, DeflateConfig, Handler, Http2Config, Info, Message, Server,
 };
@@ -20,9 +22,7 @@ use crate::frames::{
     ACK, CANCEL, DATA, END_STREAM, GOAWAY, HEADERS, PING, PROTOCOL_ERROR, REFUSED_STREAM, RST_STREAM, Raw, SETTINGS,
     WINDOW_UPDATE,
 };
-use crate::support::{
-    self, BINARY, CLOSE, Event, FIN, TEXT, TestServer, config, echo, eventually, masked, options, probe, wait_for,
-};
+use crate::support::{self, Event, TestServer, config, echo, options, probe};
 
 const KEY: [u8; 4] = [1, 2, 3, 4];
 
@@ -234,7 +234,7 @@ fn ws_x5_version_and_origin_as_over_http_1() {
     let (open, _events) = probe(echo);
     let options = options().with_check_origin(CheckOrigin::SameHost);
     let server = TestServer::start(Server::new(config()).handler("/ws", options, open));
-    wait_for(async {
+    block_on(async {
         let (addr, client) = (server.addr(), connect(server.addr()).await);
         let own = format!("http://{addr}");
         for (headers, status) in [
@@ -257,7 +257,7 @@ fn ws_x5_compression_as_over_http_1() {
     let (open, _events) = probe(echo);
     let server = Server::new(config()).handler("/ws", options().with_deflate(DeflateConfig::default()), open);
     let server = TestServer::start(server);
-    wait_for(async {
+    block_on(async {
         let client = connect(server.addr()).await;
         let uri = WebSocketUri::parse(&format!("ws://{}/ws", server.addr())).expect("a URI");
         let offer = ClientOptions::default().with_deflate(DeflateConfig::default());
@@ -284,7 +284,7 @@ fn ws_x6_the_answer_is_200_or_whatever_the_mount_says() {
     let (open, _events) = probe(echo);
     let server = Server::new(config()).handler("/ws", options(), open).handler("/no", options(), refuse);
     let server = TestServer::start(server);
-    wait_for(async {
+    block_on(async {
         let client = connect(server.addr()).await;
         let mut socket = Socket::open(&client, server.addr(), "/ws").await;
         socket.send("hi");
@@ -302,7 +302,7 @@ fn ws_x6_the_answer_is_200_or_whatever_the_mount_says() {
 #[test]
 fn ws_x7_other_protocols_are_501() {
     let (server, _events) = server();
-    wait_for(async {
+    block_on(async {
         let client = connect(server.addr()).await;
         for path in ["/ws", "/elsewhere"] {
             let mut request = extended(server.addr(), path, &[("sec-websocket-version", "13")]);
@@ -329,7 +329,7 @@ fn ws_x8_switched_off_it_is_a_malformed_request() {
 #[test]
 fn ws_x9_borders_of_frames_and_data_have_nothing_to_do_with_each_other() {
     let (server, _events) = server();
-    wait_for(async {
+    block_on(async {
         let client = connect(server.addr()).await;
         let mut socket = Socket::open(&client, server.addr(), "/ws").await;
         for byte in masked(FIN | TEXT, "a byte at a time".as_bytes()) {
@@ -354,9 +354,9 @@ fn ws_x9_borders_of_frames_and_data_have_nothing_to_do_with_each_other() {
 fn ws_x10_after_the_closes_comes_the_end_of_the_stream() {
     // The close timeout is long, because it would end the stream, too. The server must end it before.
     let (open, events) = probe(echo);
-    let options = options().with_close_timeout(3 * support::PATIENCE);
+    let options = options().with_close_timeout(3 * PATIENCE);
     let server = TestServer::start(Server::new(config()).handler("/ws", options, open));
-    wait_for(async {
+    block_on(async {
         let client = connect(server.addr()).await;
         let mut socket = Socket::open(&client, server.addr(), "/ws").await;
         socket.close(1001).await;
@@ -428,7 +428,7 @@ fn ws_x11_cb23_who_does_not_read_stops_its_own_stream_and_no_other() {
     client.until(HEADERS, 1);
     let pause = masked(FIN | TEXT, b"pause");
     client.send(DATA, 0, 1, &pause);
-    pauses.recv_timeout(support::PATIENCE).expect("paused");
+    pauses.recv_timeout(PATIENCE).expect("paused");
     // Fill the window of the paused stream completely.
     let mut left = WINDOW as usize - pause.len();
     while left > 0 {
@@ -485,11 +485,11 @@ fn pausing_server(config: Config) -> (TestServer, std::sync::mpsc::Receiver<Conn
 #[test]
 fn ws_x11_a_resumed_handler_reads_what_waited() {
     let (server, pauses) = pausing_server(config());
-    wait_for(async {
+    block_on(async {
         let client = connect(server.addr()).await;
         let mut socket = Socket::open(&client, server.addr(), "/ws").await;
         socket.send("pause");
-        let paused = tokio::task::spawn_blocking(move || pauses.recv_timeout(support::PATIENCE)).await;
+        let paused = tokio::task::spawn_blocking(move || pauses.recv_timeout(PATIENCE)).await;
         let paused = paused.expect("joined").expect("paused");
         let long = "y".repeat(300 << 10);
         socket.send(&long);
@@ -510,7 +510,7 @@ fn ws_x11_a_peer_that_does_not_read_is_closed_like_any_other() {
         self::options(),
         probe(echo).0,
     ));
-    wait_for(async {
+    block_on(async {
         let client = connect(server.addr()).await;
         let mut socket = Socket::open(&client, server.addr(), "/ws").await;
         socket.send(&"z".repeat(8 << 10));
@@ -526,7 +526,7 @@ fn ws_x11_a_peer_that_does_not_read_is_closed_like_any_other() {
 #[test]
 fn ws_x12_a_hundred_on_one_connection() {
     let (server, events) = server();
-    wait_for(async {
+    block_on(async {
         let client = connect(server.addr()).await;
         let mut sockets = Vec::new();
         for _ in 0..100 {
@@ -574,7 +574,7 @@ fn ws_x12_websockets_count_against_the_streams() {
 #[test]
 fn ws_x12_websockets_count_against_the_connections() {
     let (server, _events) = server_with(config().with_max_connections(3));
-    wait_for(async {
+    block_on(async {
         let client = connect(server.addr()).await;
         let first = Socket::open(&client, server.addr(), "/ws").await;
         let _second = Socket::open(&client, server.addr(), "/ws").await;
@@ -718,7 +718,7 @@ fn at_shutdown_websockets_are_closed_and_the_connection_goes_away() {
     events.opened();
     let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, Duration::from_secs(10)));
     assert_eq!(client.until(DATA, 1).payload[..4], [FIN | CLOSE, 5, 0x03, 0xF4]);
-    client.send(DATA, END_STREAM, 1, &masked(FIN | CLOSE, &support::close_payload(1012, "")));
+    client.send(DATA, END_STREAM, 1, &masked(FIN | CLOSE, &close_payload(1012, "")));
     while client.next().is_some() {}
     assert!(client.seen.iter().any(|frame| frame.kind == GOAWAY));
     assert!(stopping.join().expect("stopped") < Duration::from_secs(5));

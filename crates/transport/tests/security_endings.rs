@@ -5,6 +5,8 @@ use std::io::Write;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
+use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, close_payload, masked};
+use wingbeat_testkit::{Identity, PATIENCE, Peer, dial, eventually, upgrade};
 use wingbeat_transport::{
     Answer, Cause, Closed, ConnectionHandle, Context, EncodedMessage, Handler, Http2Config, Info, Listener, Message,
     Mount, Request, Server,
@@ -12,10 +14,7 @@ use wingbeat_transport::{
 use wingbeat_websocket::CloseCode;
 
 use crate::support::wire;
-use crate::support::{
-    self, CLOSE, FIN, PATIENCE, Peer, TEXT, TestServer, close_payload, config, echo, eventually, masked, options,
-    probe, probe_server, upgrade,
-};
+use crate::support::{self, PROMPTLY, TestServer, config, echo, options, probe, probe_server};
 
 /// What has happened to a [`Subject`].
 #[derive(Debug)]
@@ -320,7 +319,7 @@ fn ws_sec6_a_half_closed_peer_that_never_reads_is_not_waited_for() {
     for (order, code, cause) in [("flood", 1006, Cause::Idle), ("echo", 1006, Cause::Lost)] {
         let (peer, _) = opened_and_told(&server, &seen, order);
         peer.hang_up();
-        clock.advance(PATIENCE / 2);
+        clock.advance(PROMPTLY);
         let Seen::Closed(closed) = next(&seen) else { panic!("it ends") };
         assert_eq!((closed.code.value(), closed.cause), (code, cause), "{order}");
         assert!(matches!(next(&seen), Seen::Dropped));
@@ -342,7 +341,7 @@ fn ws_sec6_a_peer_that_neither_reads_nor_speaks_is_idle() {
     let server = TestServer::start(server);
     let clock = server.pause_clock();
     let (_peer, _) = opened_and_told(&server, &seen, "flood");
-    clock.advance(PATIENCE / 2);
+    clock.advance(PROMPTLY);
     let Seen::Closed(closed) = next(&seen) else { panic!("it ends") };
     assert_eq!((closed.sent, closed.cause), (Some(CloseCode::GOING_AWAY), Cause::Idle));
     clock.advance_until("it is given up", || server.running().connections() == 0);
@@ -396,20 +395,20 @@ fn ws_sec6_half_open_peers_beneath_tls_and_http2_do_not_stay() {
     const ANY_PORT: std::net::SocketAddr =
         std::net::SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
     let timeout = Duration::from_millis(300);
-    let identity = wire::Identity::new();
+    let identity = Identity::localhost();
     let http2 = Http2Config::default().with_keep_alive(timeout, timeout).with_idle_timeout(timeout);
     let config = config()
         .with_handshake_timeout(timeout)
         .with_http2(http2)
         .with_listener(Listener::tcp(ANY_PORT))
-        .with_listener(Listener::tcp(ANY_PORT).with_tls(identity.tls()));
+        .with_listener(Listener::tcp(ANY_PORT).with_tls(wire::tls_config(&identity)));
     let (open, events) = probe(echo);
     let server = TestServer::start(Server::new(config).handler("/", options(), open));
     let clock = server.pause_clock();
     let [plain, encrypted] = *server.running().local_addrs() else { panic!("two addresses") };
     let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     let begun = |addr, bytes: &[u8]| {
-        let mut stream = wire::tcp(addr);
+        let mut stream = dial(addr);
         stream.write_all(bytes).expect("space");
         stream
     };
@@ -424,7 +423,7 @@ fn ws_sec6_half_open_peers_beneath_tls_and_http2_do_not_stay() {
         begun(plain, &[&preface[..], b"\0\0\0\x04\0\0\0\0\0"].concat()),
     ];
     let within = [&b"G"[..], b"GET / HTTP/1.1\r\nHost: h\r\n", preface].map(|bytes| {
-        let mut session = identity.encrypt(wire::tcp(encrypted));
+        let mut session = identity.encrypt(dial(encrypted));
         session.write_all(bytes).expect("space");
         session.flush().expect("space");
         session

@@ -3,9 +3,11 @@
 
 use std::io::Read;
 
+use wingbeat_testkit::frame::{FIN, TEXT, masked};
+use wingbeat_testkit::upgrade;
 use wingbeat_transport::{CheckOrigin, OriginPattern, Server, SocketOptions};
 
-use crate::support::{self, FIN, TEXT, TestServer, config, echo, echo_server, masked, options, probe, upgrade};
+use crate::support::{self, TestServer, config, echo, echo_server, options, probe};
 
 /// A page of another site can open a WebSocket with the visitor's cookies, and the browser does not prevent it
 /// (cross-site WebSocket hijacking). By default, a mount requires that the origin is the host of the request.

@@ -17,7 +17,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use socket2::{Domain, Protocol, Socket, Type};
-use support::{CONTINUATION, FIN, PATIENCE, PING, TEXT, TestServer, config, eventually, masked, options, upgrade};
+use support::{PROMPTLY, TestServer, config, options};
+use wingbeat_testkit::frame::{CONTINUATION, FIN, PING, TEXT, masked};
+use wingbeat_testkit::{PATIENCE, eventually, upgrade};
 use wingbeat_transport::{Context, Handler, Message, Server};
 
 /// Counts the memory that the process holds, and the maximum so far.
@@ -306,7 +308,7 @@ fn ws_sec33_l11_l12_a_flood_of_connections_takes_no_more_than_its_share() {
         assert_eq!(most, Some(SHARE), "of 127.0.0.{host}");
     }
     assert!(connects > 20 * SHARE, "{connects} connects are no flood");
-    assert!(answers > 20 && slowest < PATIENCE / 4, "{answers} echoes, the slowest {slowest:?}");
+    assert!(answers > 20 && slowest < PROMPTLY / 2, "{answers} echoes, the slowest {slowest:?}");
     assert!(most < 4 << 20, "{most} bytes at most");
     eventually("they are gone", || server.running().connections() == 1);
     bystander.send_text("as before");

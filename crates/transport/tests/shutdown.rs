@@ -4,12 +4,13 @@
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
+use wingbeat_testkit::frame::{BINARY, FIN, masked};
+use wingbeat_testkit::{PATIENCE, eventually, upgrade};
 use wingbeat_transport::{Cause, Error, Server, not_found};
 use wingbeat_websocket::{CloseCode, Received};
 
 use crate::support::{
-    self, Events, PATIENCE, TestServer, config, config_with_kept_port, echo, echo_server, masked, options, probe,
-    silent, upgrade,
+    self, Events, PROMPTLY, TestServer, config, config_with_kept_port, echo, echo_server, options, probe, silent,
 };
 
 #[test]
@@ -26,7 +27,7 @@ fn c11_shutdown_closes_everyone_with_its_code_and_reason() {
         peer.expect_fin();
         peer.hang_up();
     }
-    assert!(stopping.join().expect("no panic") < PATIENCE / 2, "it does not wait longer than it must");
+    assert!(stopping.join().expect("no panic") < PROMPTLY, "it does not wait longer than it must");
     for _ in 0..20 {
         let closed = events.until_closed();
         assert_eq!((closed.code, closed.cause), (CloseCode::SERVICE_RESTART, Cause::Shutdown));
@@ -44,7 +45,7 @@ fn shutdown_ends_within_its_deadline_although_a_peer_is_silent() {
     events.opened();
     let deadline = Duration::from_millis(300);
     let took = server.shutdown(CloseCode::SERVICE_RESTART, deadline);
-    assert!(took >= deadline && took < PATIENCE / 2, "{took:?}");
+    assert!(took >= deadline && took < PROMPTLY, "{took:?}");
     peer.expect_close(1012);
     let closed = events.closed();
     assert_eq!((closed.code, closed.cause), (CloseCode::ABNORMAL, Cause::Shutdown));
@@ -71,7 +72,7 @@ fn shutdown_closes_who_is_paused_or_does_not_read() {
     peer.expect_close(1012);
     peer.expect_fin();
     drop(peer);
-    assert!(stopping.join().expect("no panic") < PATIENCE / 2);
+    assert!(stopping.join().expect("no panic") < PROMPTLY);
     assert_eq!(events.closed().code, CloseCode::SERVICE_RESTART);
 }
 
@@ -82,7 +83,7 @@ fn shutdown_in_the_middle_of_a_handshake() {
     let mut mute = server.connect();
     let mut halfway = server.connect();
     halfway.write(&upgrade("/", server.addr(), "").as_bytes()[..50]);
-    support::eventually("both are there", || server.running().connections() == 2);
+    eventually("both are there", || server.running().connections() == 2);
     // When the worker has answered a later connection, it has read the first half of this head.
     drop(server.open("/"));
     let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE));
@@ -91,14 +92,14 @@ fn shutdown_in_the_middle_of_a_handshake() {
     let mut answer = String::new();
     std::io::Read::read_to_string(&mut halfway.stream, &mut answer).expect("FIN, not a reset");
     assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 503 "), "{answer}");
-    assert!(stopping.join().expect("no panic") < PATIENCE / 2);
+    assert!(stopping.join().expect("no panic") < PROMPTLY);
     assert!(matches!(events.rest()[..], [support::Event::Opened(_), support::Event::Closed(_)]));
 }
 
 #[test]
 fn a_server_without_connections_ends_at_once() {
     let (server, _events) = echo_server();
-    assert!(server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE) < PATIENCE / 2);
+    assert!(server.shutdown(CloseCode::SERVICE_RESTART, PATIENCE) < PROMPTLY);
 }
 
 #[test]
@@ -157,7 +158,7 @@ fn a_tiny_read_buffer_is_enough() {
     let response = peer.ask(&upgrade("/", server.addr(), &format!("X-Long: {}\r\n", "a".repeat(15_000))));
     assert_eq!(response.status, 101);
     for length in [0, 200, 100_000] {
-        peer.write(&masked(support::FIN | support::BINARY, &vec![7; length]));
+        peer.write(&masked(FIN | BINARY, &vec![7; length]));
         assert_eq!(peer.recv_binary().len(), length);
     }
 }

@@ -6,6 +6,8 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
+use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, PING, TEXT, close_payload, masked};
+use wingbeat_testkit::{Identity, PATIENCE, block_on};
 use wingbeat_transport::{
     Cause, Config, Context, Drain, KeepAlive, Listener, Message, Server, SocketOptions, WebSocket, not_found,
 };
@@ -13,15 +15,12 @@ use wingbeat_websocket::{CloseCode, Received};
 
 use crate::frames::{DATA, END_STREAM, HEADERS, Raw, WINDOW_UPDATE};
 use crate::support::clock::Clock;
-use crate::support::wire::{self, AnyPeer, Identity};
-use crate::support::{
-    BINARY, CLOSE, Event, Events, FIN, PATIENCE, PING, TEXT, TestServer, close_payload, echo, masked, options, probe,
-    wait_for,
-};
+use crate::support::wire::{self, AnyPeer};
+use crate::support::{Event, Events, TestServer, echo, options, probe};
 
 /// Much shorter than the time that the peer needs to read everything. It is also longer than any delay of a thread,
 /// because the system measures in real time since when a peer is silent.
-const TIMEOUT: Duration = PATIENCE;
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// How much a peer reads in that time.
 const BYTES_PER_TIMEOUT: u32 = 2_000_000;
 const MESSAGE_BYTES: usize = 60_000;
@@ -189,15 +188,16 @@ fn a_server_that_drains_waits_for_slow_readers() {
     let leaving = clock.begin(running.drain(Drain::default().with_within(10 * TIMEOUT)));
     expect_all(&mut peer, 1012);
     drop(peer);
-    wait_for(leaving);
+    block_on(leaving);
     expect_closed(&events, 1012, Cause::Shutdown);
 }
 
 #[test]
 fn ws_c4_a_slow_reader_gets_all_over_tls_too() {
-    let identity = Identity::new();
+    let identity = Identity::localhost();
     let (open, events) = probe(flood);
-    let config = config().with_listener(Listener::tcp(([127, 0, 0, 1], 0).into()).with_tls(identity.tls()));
+    let config =
+        config().with_listener(Listener::tcp(([127, 0, 0, 1], 0).into()).with_tls(wire::tls_config(&identity)));
     let server = TestServer::start(Server::new(config).handler("/", patient(), open));
     let mut peer = wire::open(identity.encrypt(Slowly(narrow(server.addr()), server.pause_clock())), "/", "").rude();
     peer.send_text("and close");

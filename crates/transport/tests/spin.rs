@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::{Cause, EncodedMessage, Message, Server, WebSocket};
 use wingbeat_websocket::CloseCode;
 
-use crate::support::{PATIENCE, TestServer, config, echo, options, probe};
+use crate::support::{TestServer, config, echo, options, probe};
 
 /// Enough messages for the worker to start polling.
 const ROUNDS: u32 = 300;

@@ -2,16 +2,14 @@
 //! are compared here. `cargo xtask spec` finds the tests for `conformance/rows` by names such as `ws_cb43_…`.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 
+use wingbeat_testkit::frame::{BINARY, CLOSE, CONTINUATION, FIN, PING, TEXT, close_payload, masked};
+use wingbeat_testkit::{PATIENCE, dial, eventually, upgrade};
 use wingbeat_transport::{Context, Handler, Info, Message, Request, Server, Stats};
 
 use crate::support::clock::block_for;
-use crate::support::{
-    self, CLOSE, CONTINUATION, FIN, PATIENCE, PING, TEXT, TestServer, close_payload, config, echo, eventually, in_turn,
-    masked, options, probe, upgrade,
-};
+use crate::support::{TestServer, config, echo, in_turn, options, probe};
 
 struct Never;
 
@@ -25,8 +23,7 @@ fn refuse(_: &Request) -> Result<Never, http::Response<bytes::Bytes>> {
 
 /// Sends `bytes`, and returns how many bytes came back until the FIN.
 fn play(server: &TestServer, bytes: &[u8]) -> u64 {
-    let mut stream = TcpStream::connect(server.addr()).expect("it listens");
-    stream.set_read_timeout(Some(PATIENCE)).expect("an option");
+    let mut stream = dial(server.addr());
     stream.write_all(bytes).expect("taken");
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer).expect("FIN");
@@ -37,7 +34,7 @@ fn play(server: &TestServer, bytes: &[u8]) -> u64 {
 fn expect_stats(server: &TestServer, expected: &Stats) {
     let (begun, clock) = (std::time::Instant::now(), server.pause_clock());
     while server.running().stats() != *expected {
-        assert!(begun.elapsed() < PATIENCE / 4, "{:#?} is not {expected:#?}", server.running().stats());
+        assert!(begun.elapsed() < PATIENCE, "{:#?} is not {expected:#?}", server.running().stats());
         clock.advance(Duration::from_millis(20));
         std::thread::sleep(Duration::from_millis(5));
     }
@@ -60,7 +57,7 @@ fn ws_cb43_figures_equal_what_happened() {
         masked(TEXT, b"tw"),
         masked(FIN | PING, b"p"),
         masked(FIN | CONTINUATION, b"o"),
-        masked(FIN | support::BINARY, &vec![7; 100_000]),
+        masked(FIN | BINARY, &vec![7; 100_000]),
         masked(FIN | CLOSE, &close_payload(4001, "bye")),
     ]
     .concat();

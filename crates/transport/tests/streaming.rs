@@ -9,15 +9,15 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::task::{Context as TaskContext, Waker};
 use std::time::Duration;
 
+use wingbeat_testkit::frame::{BINARY, CONTINUATION, FIN, PING, TEXT};
+use wingbeat_testkit::{PATIENCE, Peer, block_on};
 use wingbeat_transport::{
     CloseCode, Context, EncodedMessage, Handler, Message, MessageKind, SendError, Server, SocketOptions, WebSocket,
 };
 use wingbeat_websocket::Received;
 
 use crate::support::log::{Callbacks, log_server};
-use crate::support::{
-    BINARY, CONTINUATION, FIN, PATIENCE, PING, Peer, TEXT, TestServer, config, in_turn, options, wait_for,
-};
+use crate::support::{TestServer, config, in_turn, options};
 
 /// A server that passes each `WebSocket` to the test.
 fn sockets(options: SocketOptions) -> (TestServer, Receiver<WebSocket>) {
@@ -144,7 +144,7 @@ fn pings_are_answered_in_the_middle_of_a_message() {
 #[test]
 fn a_stream_from_another_task_and_who_waits_for_it() {
     let (_server, mut peer, socket) = open(options());
-    wait_for(async {
+    block_on(async {
         let mut stream = socket.stream(MessageKind::Binary);
         stream.send(&b"one"[..]).await.expect("open");
         let mut other = socket.handle().stream(MessageKind::Text);
@@ -171,7 +171,7 @@ fn a_message_of_any_size_needs_no_more_space_than_a_fragment() {
     let sent = Arc::new(AtomicUsize::new(0));
     let counting = sent.clone();
     let streaming = std::thread::spawn(move || {
-        wait_for(async {
+        block_on(async {
             let mut stream = socket.stream(MessageKind::Binary);
             let fragment = bytes::Bytes::from(vec![7; FRAGMENT_BYTES]);
             for _ in 0..FRAGMENTS {
@@ -256,7 +256,7 @@ fn a_handler_streams_from_its_callbacks() {
 #[test]
 fn a_stream_that_is_dropped_unfinished_closes() {
     let (_server, mut peer, mut socket) = open(options());
-    wait_for(async {
+    block_on(async {
         let mut stream = socket.stream(MessageKind::Text);
         stream.send("half").await.expect("open");
         socket.handle().send(EncodedMessage::text("held")).expect("a worker");
@@ -265,18 +265,18 @@ fn a_stream_that_is_dropped_unfinished_closes() {
     });
     assert_eq!(peer.frame(), (TEXT, b"half".to_vec()));
     peer.expect_close(1011);
-    wait_for(async { assert_eq!(socket.closed().await.code, CloseCode::INTERNAL_ERROR) });
+    block_on(async { assert_eq!(socket.closed().await.code, CloseCode::INTERNAL_ERROR) });
     // Dropping a stream that has sent nothing has no effect.
     let (_server, mut peer, socket) = open(options());
     drop(socket.stream(MessageKind::Text));
-    wait_for(async { socket.send(Message::Text("still open")).await.expect("open") });
+    block_on(async { socket.send(Message::Text("still open")).await.expect("open") });
     assert_eq!(peer.recv_text(), "still open");
 }
 
 #[test]
 fn a_close_ends_a_message_in_its_middle() {
     let (_server, mut peer, socket) = open(options());
-    wait_for(async {
+    block_on(async {
         let mut stream = socket.stream(MessageKind::Text);
         stream.send("half").await.expect("open");
         assert_eq!(stream.send(&b"\xFF"[..]).await, Err(SendError::InvalidUtf8));
@@ -291,7 +291,7 @@ fn a_close_ends_a_message_in_its_middle() {
 #[test]
 fn what_is_held_back_has_limits() {
     let (_server, mut peer, mut socket) = open(options().with_max_output(100_000, 20));
-    wait_for(async {
+    block_on(async {
         let mut stream = socket.stream(MessageKind::Text);
         stream.send("half").await.expect("open");
         for _ in 0..25 {
@@ -310,7 +310,7 @@ fn ws_sec15_futures_dropped_at_every_await_leave_the_stream_whole() {
     fn begin(future: impl Future) {
         let _ = pin!(future).poll(&mut TaskContext::from_waker(Waker::noop()));
     }
-    wait_for(async {
+    block_on(async {
         for round in 0..50 {
             // A future that is never polled sends nothing.
             drop(socket.send(Message::Text("never")));
@@ -333,7 +333,7 @@ fn ws_sec15_futures_dropped_at_every_await_leave_the_stream_whole() {
 #[test]
 fn ws_sec15_a_finish_that_is_dropped_ends_the_message() {
     let (_server, mut peer, socket) = open(options());
-    wait_for(async {
+    block_on(async {
         let mut stream = socket.stream(MessageKind::Text);
         stream.send("one ").await.expect("open");
         let mut finish = Box::pin(stream.finish("two"));

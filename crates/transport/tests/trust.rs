@@ -6,6 +6,8 @@ use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
+use wingbeat_testkit::frame::{TEXT, masked};
+use wingbeat_testkit::{Folder, Identity, PATIENCE, Peer, dial, eventually, upgrade};
 use wingbeat_transport::{
     Cause, CheckOrigin, Config, Context, ForwardedFields, Handler, Listener, Message, Network, Request, Server,
     TlsConfig,
@@ -13,8 +15,8 @@ use wingbeat_transport::{
 use wingbeat_websocket::CloseCode;
 
 use crate::support::clock::PRECISION;
-use crate::support::wire::{Folder, Identity, open, tcp, unix};
-use crate::support::{self, PATIENCE, Peer, TestServer, config, options, upgrade};
+use crate::support::wire::{open, tls_config, unix};
+use crate::support::{self, TestServer, config, options};
 
 const ANY_PORT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 
@@ -61,7 +63,7 @@ fn expect(seen: &Receiver<Seen>, address: Option<&str>, scheme: &str, host: &str
 
 /// Connects, and sends `preamble` first.
 fn proxied(addr: SocketAddr, preamble: &[u8]) -> std::net::TcpStream {
-    let mut stream = tcp(addr);
+    let mut stream = dial(addr);
     stream.write_all(preamble).expect("space");
     stream
 }
@@ -78,9 +80,9 @@ fn v2(client: [u8; 4], port: u16) -> Vec<u8> {
 
 #[test]
 fn a_proxy_header_names_the_client() {
-    let identity = Identity::new();
+    let identity = Identity::localhost();
     let plain = Listener::tcp(ANY_PORT).with_proxy_protocol(Network::loopback());
-    let config = config().with_listener(plain.clone()).with_listener(plain.with_tls(identity.tls()));
+    let config = config().with_listener(plain.clone()).with_listener(plain.with_tls(tls_config(&identity)));
     let (server, seen) = server(config);
     let [plain, encrypted] = *server.running().local_addrs() else { panic!("two addresses") };
     let line = b"PROXY TCP6 2001:db8::7 ::1 5555 80\r\n";
@@ -98,7 +100,7 @@ fn a_proxy_header_names_the_client() {
     open(stream, "/", "");
     expect(&seen, Some(&own), "http", "127.0.0.1:80");
     // Send the header and the request byte by byte.
-    let mut stream = tcp(plain);
+    let mut stream = dial(plain);
     let request = upgrade("/", plain, "");
     for byte in [&v2([192, 0, 2, 9], 97)[..], request.as_bytes()].concat() {
         stream.write_all(&[byte]).expect("space");
@@ -115,7 +117,7 @@ fn ws_sec_proxy_whoever_is_no_trusted_proxy_is_refused() {
     let (server, seen) = server(config.with_listener(strict).with_listener(open_to_us));
     let [strict, open_to_us] = *server.running().local_addrs() else { panic!("two addresses") };
     let is_cut = |addr, preamble: &[u8]| {
-        let mut stream = tcp(addr);
+        let mut stream = dial(addr);
         let _ = stream.write_all(preamble);
         let _ = stream.write_all(upgrade("/", addr, "").as_bytes());
         // The connection ends or is reset, and the client gets no byte.
@@ -128,13 +130,13 @@ fn ws_sec_proxy_whoever_is_no_trusted_proxy_is_refused() {
     let mut stream = proxied(open_to_us, b"PROXY TCP4 192.0.2.7");
     assert!(matches!(stream.read(&mut [0; 9]), Ok(0) | Err(_)));
     assert!(seen.try_recv().is_err(), "nobody got through");
-    support::eventually("their seats are free", || server.running().connections() == 0);
+    eventually("their seats are free", || server.running().connections() == 0);
 }
 
 #[test]
 fn ws_sec_forwarded_header_fields_count_from_trusted_proxies_only() {
     let folder = Folder::new("forwarded");
-    let path = folder.path("a.sock");
+    let path = folder.join("a.sock");
     let config = config()
         .with_listener(Listener::tcp(ANY_PORT).with_trusted_proxies(Network::loopback()))
         .with_listener(Listener::tcp(ANY_PORT).with_trusted_proxies([network("10.0.0.0/8")]))
@@ -153,13 +155,13 @@ fn ws_sec_forwarded_header_fields_count_from_trusted_proxies_only() {
     let addrs = server.running().local_addrs().to_vec();
     let fields = "X-Forwarded-For: 10.66.66.66, 198.51.100.7\r\nX-Forwarded-Proto: https\r\n\
                   X-Forwarded-Host: chat.example.com\r\nOrigin: https://chat.example.com\r\n";
-    open(tcp(addrs[0]), "/", fields);
+    open(dial(addrs[0]), "/", fields);
     expect(&seen, Some("198.51.100.7:0"), "https", "chat.example.com");
     if cfg!(unix) {
         open(unix(&path), "/", fields);
         expect(&seen, Some("198.51.100.7:0"), "https", "chat.example.com");
     }
-    open(tcp(addrs[2]), "/", "Forwarded: for=198.51.100.8;proto=https;host=a.b\r\nOrigin: https://a.b\r\n");
+    open(dial(addrs[2]), "/", "Forwarded: for=198.51.100.8;proto=https;host=a.b\r\nOrigin: https://a.b\r\n");
     expect(&seen, Some("198.51.100.8:0"), "https", "a.b");
     // The address from the PROXY header must be a trusted proxy, otherwise the header fields are ignored.
     open(proxied(addrs[3], &v2([192, 0, 2, 1], 1)), "/", fields);
@@ -170,7 +172,7 @@ fn ws_sec_forwarded_header_fields_count_from_trusted_proxies_only() {
         let response = peer.ask(&upgrade("/", addr, fields));
         assert_eq!(response.status, 403, "{response:?}");
     }
-    let stream = tcp(addrs[1]);
+    let stream = dial(addrs[1]);
     let own = stream.local_addr().expect("connected").to_string();
     open(stream, "/", "X-Forwarded-For: 127.0.0.1\r\nForwarded: for=127.0.0.1\r\nX-Forwarded-Proto: https\r\n");
     expect(&seen, Some(&own), "http", "127.0.0.1:80");
@@ -178,19 +180,19 @@ fn ws_sec_forwarded_header_fields_count_from_trusted_proxies_only() {
 
 #[test]
 fn ws_l12_an_address_has_so_many_connections_and_no_more() {
-    let identity = Identity::new();
+    let identity = Identity::localhost();
     let config = config()
         .with_max_connections_per_address(Some(3))
         .with_listener(Listener::tcp(ANY_PORT))
-        .with_listener(Listener::tcp(ANY_PORT).with_tls(identity.tls()))
+        .with_listener(Listener::tcp(ANY_PORT).with_tls(tls_config(&identity)))
         .with_listener(Listener::tcp(ANY_PORT).with_proxy_protocol(Network::loopback()))
         .with_listener(Listener::tcp(ANY_PORT).with_trusted_proxies(Network::loopback()));
     let (server, _seen) = server(config);
     let addrs = server.running().local_addrs().to_vec();
-    let mut peers: Vec<_> = (0..3).map(|_| open(tcp(addrs[0]), "/", "")).collect();
-    let mut refused = Peer::over(tcp(addrs[0]));
+    let mut peers: Vec<_> = (0..3).map(|_| open(dial(addrs[0]), "/", "")).collect();
+    let mut refused = Peer::over(dial(addrs[0]));
     assert_eq!(refused.response().status, 429, "without being asked");
-    let mut stream = identity.encrypt(tcp(addrs[1]));
+    let mut stream = identity.encrypt(dial(addrs[1]));
     let begun =
         stream.write_all(b"GET / HTTP/1.1\r\n").and_then(|()| stream.flush()).and_then(|()| stream.read(&mut [0; 1]));
     assert!(begun.is_err(), "before the handshake: {begun:?}");
@@ -206,8 +208,8 @@ fn ws_l12_an_address_has_so_many_connections_and_no_more() {
     }
     for client in ["192.0.2.4", "192.0.2.5"] {
         let field = format!("X-Forwarded-For: {client}\r\n");
-        let same: Vec<_> = (0..3).map(|_| open(tcp(addrs[3]), "/", &field)).collect();
-        let response = Peer::over(tcp(addrs[3])).ask(&upgrade("/", addrs[3], &field));
+        let same: Vec<_> = (0..3).map(|_| open(dial(addrs[3]), "/", &field)).collect();
+        let response = Peer::over(dial(addrs[3])).ask(&upgrade("/", addrs[3], &field));
         assert_eq!((response.status, response.body.as_str()), (429, "too many connections from this address"));
         drop(same);
     }
@@ -217,8 +219,8 @@ fn ws_l12_an_address_has_so_many_connections_and_no_more() {
     leaving.expect_close(1000);
     leaving.expect_fin();
     drop(leaving);
-    support::eventually("there is space again", || {
-        let mut peer = Peer::over(tcp(addrs[0]));
+    eventually("there is space again", || {
+        let mut peer = Peer::over(dial(addrs[0]));
         peer.ask(&upgrade("/", addrs[0], "")).status == 101
     });
 }
@@ -226,41 +228,35 @@ fn ws_l12_an_address_has_so_many_connections_and_no_more() {
 #[test]
 fn certificates_are_replaced_at_run_time() {
     let folder = Folder::new("reload");
-    let (chain, key) = (folder.path("chain.pem"), folder.path("key.pem"));
-    let write = |identity: &Identity| {
-        let (certificate, private) = identity.pem();
-        std::fs::write(&chain, certificate).expect("a file");
-        std::fs::write(&key, private).expect("a file");
-    };
-    let (first, second) = (Identity::new(), Identity::new());
-    write(&first);
+    let (first, second) = (Identity::localhost(), Identity::localhost());
+    let [chain, key] = first.save(&folder);
     let tls = TlsConfig::from_pem_files(&chain, &key).expect("a pair");
     let (server, _seen) = server(config().with_listener(Listener::tcp(ANY_PORT).with_tls(tls.clone())));
     let addr = server.addr();
     let is_trusted = |identity: &Identity| {
-        let mut stream = identity.encrypt(tcp(addr));
+        let mut stream = identity.encrypt(dial(addr));
         let hello = stream.write_all(b"GET / HTTP/1.1\r\n").and_then(|()| stream.flush());
         hello.is_ok()
     };
-    let mut old = open(first.encrypt(tcp(addr)), "/", "");
+    let mut old = open(first.encrypt(dial(addr)), "/", "");
     std::fs::write(&chain, "not a certificate").expect("a file");
     let error = server.running().reload_tls().expect_err("a broken file").to_string();
     assert_eq!(error, format!("{}: there is no certificate in it", chain.display()));
     assert!(is_trusted(&first) && !is_trusted(&second), "what worked goes on working");
-    write(&second);
+    second.save(&folder);
     server.running().reload_tls().expect("a pair");
     assert!(is_trusted(&second) && !is_trusted(&first));
     old.send_text("old ones live on");
     assert!(old.recv_text().starts_with("Some("));
-    tls.replace(first.server_config());
+    tls.replace((*first.server_config()).clone());
     assert!(is_trusted(&first));
     assert!(server.shutdown(CloseCode::GOING_AWAY, Duration::ZERO) < PATIENCE);
 }
 
 #[test]
 fn alpn_offers_what_the_listener_speaks() {
-    let identity = Identity::new();
-    let tls = Listener::tcp(ANY_PORT).with_tls(identity.tls());
+    let identity = Identity::localhost();
+    let tls = Listener::tcp(ANY_PORT).with_tls(tls_config(&identity));
     let config = config().with_listener(tls.clone()).with_listener(tls.with_http2(false));
     let (server, _seen) = server(config);
     let [both, old] = *server.running().local_addrs() else { panic!("two addresses") };
@@ -270,7 +266,7 @@ fn alpn_offers_what_the_listener_speaks() {
         (both, &[], None),
         (old, &["h2", "http/1.1"], Some("http/1.1")),
     ] {
-        let mut stream = identity.encrypt_offering(tcp(addr), offered);
+        let mut stream = identity.encrypt_offering(dial(addr), offered);
         stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").expect("space");
         stream.flush().expect("space");
         let mut answer = [0; 9];
@@ -280,23 +276,23 @@ fn alpn_offers_what_the_listener_speaks() {
         let is_settings = answer[3] == 4;
         assert_eq!(is_settings, addr == both, "{}", answer.escape_ascii());
     }
-    let mut stream = identity.encrypt_offering(tcp(both), &["spdy/3"]);
+    let mut stream = identity.encrypt_offering(dial(both), &["spdy/3"]);
     assert!(stream.write_all(b"x").and_then(|()| stream.flush()).is_err(), "nothing in common");
 }
 
 #[test]
 fn ws_sec5_a_slow_handshake_of_tls_is_cut_at_the_deadline() {
-    let identity = Identity::new();
+    let identity = Identity::localhost();
     let config = config().with_handshake_timeout(Duration::from_millis(300));
-    let (server, seen) = server(config.with_listener(Listener::tcp(ANY_PORT).with_tls(identity.tls())));
+    let (server, seen) = server(config.with_listener(Listener::tcp(ANY_PORT).with_tls(tls_config(&identity))));
     let clock = server.pause_clock();
     // Clients that send nothing, an incomplete TLS record, a TLS handshake without a request, and half a request head.
-    let silent = tcp(server.addr());
-    let mut half = tcp(server.addr());
+    let silent = dial(server.addr());
+    let mut half = dial(server.addr());
     half.write_all(&[22, 3, 1, 2, 0, 1, 0, 1, 0xFC]).expect("space");
-    let mut idle = identity.encrypt(tcp(server.addr()));
+    let mut idle = identity.encrypt(dial(server.addr()));
     idle.conn.complete_io(&mut idle.sock).expect("a handshake");
-    let mut slow = identity.encrypt(tcp(server.addr()));
+    let mut slow = identity.encrypt(dial(server.addr()));
     slow.write_all(b"GET / HTTP/1.1\r\nHost: ").and_then(|()| slow.flush()).expect("space");
     clock.advance(Duration::from_millis(300) + PRECISION);
     let is_over = |mut stream: std::net::TcpStream| matches!(stream.read(&mut [0; 9]), Ok(0) | Err(_));
@@ -307,26 +303,26 @@ fn ws_sec5_a_slow_handshake_of_tls_is_cut_at_the_deadline() {
     assert_eq!(&answer, b"HTTP/1.1 408");
     assert!(seen.try_recv().is_err());
     drop((idle, slow));
-    support::eventually("their seats are free", || server.running().connections() == 0);
+    eventually("their seats are free", || server.running().connections() == 0);
 }
 
 #[test]
 fn ws_sec_tls_a_truncated_end_is_a_loss_and_half_a_request_is_none() {
-    let identity = Identity::new();
+    let identity = Identity::localhost();
     let (handler, events) = support::probe(support::echo);
-    let config = config().with_listener(Listener::tcp(ANY_PORT).with_tls(identity.tls()));
+    let config = config().with_listener(Listener::tcp(ANY_PORT).with_tls(tls_config(&identity)));
     let server = TestServer::start(Server::new(config).handler("/", options(), handler));
-    let raw = tcp(server.addr());
+    let raw = dial(server.addr());
     let cut = raw.try_clone().expect("a second handle");
     let mut peer = open(identity.encrypt(raw), "/", "");
     events.opened();
     // Half a message, and then a FIN without a close_notify.
-    peer.write(&support::masked(support::TEXT, b"transfer 100 to"));
+    peer.write(&masked(TEXT, b"transfer 100 to"));
     cut.shutdown(std::net::Shutdown::Write).expect("connected");
     let closed = events.until_closed();
     assert_eq!((closed.code, closed.cause), (CloseCode::ABNORMAL, Cause::Io(ErrorKind::UnexpectedEof)));
     // An incomplete request head opens no connection.
-    let raw = tcp(server.addr());
+    let raw = dial(server.addr());
     let cut = raw.try_clone().expect("a second handle");
     let mut stream = identity.encrypt(raw);
     let request = upgrade("/", server.addr(), "");
@@ -339,8 +335,8 @@ fn ws_sec_tls_a_truncated_end_is_a_loss_and_half_a_request_is_none() {
 /// A client behind a proxy may have sent much data before the worker reads for the first time.
 #[test]
 fn much_behind_a_proxy_header_is_taken_in_turn() {
-    let identity = Identity::new();
-    let listener = Listener::tcp(ANY_PORT).with_proxy_protocol(Network::loopback()).with_tls(identity.tls());
+    let identity = Identity::localhost();
+    let listener = Listener::tcp(ANY_PORT).with_proxy_protocol(Network::loopback()).with_tls(tls_config(&identity));
     let (server, _seen) = server(config().with_listener(listener));
     let [addr] = *server.running().local_addrs() else { panic!("one address") };
     let (hold, held) = channel::<()>();
@@ -360,9 +356,9 @@ fn a_proxys_connection_outlives_a_client_that_was_refused() {
     let (server, _seen) = server(config().with_listener(listener).with_max_connections_per_address(Some(1)));
     let [addr] = *server.running().local_addrs() else { panic!("one address") };
     let client = |address: &str| upgrade("/", addr, &format!("X-Forwarded-For: {address}\r\n"));
-    let mut first = Peer::over(tcp(addr));
+    let mut first = Peer::over(dial(addr));
     assert_eq!(first.ask(&client("192.0.2.1")).status, 101);
-    let mut kept = Peer::over(tcp(addr));
+    let mut kept = Peer::over(dial(addr));
     assert_eq!(kept.ask("GET /nowhere HTTP/1.1\r\nHost: h\r\n\r\n").status, 404);
     assert_eq!(kept.ask(&client("192.0.2.1")).status, 429);
     // The 429 has no `Connection: close`, so the server must keep the connection open.
@@ -381,7 +377,7 @@ fn a_proxy_header_in_two_parts() {
     header.extend([192, 0, 2, 7, 127, 0, 0, 1, 1, 1, 1, 1]);
     header.extend(vec![0; 1000]);
     let mut stream = proxied(addr, &header[..900]);
-    support::eventually("it is read by itself", || server.running().stats().bytes_received == 900);
+    eventually("it is read by itself", || server.running().stats().bytes_received == 900);
     stream.write_all(&[&header[900..], upgrade("/", addr, "").as_bytes()].concat()).expect("space");
     assert_eq!(Peer::over(stream).response().status, 101);
 }

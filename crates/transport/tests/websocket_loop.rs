@@ -8,12 +8,12 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tokio::sync::Notify;
+use wingbeat_testkit::frame::{BINARY, CLOSE, FIN, TEXT, close_payload, masked};
+use wingbeat_testkit::{PATIENCE, block_on, eventually};
 use wingbeat_transport::{Cause, Closed, Message, OwnedMessage, SendError, Server, SocketOptions, WebSocket};
 use wingbeat_websocket::{CloseCode, Received};
 
-use crate::support::{
-    self, BINARY, CLOSE, FIN, PATIENCE, TEXT, TestServer, close_payload, config, eventually, masked, options,
-};
+use crate::support::{self, TestServer, config, options};
 
 /// The maximum number of messages that wait for a loop.
 const QUEUE: usize = 16;
@@ -71,7 +71,7 @@ fn recv_ends_after_the_last_message_and_closed_tells_why() {
     let mut peer = server.open("/");
     let mut socket = next(&sockets);
     peer.write(&[masked(FIN | TEXT, b"last"), masked(FIN | CLOSE, &close_payload(4000, "enough"))].concat());
-    support::wait_for(async {
+    block_on(async {
         assert_eq!(socket.recv().await, Some(OwnedMessage::Text("last".into())));
         assert_eq!(socket.recv().await, None);
         assert_eq!(socket.recv().await, None, "again");
@@ -90,7 +90,7 @@ fn close_and_closed() {
     let mut peer = server.open("/");
     let mut socket = next(&sockets);
     let outcome = std::thread::spawn(move || {
-        support::wait_for(async move {
+        block_on(async move {
             socket.send(Message::Text("before")).await.expect("open");
             socket.close(CloseCode::new(4002).expect("may travel"), "over");
             assert_eq!(socket.send(Message::Text("after")).await, Err(SendError::Closed));
@@ -115,7 +115,7 @@ fn closed_hears_of_the_end_although_nobody_receives() {
         peer.write(&burst);
         eventually("the queue is full", || socket.waiting_messages() == QUEUE);
         peer.close(3000, "from the peer");
-        let closed = support::wait_for(async {
+        let closed = block_on(async {
             if closes_first {
                 socket.close(CloseCode::NORMAL, "");
             }
@@ -169,7 +169,7 @@ fn a_loop_that_does_not_receive_is_not_read_for() {
         }
     }
     assert!(written < 1 << 28, "a quarter of a gigabyte was taken for nobody");
-    support::wait_for(async {
+    block_on(async {
         for index in 0..written / message.len() {
             let received = socket.recv().await;
             assert!(received == Some(OwnedMessage::Binary(vec![7; 100_000])), "message {index}");
@@ -184,7 +184,7 @@ fn ws_sec10_send_waits_while_the_peer_does_not_read() {
     let socket = next(&sockets);
     let message = vec![7; 50_000];
     // `send` succeeds until the kernel's buffer is full, and then waits. The output queue never gets full.
-    let sent = support::wait_for(async {
+    let sent = block_on(async {
         socket.send(Message::Binary(&message)).await.expect("there is space for the first");
         let mut sent = 1;
         let send = async {
@@ -208,7 +208,7 @@ fn ws_sec10_send_waits_while_the_peer_does_not_read() {
         }
         received
     });
-    support::wait_for(async {
+    block_on(async {
         for _ in 0..100 {
             socket.send(Message::Binary(&message)).await.expect("the peer reads again");
         }
@@ -226,7 +226,7 @@ fn send_ends_when_the_connection_does() {
     let (server, sockets) = sockets(options().with_max_output(1 << 30, 1024));
     let mut peer = server.open("/");
     let socket = next(&sockets);
-    support::wait_for(async {
+    block_on(async {
         socket.send(Message::Binary(&large)).await.expect("nothing waits before it");
         peer.peek_frame();
         let mut waiting = pin!(socket.send(Message::Text("behind it")));
@@ -289,7 +289,7 @@ fn ws_sec15_a_recv_dropped_between_messages_loses_none() {
         }
         peer
     });
-    support::wait_for(async {
+    block_on(async {
         let mut index = 0;
         while index < 200 {
             let patience = Duration::from_micros(index % 7 * 50);
@@ -328,13 +328,13 @@ fn a_busy_worker_does_not_make_a_loop_lose_its_wakening() {
     next(&stands);
     workers.run(worker, |_| {}).expect("the last space there is");
     assert_eq!(workers.run(worker, |_| {}), Err(SendError::Busy));
-    support::wait_for(async {
+    block_on(async {
         for index in 0..QUEUE {
             assert_eq!(socket.recv().await, Some(OwnedMessage::Text("x".into())), "message {index}");
         }
     });
     hold.send(()).expect("the worker waits");
-    support::wait_for(async {
+    block_on(async {
         for index in QUEUE..100 {
             assert_eq!(socket.recv().await, Some(OwnedMessage::Text("x".into())), "message {index}");
         }
@@ -363,7 +363,7 @@ fn the_handle_of_a_socket_serves_others() {
     let lost: Closed = {
         let mut socket = socket;
         drop(peer);
-        support::wait_for(async { socket.closed().await.clone() })
+        block_on(async { socket.closed().await.clone() })
     };
     assert_eq!((lost.code, lost.cause), (CloseCode::ABNORMAL, Cause::Lost), "it hung up");
 }

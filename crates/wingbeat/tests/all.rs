@@ -3,8 +3,6 @@
 #[cfg(all(feature = "log", feature = "rooms", feature = "testing"))]
 mod board;
 #[cfg(all(feature = "axum", feature = "log"))]
-mod client;
-#[cfg(all(feature = "axum", feature = "log"))]
 mod example_axum;
 #[cfg(feature = "log")]
 mod examples;

@@ -5,11 +5,8 @@
 #[path = "../examples/axum.rs"]
 mod example;
 
-use std::time::Duration;
-
 use wingbeat::websocket::CloseCode;
-
-use crate::client::{Client, request};
+use wingbeat_testkit::{PATIENCE, Peer, ask};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn channels_and_a_raw_handler_beside_pages() {
@@ -18,21 +15,21 @@ async fn channels_and_a_raw_handler_beside_pages() {
     let addr = listener.local_addr().expect("an address");
     tokio::spawn(async { axum::serve(listener, application).await });
     let talked = tokio::task::spawn_blocking(move || {
-        let mut echo = Client::open(addr, "/echo");
-        echo.send("hello");
-        assert_eq!(echo.recv().as_deref(), Ok("hello"));
-        let mut channel = Client::open(addr, "/socket/websocket?vsn=2.0.0");
-        channel.send(r#"["1","1","chat:lobby","phx_join",{}]"#);
+        let mut echo = Peer::open(addr, "/echo");
+        echo.send_text("hello");
+        assert_eq!(echo.recv_text(), "hello");
+        let mut channel = Peer::open(addr, "/socket/websocket?vsn=2.0.0");
+        channel.send_text(r#"["1","1","chat:lobby","phx_join",{}]"#);
         let ok = r#"["1","1","chat:lobby","phx_reply",{"response":{},"status":"ok"}]"#;
-        assert_eq!(channel.recv().as_deref(), Ok(ok));
+        assert_eq!(channel.recv_text(), ok);
         let post = "POST /chats/lobby HTTP/1.1\r\nHost: h\r\nContent-Length: 4\r\n\r\nnews";
-        assert!(request(addr, post).1.starts_with("HTTP/1.1 200"));
-        assert_eq!(channel.recv().as_deref(), Ok(r#"[null,null,"chat:lobby","announcement",{"message":"news"}]"#));
+        assert!(ask(addr, post).starts_with("HTTP/1.1 200"));
+        assert_eq!(channel.recv_text(), r#"[null,null,"chat:lobby","announcement",{"message":"news"}]"#);
         channel
     });
     let mut channel = talked.await.expect("no panic");
-    let told = tokio::task::spawn_blocking(move || channel.recv());
+    let told = tokio::task::spawn_blocking(move || channel.expect_close(1012));
     // The client hangs up when it has the Close, and this ends the shutdown.
-    running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::from_secs(20)).await;
-    assert_eq!(told.await.expect("no panic"), Err(CloseCode::SERVICE_RESTART));
+    running.shutdown(CloseCode::SERVICE_RESTART, "", PATIENCE).await;
+    told.await.expect("no panic");
 }

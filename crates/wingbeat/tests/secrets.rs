@@ -1,11 +1,8 @@
 //! Puts a marked secret into the public types that can hold one. Their `Debug` output must not show it.
 
 use std::fmt::Debug;
-use std::io::Write as _;
-use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
-use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue, header};
 use wingbeat::channels::{ObservedConnect, ObservedJoin, ObservedPush, Observer};
@@ -20,6 +17,7 @@ use wingbeat::supabase::{Keys, Supabase};
 use wingbeat::testing::{TestEndpoint, assert_reply};
 use wingbeat::token::Tokens;
 use wingbeat::transport::{self, Accept, Answer, Handshake, Mount, Request, Server, Upgrade, WebSocket};
+use wingbeat_testkit::{PATIENCE, Peer, upgrade};
 
 /// It is base64, so that it can be the content of a key.
 const MARKER: &str = "MarkedSecret0MarkedSecret0Marked";
@@ -84,15 +82,11 @@ fn a_request_and_its_answer_show_no_secret() {
     let (sender, printed) = channel();
     let config = transport::Config::default().with_listen(([127, 0, 0, 1], 0).into());
     let running = Server::new(config).mount("/:token", Printer(sender)).start(not_found()).unwrap();
-    let mut stream = TcpStream::connect(running.local_addr()).unwrap();
-    let request = format!(
-        "GET /{MARKER}?password={MARKER} HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: websocket\r\n\
-         sec-websocket-version: 13\r\nsec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\ncookie: a={MARKER}\r\n\
-         sec-websocket-protocol: {MARKER}\r\nauthorization: {MARKER}\r\n\r\n"
-    );
-    stream.write_all(request.as_bytes()).unwrap();
+    let more = format!("cookie: a={MARKER}\r\nsec-websocket-protocol: {MARKER}\r\nauthorization: {MARKER}\r\n");
+    let request = upgrade(&format!("/{MARKER}?password={MARKER}"), "localhost", &more);
+    let _client = Peer::request(running.local_addr(), &request).unwrap();
     for expected in ["localhost", "Upgrade", "WebSocket"] {
-        let shown = printed.recv_timeout(Duration::from_secs(20)).unwrap();
+        let shown = printed.recv_timeout(PATIENCE).unwrap();
         assert!(shown.contains(expected), "{shown}");
         assert_hidden(shown);
     }

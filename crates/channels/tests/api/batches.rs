@@ -5,11 +5,11 @@ use std::sync::mpsc::Sender;
 
 use wingbeat_channels::pubsub::{Adapter, Hub};
 use wingbeat_channels::{History, LongPollOptions, MountOptions, Payload};
+use wingbeat_testkit::{block_on, eventually};
 use wingbeat_transport::Drain;
 
 use super::*;
 use crate::support::poller::Poller;
-use crate::support::waiting::{block_on, until};
 
 pub(super) const PLAIN: &[&str] = &["room:a", "room:b"];
 pub(super) const KEPT: &[&str] = &["room:kept"];
@@ -203,12 +203,12 @@ fn nothing_is_sent_while_the_broker_is_away_or_refuses_the_log() {
     assert_eq!(outcome(&node.post("/api/disconnect", &json!({ "id": "users:8" }))), json!([503, "unavailable", null]));
     broker.change(|state| (state.is_away, state.is_full) = (false, true));
     node.handle.broadcast("room:kept:other", "e", json!({})).expect("it waits in the outbox");
-    until("the node notices", || !node.handle.is_broker_available());
+    eventually("the node notices", || !node.handle.is_broker_available());
     let refused = node.post("/api/batch", &batch(MIXED, 3));
     expect_unavailable(&refused);
     assert!(refused.body.to_string().contains("the broker refuses the shared log"), "{}", refused.body);
     broker.change(|state| state.is_full = false);
-    until("the node notices", || node.handle.is_broker_available());
+    eventually("the node notices", || node.handle.is_broker_available());
     expect_nothing_more(&node, &mut [client]);
 }
 
@@ -236,7 +236,7 @@ fn begin_unconfirmed(node: &Node, broker: &Broker) -> TcpStream {
     }
     let stream =
         node.begin(&request("/api/batch", &format!("{AUTHORIZATION}connection: close\r\n"), &batch.to_string()));
-    until("the batch is in the outbox", || node.handle.stats().broadcasts == 5);
+    eventually("the batch is in the outbox", || node.handle.stats().broadcasts == 5);
     stream
 }
 
@@ -256,7 +256,7 @@ fn a_caller_that_hangs_up_sends_nothing_before_the_end_of_its_body_and_all_after
     broker.change(|state| state.is_full = false);
     expect_batch(&mut client, MIXED, 3);
     broker.change(|state| assert!(state.entries.iter().any(|entry| entry.len() > 400 << 10), "one entry has all"));
-    until("the broker is available", || node.handle.is_broker_available());
+    eventually("the broker is available", || node.handle.is_broker_available());
     expect_nothing_more(&node, &mut [client]);
 }
 
@@ -290,7 +290,7 @@ fn kick_disconnect_and_presence_reach_the_other_node() {
     let (one, two) = (node_of(hub.node("one")), node_of(hub.node("two")));
     let mut client = two.join(PLAIN);
     let _tracked = two.handle.track("room:a", "ada", json!({})).expect("space");
-    until("the presence arrives", || one.get("/api/presence?topic=room:a").body["presences"]["ada"].is_object());
+    eventually("the presence arrives", || one.get("/api/presence?topic=room:a").body["presences"]["ada"].is_object());
     assert!(client.recv().contains("presence_diff"));
     assert_eq!(outcome(&one.post("/api/kick", &json!({ "id": "users:7", "topic": "room:b" }))), ok());
     assert!(client.recv().contains(r#""room:b","phx_close""#));

@@ -1,10 +1,10 @@
 //! Tests that calls with the same `Idempotency-Key` send their messages once.
 
 use wingbeat_channels::pubsub::Hub;
+use wingbeat_testkit::eventually;
 
 use super::batches::{KEPT, MIXED, PLAIN, batch, expect_batch, expect_nothing_more, node_of, with_history};
 use super::*;
-use crate::support::waiting::until;
 
 fn begin(node: &Node, key: &str, body: &Value) -> TcpStream {
     let headers = format!("{AUTHORIZATION}idempotency-key: {key}\r\nconnection: close\r\n");
@@ -66,13 +66,13 @@ fn a_retry_of_a_call_with_an_unknown_outcome_is_confirmed_only_by_the_broker() {
     let mut client = node.join(MIXED);
     broker.change(|state| state.is_full = true);
     let first = begin(&node, "a", &body);
-    until("the batch is in the outbox", || node.handle.stats().broadcasts == 3);
+    eventually("the batch is in the outbox", || node.handle.stats().broadcasts == 3);
     drop(first);
     broker.change(|state| state.is_away = true);
     assert_eq!(call(&node, "a", &body)[0], 503);
     broker.change(|state| (state.is_away, state.is_full) = (false, false));
     expect_batch(&mut client, MIXED, 3);
-    until("the broker is available", || node.handle.is_broker_available());
+    eventually("the broker is available", || node.handle.is_broker_available());
     assert_eq!(call(&node, "a", &body), ok());
     expect_nothing_more(&node, &mut [client]);
 }

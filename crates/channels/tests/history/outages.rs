@@ -1,11 +1,11 @@
 //! Tests nodes whose broker is away, refuses entries or loses the log.
 
+use wingbeat_testkit::{block_on, eventually};
 use wingbeat_websocket::CloseCode;
 
 use super::*;
 use crate::support::broker::Broker;
 use crate::support::clock::Clock;
-use crate::support::waiting::{block_on, until};
 
 pub(super) fn ready_node(broker: &Broker) -> TestServer {
     let server = node(broker.clone());
@@ -73,7 +73,7 @@ fn the_thread_of_the_log_ends_with_the_endpoint() {
     let TestServer { running, handle } = ready_node(&broker);
     block_on(running.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO));
     drop(handle);
-    until("nothing refers to the log any more", || broker.is_unused());
+    eventually("nothing refers to the log any more", || broker.is_unused());
 }
 
 #[test]
@@ -85,12 +85,12 @@ fn a_broker_that_refuses_the_log_is_unavailable_until_it_accepts_it_again() {
     assert!(server.handle.is_broker_available());
     broker.change(|state| state.is_full = true);
     server.say(1);
-    until("the broker is unavailable", || !server.handle.is_broker_available());
+    eventually("the broker is unavailable", || !server.handle.is_broker_available());
     // This does not wait until the message is given up.
     block_on(server.handle.flush());
     broker.change(|state| state.is_full = false);
     assert_eq!(said(&mut client).1, 1);
-    until("the broker is available", || server.handle.is_broker_available());
+    eventually("the broker is available", || server.handle.is_broker_available());
 }
 
 #[test]
@@ -98,11 +98,11 @@ fn a_node_that_was_ready_stays_so_while_the_broker_is_away_or_has_lost_the_log()
     let broker = Broker::default();
     let server = ready_node(&broker);
     server.say(1);
-    until("the node has read it", || server.handle.history("chat:1").len() == 1);
+    eventually("the node has read it", || server.handle.history("chat:1").len() == 1);
     broker.change(|state| state.is_away = true);
     assert_eq!((server.handle.is_ready(), server.handle.is_broker_available()), (true, false));
     broker.change(|state| (state.is_away, state.is_full, state.entries) = (false, true, Vec::new()));
-    until("the node notices the loss", || server.handle.history("chat:1").is_empty());
+    eventually("the node notices the loss", || server.handle.history("chat:1").is_empty());
     assert!(server.handle.is_ready());
 }
 
@@ -117,7 +117,7 @@ fn a_node_is_ready_once_it_has_the_presences_of_the_others() {
     for name in ["new", "newer", "newest"] {
         let new = node(hub.node(name));
         clocks.push(Clock::pause(new.running.workers()));
-        until("the node is ready", || {
+        eventually("the node is ready", || {
             clocks.iter().for_each(|clock| clock.advance(Duration::from_millis(10)));
             new.handle.is_ready()
         });
@@ -148,7 +148,7 @@ fn the_first_messages_of_a_log_that_was_empty_reach_subscribers() {
     let server = node(broker.clone());
     let mut subscription = server.handle.subscribe("chat:1");
     server.say(1);
-    until("the node has tried for a while", || !server.handle.is_broker_available());
+    eventually("the node has tried for a while", || !server.handle.is_broker_available());
     assert!(!server.handle.is_ready());
     broker.change(|state| state.is_full = false);
     assert_eq!(block_on(subscription.recv()).expect("no lag").event(), "said");

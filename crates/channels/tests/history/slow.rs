@@ -2,9 +2,10 @@
 
 use std::sync::{Arc, Barrier};
 
+use wingbeat_testkit::{block_on, eventually};
+
 use super::*;
 use crate::support::broker::Broker;
-use crate::support::waiting::{block_on, until};
 
 const COUNT: usize = 3000;
 
@@ -60,7 +61,7 @@ fn a_client_is_told_of_a_gap_if_the_log_is_lost_during_its_replay() {
     let server =
         TestServer { handle: endpoint.handle(), running: endpoint.start(not_found()).expect("a loopback port") };
     say_much(&server, "chat:1");
-    until("the node has read all", || server.handle.history("chat:1").len() == COUNT);
+    eventually("the node has read all", || server.handle.history("chat:1").len() == COUNT);
     let (mut slow, mut other) = (server.connect("2.0.0"), server.connect("2.0.0"));
     join(&mut slow, &json!({ "last": COUNT }));
     join(&mut other, &json!({}));

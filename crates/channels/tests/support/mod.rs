@@ -10,16 +10,19 @@ pub mod clock;
 pub mod poller;
 pub mod room;
 pub mod stay;
-pub mod waiting;
+#[allow(unused_imports, reason = "each test program uses its own part")]
+pub mod waiting {
+    pub use wingbeat_testkit::{block_on, eventually as until};
+}
 
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::Duration;
 
 pub use client::Client;
 use room::RoomSocket;
 use tokio::sync::Semaphore;
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, MountOptions, Running, not_found};
+use wingbeat_testkit::PATIENCE;
 
 pub const SECRET: &str = "a secret of more than twenty bytes";
 
@@ -91,7 +94,7 @@ impl TestServer {
     /// The next log entry of a channel.
     #[track_caller]
     pub fn logged(&self) -> String {
-        self.log.recv_timeout(Duration::from_secs(10)).expect("something is logged in time")
+        self.log.recv_timeout(PATIENCE).expect("something is logged in time")
     }
 
     /// Stops the server, and returns the rest of the log.

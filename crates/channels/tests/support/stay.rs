@@ -16,6 +16,7 @@ use wingbeat_channels::{
     Socket, Topic, not_found,
 };
 use wingbeat_phoenix::{Message, Outgoing};
+use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::SendError;
 
 use super::Client;
@@ -69,13 +70,13 @@ impl StayServer {
 
     #[track_caller]
     pub fn logged(&self) -> String {
-        self.log.recv_timeout(Duration::from_secs(10)).expect("something is logged in time")
+        self.log.recv_timeout(PATIENCE).expect("something is logged in time")
     }
 
     /// The handle of the next channel that joined.
     #[track_caller]
     pub fn joined(&self) -> ChannelHandle {
-        self.handles.recv_timeout(Duration::from_secs(10)).expect("a channel joins in time")
+        self.handles.recv_timeout(PATIENCE).expect("a channel joins in time")
     }
 }
 

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use wingbeat_channels::{LongPollOptions, Rate, RateLimits};
+use wingbeat_testkit::eventually;
 use wingbeat_transport::Drain;
 
 use crate::Case;
 use crate::peer::{Peer, Transport};
-use crate::site::{Setup, Site, eventually};
+use crate::site::{Setup, Site};
 use crate::support::clock::{Clock, PRECISION};
 
 fn end_channel(transport: Transport, event: &str) -> String {
@@ -28,7 +29,7 @@ fn end_connection(transport: Transport, change: fn(&mut Setup), act: fn(&mut Sit
     act(&mut site, &mut ada, &clock);
     // Only long poll has a reason of its own for silence.
     let reason = site.noted().replace("inactive", "closed");
-    let (cause, _) = eventually(|| {
+    let (cause, _) = eventually("the end is counted", || {
         clock.advance(PRECISION);
         site.running.stats().closes.into_keys().next()
     });

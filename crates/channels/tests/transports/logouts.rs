@@ -2,10 +2,11 @@
 //! topic linger for an hour, and callbacks have an hour to end.
 
 use serde_json::json;
+use wingbeat_testkit::eventually;
 
 use crate::Case;
 use crate::peer::{Peer, Transport};
-use crate::site::{Site, eventually};
+use crate::site::Site;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Logout {
@@ -71,7 +72,7 @@ fn log_out(transport: Transport, logout: Logout, state: State) -> String {
     let reason = site.noted();
     let mut received = ada.rest();
     if logout == Logout::Disconnect {
-        eventually(|| (site.handle.stats().disconnects == 1).then_some(()));
+        eventually("the disconnect is counted", || site.handle.stats().disconnects == 1);
     } else if !received.iter().any(|message| message == "unmatched topic") {
         // `terminate` has noted its reason, but its task has not reported yet.
         while received.last().is_none_or(|last| last != "unmatched topic") {

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use wingbeat_channels::{LongPollOptions, Rate, RateLimits};
+use wingbeat_testkit::eventually;
 
 use crate::peer::Transport;
-use crate::site::{Setup, Site, eventually};
+use crate::site::{Setup, Site};
 use crate::support::Client;
 use crate::support::clock::{Clock, PRECISION};
 use crate::{Case, log};
@@ -41,7 +42,7 @@ fn attempt(transport: Transport, change: fn(&mut Setup), query: &str, fields: &s
     let [(status, has_retry_after)] = answers[..] else { return format!("{answers:?}") };
     let count =
         || Some(site.running.stats()).map(|stats| stats.turned_away + stats.handshakes.get(&status).unwrap_or(&0));
-    eventually(|| {
+    eventually("it is counted", || {
         clock.advance(PRECISION);
         count().filter(|count| *count == ATTEMPTS)
     });

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{self, ThreadId};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use serde_json::json;
 use tokio::sync::Semaphore;
@@ -13,6 +13,7 @@ use wingbeat_channels::{
     Params, Payload, PresenceOptions, Rate, RawEvent, Reason, Refusal, Reply, Routes, Running, Socket, Topic,
     not_found,
 };
+use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::Listener;
 
 use crate::peer::{Peer, Transport};
@@ -81,7 +82,7 @@ impl Site {
     /// The next thing that a channel has noted: that it waits, or why it ends.
     #[track_caller]
     pub(crate) fn noted(&self) -> String {
-        self.notes.recv_timeout(Duration::from_secs(20)).expect("a channel notes something in time")
+        self.notes.recv_timeout(PATIENCE).expect("a channel notes something in time")
     }
 
     /// Broadcasts `count` messages of 10 KB to `room:1`.
@@ -91,19 +92,6 @@ impl Site {
                 .broadcast("room:1", "queued", json!({ "pad": "x".repeat(10_000) }))
                 .expect("the worker takes it");
         }
-    }
-}
-
-/// Waits for a statistic, which no event announces.
-#[track_caller]
-pub(crate) fn eventually<T>(find: impl Fn() -> Option<T>) -> T {
-    let begun = Instant::now();
-    loop {
-        if let Some(found) = find() {
-            return found;
-        }
-        assert!(begun.elapsed() < Duration::from_secs(20), "it does not happen");
-        thread::sleep(Duration::from_millis(2));
     }
 }
 

@@ -8,19 +8,23 @@ pub(crate) mod screen;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::Duration;
 
 use wingbeat::websocket::handshake::{HeadLimits, UpgradeRequest, parse_head, write_response_head};
 use wingbeat::websocket::{CloseCode, CloseFrame, Connection, Limits, Received, Role};
+use wingbeat_testkit::{PATIENCE, Program, read_some};
 
-/// The timeout for a peer that sends nothing.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const SECRET: &str = "a secret of the tests, long enough";
 
 /// The binary with these arguments, with pipes for input and output, and with an empty environment.
 pub(crate) fn wingbeat(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_wingbeat"));
     command.args(args).env_clear().stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
+}
+
+/// Starts `wingbeat serve` with [`SECRET`] and these arguments.
+pub(crate) fn serve(args: &[&str]) -> Program {
+    Program::listening(wingbeat(&["serve"]).args(args).env("WINGBEAT_SECRET", SECRET))
 }
 
 /// Runs the binary with this input until it ends.
@@ -178,16 +182,6 @@ impl<S: Read + Write> Peer<S> {
         encode(&mut self.connection, &mut output);
         self.stream.write_all(&output).expect("space");
         self.stream.flush().expect("space");
-    }
-}
-
-/// Reads once. Linux interrupts a read that has a timeout if the process is stopped and continued, which is no error.
-pub(crate) fn read_some(stream: &mut impl Read, input: &mut [u8]) -> std::io::Result<usize> {
-    loop {
-        match stream.read(input) {
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            result => return result,
-        }
     }
 }
 

@@ -1,11 +1,11 @@
 //! Runs the reference app: a copy, built on Wingbeat, of the Phoenix app from which the conformance tests were
 //! recorded.
 
-use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 
 use tokio::runtime::Runtime;
 use wingbeat_conformance::reference_app;
+use wingbeat_testkit::ask_to_end;
 
 /// A running reference app, which stops when it is dropped.
 pub(crate) struct Reference {
@@ -33,10 +33,8 @@ impl Reference {
 
     /// Sends a POST request, and returns the body of the response.
     pub(crate) fn post(&self, path: &str) -> String {
-        let mut stream = TcpStream::connect(self.address).expect("it listens");
-        write!(stream, "POST {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", self.address).expect("space");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("text");
+        let request = format!("POST {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", self.address);
+        let answer = ask_to_end(self.address, &request);
         answer.split_once("\r\n\r\n").expect("a body").1.to_owned()
     }
 }

@@ -8,8 +8,7 @@ use std::thread;
 
 use pty_process::Size;
 use pty_process::blocking::{Command, Pty, open};
-
-use super::PATIENCE;
+use wingbeat_testkit::PATIENCE;
 
 const ROWS: u16 = 24;
 const COLUMNS: u16 = 80;

@@ -47,8 +47,8 @@ async fn cl_gn1_gn2_gn3_open_returns_at_once_and_requests_wait() {
 #[cfg(unix)]
 #[tokio::test]
 async fn cl_gn1_a_unix_socket_is_called_localhost() {
-    let path = std::env::temp_dir().join(format!("wingbeat-client-{}.sock", std::process::id()));
-    let _ = std::fs::remove_file(&path);
+    let folder = wingbeat_testkit::Folder::new("client");
+    let path = folder.join("a.sock");
     let listener = tokio::net::UnixListener::bind(&path).unwrap();
     let (connection, _events) = Connection::open_unix(&path, ConnectionOptions::default());
     let server = async {
@@ -58,7 +58,6 @@ async fn cl_gn1_a_unix_socket_is_called_localhost() {
         request
     };
     let (request, response) = tokio::join!(server, connection.get("/"));
-    std::fs::remove_file(&path).unwrap();
     assert_eq!((&request.headers()["host"], response.unwrap().status().as_u16()), (&"localhost".parse().unwrap(), 200));
 }
 

@@ -1,16 +1,12 @@
 //! `Connection` through HTTP and SOCKS proxies, with and without TLS. A test named `cl_gn47_…` covers row GN47 of
 //! `conformance/rows`: `cargo xtask spec` looks for this name.
 
-use std::sync::Arc;
-
 use http::Request;
-use rustls::ServerConfig;
-use rustls::crypto::ring;
-use rustls::pki_types::PrivateKeyDer;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio_rustls::TlsAcceptor;
 use wingbeat_client::connection::{Connection, ConnectionOptions, Protocols, Retry, State};
 use wingbeat_client::{ConnectError, DialOptions, OwnedMessage, Proxy, ProxyRefusal, TlsOptions, WebSocketOptions};
+use wingbeat_testkit::Identity;
 
 use super::dials::{Dials, answer, dials, status};
 use crate::support::{Peer, read_request};
@@ -34,14 +30,9 @@ async fn accept_connect(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> (
 
 /// A self-signed certificate for all names of these tests, and options that trust it.
 fn tls() -> (TlsAcceptor, TlsOptions) {
-    let names = ["proxy", "origin"].map(str::to_owned);
-    let identity = rcgen::generate_simple_self_signed(names).unwrap();
-    let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
-    let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-    let key = PrivateKeyDer::try_from(identity.signing_key.serialize_der()).unwrap();
-    let config = builder.with_single_cert(vec![identity.cert.der().clone()], key).unwrap();
-    let trusted = TlsOptions::system().with_authorities_pem(identity.cert.pem().as_bytes()).unwrap();
-    (TlsAcceptor::from(Arc::new(config)), trusted)
+    let identity = Identity::new(&["proxy", "origin"]);
+    let trusted = TlsOptions::system().with_authorities_pem(identity.certificate.as_bytes()).unwrap();
+    (identity.server_config().into(), trusted)
 }
 
 #[tokio::test]

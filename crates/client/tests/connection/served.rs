@@ -6,6 +6,7 @@ use wingbeat_client::{
     ClientOptions, CloseCode, Compression, ConnectError, DeflateConfig, Message, OwnedMessage, Step, TlsOptions,
     WebSocketOptions,
 };
+use wingbeat_testkit::Identity;
 use wingbeat_transport::{
     CheckOrigin, Config, Context, Handler, Http2Config, Listener, Running, Server, SocketOptions, TlsConfig, not_found,
 };
@@ -21,8 +22,7 @@ impl Handler for Echo {
 
 /// Starts a server with an echo at `/ws`. Returns its URL and TLS options that trust it.
 fn serve(http2: Http2Config) -> (Running, String, TlsOptions) {
-    let identity = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    let (certificate, key) = (identity.cert.pem(), identity.signing_key.serialize_pem());
+    let Identity { certificate, key } = Identity::localhost();
     let tls = TlsConfig::from_pem(certificate.as_bytes(), key.as_bytes()).unwrap();
     let listener = Listener::tcp(([127, 0, 0, 1], 0).into()).with_tls(tls);
     let config = Config::default().with_listener(listener).with_threads(1).with_http2(http2);

@@ -12,9 +12,10 @@ use wingbeat_client::callback::{Client, ClientContext, Options, Target, spawn};
 use wingbeat_client::{
     ConnectError, ConnectOptions, DialOptions, EndCause, Message, PingOptions, Proxy, ProxyRefusal, Step, WebSocket,
 };
+use wingbeat_testkit::hold_clock;
 
 use super::script::{ACCEPTED_HEAD, Kind, answer, reply};
-use crate::support::{hold_clock, listen, read_request};
+use crate::support::{listen, read_request};
 
 /// An address that does not answer, because its listener's accept queue is full.
 struct UnresponsiveAddress {

@@ -12,10 +12,11 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 use wingbeat_client::{ConnectError, ConnectOptions, EndCause, OwnedMessage, Proxy, Step, TlsOptions};
+use wingbeat_testkit::hold_clock;
 
 use super::script::{ACCEPTED_HEAD, Kind, Outcome, answer};
 use super::tls::Authority;
-use crate::support::{hold_clock, read_request};
+use crate::support::read_request;
 
 /// A text message, a fragmented one with a Ping between its fragments, and a Close frame with code 4000.
 const FRAMES: &[u8] = b"\x81\x03one\x01\x02tw\x89\x01!\x80\x01o\x88\x02\x0F\xA0";

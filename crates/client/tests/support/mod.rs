@@ -4,13 +4,11 @@
 
 pub(crate) mod outages;
 
-use std::sync::{Arc, Mutex, mpsc};
-use std::time::Duration;
-
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tracing::Level;
 use tracing::subscriber::DefaultGuard;
+use wingbeat_testkit::LogBuffer;
 use wingbeat_websocket::handshake::{HeadLimits, UpgradeRequest, parse_head, write_response_head};
 use wingbeat_websocket::{CloseCode, CloseFrame, Connection, Limits, Received, Role};
 
@@ -121,18 +119,9 @@ pub(crate) fn refuse() -> (TcpSocket, String) {
     (socket, url)
 }
 
-/// Keeps a paused clock still until the result is dropped. Otherwise it jumps to the next timer whenever the runtime is
-/// idle, even if the kernel is about to deliver something to a TCP socket.
-pub(crate) fn hold_clock() -> mpsc::Sender<()> {
-    let (hold, held) = mpsc::channel();
-    // tokio does not advance the clock while a blocking task runs. The timeout ends a test that hangs.
-    tokio::task::spawn_blocking(move || held.recv_timeout(Duration::from_secs(60)));
-    hold
-}
-
 /// The log output of a test's thread.
 #[derive(Clone, Default)]
-pub(crate) struct Log(Arc<Mutex<Vec<u8>>>);
+pub(crate) struct Log(LogBuffer);
 
 impl Log {
     /// Collects log entries up to `level` until the guard is dropped.
@@ -141,23 +130,11 @@ impl Log {
         // disable a call site permanently.
         let everywhere = tracing_subscriber::fmt().with_max_level(Level::TRACE).with_writer(std::io::sink);
         let _ = tracing::subscriber::set_global_default(everywhere.finish());
-        let writer = self.clone();
         let subscriber = tracing_subscriber::fmt().with_max_level(level).with_ansi(false);
-        tracing::subscriber::set_default(subscriber.with_writer(move || writer.clone()).finish())
+        tracing::subscriber::set_default(subscriber.with_writer(self.0.writer()).finish())
     }
 
     pub(crate) fn text(&self) -> String {
-        String::from_utf8(self.0.lock().unwrap().clone()).unwrap()
-    }
-}
-
-impl std::io::Write for Log {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0.lock().unwrap().extend_from_slice(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
+        self.0.text()
     }
 }

@@ -7,6 +7,7 @@ use wingbeat_client::{ConnectOptions, DeflateConfig, Message, OwnedMessage, TlsO
 use wingbeat_inspector::proxy::{Proxy, ProxyOptions};
 use wingbeat_inspector::record::Side;
 use wingbeat_inspector::{Recorder, RecorderOptions};
+use wingbeat_testkit::Identity;
 use wingbeat_transport::{SocketOptions, TlsConfig};
 
 use super::support::{RunningProxy, accept, both_ends, echo, listen, open};
@@ -95,11 +96,11 @@ async fn cl_in1_a_client_and_a_server_of_ours_notice_nothing() {
 #[tokio::test]
 async fn cl_in1_tls_on_either_side() {
     let server = echo(SocketOptions::default());
-    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    let tls = TlsConfig::from_pem(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes()).unwrap();
+    let own = Identity::localhost();
+    let tls = TlsConfig::from_pem(own.certificate.as_bytes(), own.key.as_bytes()).unwrap();
     let secure =
         RunningProxy::with(&format!("http://{}", server.local_addr()), ProxyOptions::default().with_tls(tls)).await;
-    let trust = TlsOptions::system().with_authorities_pem(own.cert.pem().as_bytes()).unwrap();
+    let trust = TlsOptions::system().with_authorities_pem(own.certificate.as_bytes()).unwrap();
     let mut options = ProxyOptions::default();
     options.dial = options.dial.with_tls(trust);
     let plain = RunningProxy::with(&format!("https://localhost:{}", secure.address.port()), options).await;

@@ -7,8 +7,7 @@ use wingbeat_channels::*;
 use wingbeat_client::{ConnectOptions, Message, OwnedMessage, WebSocket};
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::{Phoenix, Redis};
-
-use crate::node::TIMEOUT;
+use wingbeat_testkit::PATIENCE;
 
 pub(super) const CHANNEL: &str = "phx:Elixir.MyApp.PubSub.Adapter";
 
@@ -92,7 +91,7 @@ impl Client {
 
     /// The next frame, as `packets.json` lists it.
     pub(super) async fn frame(&mut self) -> Value {
-        match timeout(TIMEOUT, self.0.recv()).await.expect("a frame comes") {
+        match timeout(PATIENCE, self.0.recv()).await.expect("a frame comes") {
             Some(OwnedMessage::Text(text)) => json!({ "text": &*text }),
             Some(OwnedMessage::Binary(bytes)) => json!({ "binary_hex": hex(&bytes) }),
             None => json!({ "close": u16::from(self.0.closed().await.code) }),
@@ -115,7 +114,7 @@ impl Wire {
     pub(super) fn new(server: &Server) -> Self {
         let connect = || redis::Client::open(server.url()).and_then(|client| client.get_connection()).expect("Redis");
         let (publisher, mut subscriber) = (connect(), connect());
-        subscriber.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+        subscriber.set_read_timeout(Some(PATIENCE)).expect("a timeout");
         redis::cmd("SUBSCRIBE").arg(CHANNEL).exec(&mut subscriber).expect("it subscribes");
         Self { publisher, subscriber }
     }

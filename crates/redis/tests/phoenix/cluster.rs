@@ -1,17 +1,14 @@
 //! Several nodes beside Phoenix: everybody gets a broadcast once, and the cluster keeps its own features. The tests
 //! of `erlang.rs` run the same steps, and give the packets to a real Erlang.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
-
 use serde_json::json;
 use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::Routing;
+use wingbeat_testkit::{ask, eventually_async};
 
 use super::app::{API_KEY, App, Wire, adapter, broadcast, empty};
 use super::published::{Case, next_case};
-use crate::node::eventually;
 
 #[tokio::test]
 async fn each_client_gets_each_broadcast_once_and_phoenix_gets_nothing_else() {
@@ -50,12 +47,10 @@ pub(super) async fn publish_in_a_cluster() -> Option<Vec<Case>> {
 }
 
 fn post(app: &App, body: &serde_json::Value) {
-    let (mut stream, body) = (TcpStream::connect(app.running.local_addr()).unwrap(), body.to_string());
+    let body = body.to_string();
     let head = format!("Host: localhost\r\nAuthorization: Bearer {API_KEY}\r\nContent-Type: application/json");
-    write!(stream, "POST /api/batch HTTP/1.1\r\n{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
-    let mut status = [0; 10];
-    stream.read_exact(&mut status).unwrap();
-    assert_eq!(&status, b"HTTP/1.1 2");
+    let request = format!("POST /api/batch HTTP/1.1\r\n{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    assert!(ask(app.running.local_addr(), &request).starts_with("HTTP/1.1 2"));
 }
 
 #[tokio::test]
@@ -69,11 +64,11 @@ pub(super) async fn publish_after_a_restart() -> Option<Case> {
     let app = App::start(redis.clone()).await;
     let mut client = app.client("room:1").await;
     server.kill();
-    eventually("the node notices", async || (!redis.is_connected()).then_some(())).await;
+    eventually_async("the node notices", async || !redis.is_connected()).await;
     assert!(app.handle.disconnect("user_socket:8").is_err());
     assert_eq!(app.handle.stats().phoenix_dropped, 1);
     server.start();
-    eventually("the node reconnects", async || redis.is_connected().then_some(())).await;
+    eventually_async("the node reconnects", async || redis.is_connected()).await;
     let mut wire = Wire::new(&server);
     app.handle.broadcast("room:2", "ours", json!({})).unwrap();
     let case = next_case(&mut wire, "room:2", "ours", "#{}");

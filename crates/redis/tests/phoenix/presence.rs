@@ -1,8 +1,6 @@
 //! Presence beside Phoenix, through Redis. Recorded packets stand in for a Phoenix node, and so does a node of another
 //! cluster: it is a replica of the same Tracker.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -12,9 +10,9 @@ use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
 use wingbeat_client::CloseCode;
 use wingbeat_engine::testing::Server;
 use wingbeat_redis::{Phoenix, Redis};
+use wingbeat_testkit::{PATIENCE, eventually_async};
 
 use super::app::{Wire, unhex};
-use crate::node::{TIMEOUT, eventually};
 
 const TRACKER_TOPIC: &str = "phx_presence:Elixir.MyAppWeb.Presence_shard0";
 const TOPIC: &str = "presence:1";
@@ -44,7 +42,7 @@ impl Node {
         let (sender, diffs) = mpsc::unbounded_channel();
         // A shard forgets all its removals but the last. No node of these tests crashes, so none may count as down.
         let replication =
-            ReplicationOptions::fast().with_max_delta_size(1).with_down_period(10 * TIMEOUT, 20 * TIMEOUT);
+            ReplicationOptions::fast().with_max_delta_size(1).with_down_period(10 * PATIENCE, 20 * PATIENCE);
         let endpoint = Endpoint::new(config.with_secret_key_base("a secret of the tests, long enough"))
             .with_adapter(adapter)
             .with_presence_replication(replication)
@@ -65,11 +63,11 @@ impl Node {
             keys.sort_unstable();
             (keys == expected).then_some(())
         };
-        eventually(&format!("a node lists {expected:?}"), lists).await;
+        eventually_async(&format!("a node lists {expected:?}"), lists).await;
     }
 
     async fn next_diff(&mut self) -> Value {
-        timeout(TIMEOUT, self.diffs.recv()).await.expect("a diff in time").expect("the endpoint runs")
+        timeout(PATIENCE, self.diffs.recv()).await.expect("a diff in time").expect("the endpoint runs")
     }
 }
 
@@ -157,7 +155,7 @@ async fn an_unknown_message_ends_presence_with_a_goodbye_and_broadcasts_continue
 
     let mut subscription = ours.handle.subscribe("room:1");
     theirs.handle.broadcast("room:1", "said", json!({})).unwrap();
-    timeout(TIMEOUT, subscription.recv()).await.unwrap().unwrap();
+    timeout(PATIENCE, subscription.recv()).await.unwrap().unwrap();
 }
 
 #[tokio::test]
@@ -176,7 +174,7 @@ async fn a_node_is_not_ready_before_it_has_the_users_of_a_tracker_in_real_time()
     // After its answer to this node, the Tracker waits 1.5 s before it sends its state again.
     Node::beside_phoenix(&server, "first").await.lists(&["ann"]).await;
     let ours = Node::beside_phoenix(&server, "ours").await;
-    eventually("the node is ready", async || ours.handle.is_ready().then_some(())).await;
+    eventually_async("the node is ready", async || ours.handle.is_ready()).await;
     assert_eq!(ours.handle.presence_count(TOPIC).metas, 1);
 }
 

@@ -4,7 +4,7 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-use crate::support::PATIENCE;
+use wingbeat_testkit::dial;
 
 pub(crate) const DATA: u8 = 0;
 pub(crate) const HEADERS: u8 = 1;
@@ -56,9 +56,7 @@ impl Raw {
     }
 
     pub(crate) fn connect_with(addr: SocketAddr, settings: &[(u16, u32)]) -> Self {
-        let stream = TcpStream::connect(addr).expect("someone listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
-        stream.set_nodelay(true).expect("an option");
+        let stream = dial(addr);
         let mut client = Self { stream, input: Vec::new(), seen: Vec::new(), answers_pings: true };
         client.stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").expect("taken");
         let setting = |(id, value): &(u16, u32)| [&id.to_be_bytes()[..], &value.to_be_bytes()].concat();

@@ -11,10 +11,8 @@ use std::time::Duration;
 
 use tokio::runtime::{EnterGuard, Handle};
 use tokio::task::yield_now;
+use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::Workers;
-
-/// The timeout for a worker that hangs.
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The clock advances in steps. A worker would take a jump for a pause of the process, and postpone its timeouts.
 pub(crate) const STEP: Duration = Duration::from_millis(10);

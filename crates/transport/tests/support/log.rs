@@ -3,9 +3,10 @@
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 
+use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::{Closed, Context, Handler, Info, Message, Server, SocketOptions};
 
-use super::{PATIENCE, TestServer, config};
+use super::{TestServer, config};
 
 /// What a handler does in each callback; by default nothing.
 #[derive(Clone, Copy)]

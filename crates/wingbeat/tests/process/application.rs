@@ -1,20 +1,18 @@
 //! An application whose callbacks wait, and the process that runs it. Each test starts its own program again, and runs
 //! the application there instead of the test.
 
-use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, TryRecvError, channel};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use axum::extract::State;
 use axum::routing::get;
-use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::sleep;
 use wingbeat::Drain;
 use wingbeat::channels::LongPollOptions;
 use wingbeat::channels::presence::{PresenceDiff, Presences, Tracker};
 use wingbeat::prelude::*;
+use wingbeat_testkit::Program;
 
 /// The idle timeout at `/short`, and the timeout of the channel `quiet`.
 pub(super) const SHORT: Duration = Duration::from_millis(1500);
@@ -156,8 +154,7 @@ async fn serve(setup: Setup) -> Result<(), Box<dyn std::error::Error>> {
 
 /// The process of the application. Dropping it kills the process.
 pub(super) struct Server {
-    child: Child,
-    lines: Receiver<String>,
+    program: Program,
     pub(super) address: SocketAddr,
 }
 
@@ -172,40 +169,26 @@ impl Server {
         let test = std::thread::current().name().expect("the thread has the name of its test").to_owned();
         let mut command = Command::new(std::env::current_exe().expect("this program"));
         command.args(["--exact", &test, "--nocapture"]).env(IS_SERVER, "1").env("RUST_LOG", "info");
-        let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it starts");
-        let ((line, lines), log) = (channel(), BufReader::new(child.stderr.take().expect("it is piped")));
-        std::thread::spawn(move || log.lines().map_while(Result::ok).try_for_each(|text| line.send(text)));
-        let mut server = Self { child, lines, address: ([127, 0, 0, 1], 0).into() };
+        let program = Program::start(command.stdout(Stdio::null()).stderr(Stdio::piped()));
+        let mut server = Self { program, address: ([127, 0, 0, 1], 0).into() };
         let listening = server.wait_for("listening address=");
         server.address = listening.rsplit('=').next().and_then(|text| text.parse().ok()).expect(&listening);
         server
     }
 
-    pub(super) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).expect("it runs");
+    pub(super) fn signal(&self, name: &str) {
+        self.program.signal(name);
     }
 
-    /// Skips the log up to a line with `text`.
-    pub(super) fn wait_for(&self, text: &str) -> String {
-        self.lines().find(|line| line.contains(text)).unwrap_or_else(|| panic!("the log has no {text:?}"))
+    /// Skips the log up to a line with `text`, and returns that line.
+    pub(super) fn wait_for(&mut self, text: &str) -> String {
+        self.program.stderr.up_to(text).lines().last().expect("a line").to_owned()
     }
 
     /// Waits until the process has ended without an error, and returns the rest of its log.
     pub(super) fn into_log(mut self) -> Vec<String> {
-        let log: Vec<_> = self.lines().collect();
-        assert_eq!(self.lines.try_recv(), Err(TryRecvError::Disconnected), "it does not end: {log:#?}");
-        assert!(self.child.wait().expect("it has ended").success(), "{log:#?}");
+        let log: Vec<_> = self.program.stderr.by_ref().collect();
+        assert!(self.program.wait().success(), "{log:#?}");
         log
-    }
-
-    fn lines(&self) -> impl Iterator<Item = String> {
-        std::iter::from_fn(|| self.lines.recv_timeout(Duration::from_secs(60)).ok())
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -7,30 +7,24 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use application::{SHORT, Server, Setup};
-use rustix::process::Signal;
-use wingbeat::CloseCode;
-
-use crate::client::{Client, request};
+use wingbeat_testkit::{Peer, ask_to_end, eventually};
 
 const SOCKET: &str = "/socket/websocket?vsn=2.0.0";
 const HEARTBEAT: &str = r#"[null,"beat","phoenix","heartbeat",{}]"#;
 
 /// A client in a room of its own, whose `events` have reached the server.
-fn pushing(server: &Server, room: usize, events: &[&str]) -> Client {
-    let mut client = Client::open(server.address, SOCKET);
+fn pushing(server: &Server, room: usize, events: &[&str]) -> Peer {
+    let mut client = Peer::open(server.address, SOCKET).rude();
     for event in ["phx_join"].iter().chain(events) {
-        client.send(&format!(r#"["1","1","room:{room}","{event}",{{}}]"#));
+        client.send_text(&format!(r#"["1","1","room:{room}","{event}",{{}}]"#));
     }
-    client.send(HEARTBEAT);
-    while !client.recv().expect("it is open").contains("beat") {}
+    client.send_text(HEARTBEAT);
+    while !client.recv_text().contains("beat") {}
     client
 }
 
 fn get(address: SocketAddr, target: &str) -> String {
-    let (mut stream, mut response) =
-        request(address, &format!("GET {target} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"));
-    stream.read_to_string(&mut response).expect("a body");
-    response
+    ask_to_end(address, &format!("GET {target} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"))
 }
 
 fn count(log: &[String], text: &str) -> usize {
@@ -38,16 +32,16 @@ fn count(log: &[String], text: &str) -> usize {
 }
 
 fn all_work_finishes_at_sigterm(setup: Setup) {
-    let server = Server::start(setup);
+    let mut server = Server::start(setup);
     let mut clients: Vec<_> = (0..1_000).map(|room| pushing(&server, room, &["running", "queued"])).collect();
     let address = server.address;
     let saving = std::thread::spawn(move || get(address, "/save"));
     server.wait_for("a request waits");
-    server.signal(Signal::TERM);
+    server.signal("TERM");
     // Half of the clients hang up at once, and the others when they get the Close.
     clients.truncate(500);
     for mut client in clients {
-        assert_eq!(std::iter::repeat_with(|| client.recv()).find_map(Result::err), Some(CloseCode::SERVICE_RESTART));
+        assert_eq!(client.recv_close(), 1012);
     }
     let log = server.into_log();
     for row in ["running", "queued", "terminate", "task", "leave"] {
@@ -72,9 +66,9 @@ fn a_thousand_channels_in_axum_finish_their_work_at_sigterm() {
 
 #[test]
 fn a_callback_beyond_its_grace_is_logged() {
-    let server = Server::start(Setup::Alone);
+    let mut server = Server::start(Setup::Alone);
     drop(pushing(&server, 7, &["hang", "queued"]));
-    server.signal(Signal::INT);
+    server.signal("INT");
     assert!(server.wait_for("cancelling a callback").contains("topic=room:7"));
     assert!(server.wait_for("dropping its queued messages").contains("dropped=1"));
     assert_eq!(count(&server.into_log(), "WARN"), 0);
@@ -82,11 +76,11 @@ fn a_callback_beyond_its_grace_is_logged() {
 
 #[test]
 fn a_second_signal_ends_the_drain_and_logs_what_it_cancels() {
-    let server = Server::start(Setup::Alone);
+    let mut server = Server::start(Setup::Alone);
     let _client = pushing(&server, 7, &["hang"]);
-    server.signal(Signal::TERM);
+    server.signal("TERM");
     server.wait_for("shutting down");
-    server.signal(Signal::INT);
+    server.signal("INT");
     let log = server.into_log();
     assert!(count(&log, "the time for the shutdown is over") > 0, "{log:#?}");
     assert_eq!(count(&log, "cancelling a callback"), 0, "it has waited for the grace period");
@@ -94,35 +88,36 @@ fn a_second_signal_ends_the_drain_and_logs_what_it_cancels() {
 
 #[test]
 fn a_second_signal_ends_the_process_even_if_a_worker_is_blocked() {
-    let server = Server::start(Setup::InAxum);
+    let mut server = Server::start(Setup::InAxum);
     let mut client = pushing(&server, 7, &[]);
-    client.send(r#"["1","1","room:7","block",{}]"#);
+    client.send_text(r#"["1","1","room:7","block",{}]"#);
     server.wait_for("a callback blocks");
-    server.signal(Signal::TERM);
+    server.signal("TERM");
     server.wait_for("shutting down");
-    server.signal(Signal::TERM);
+    server.signal("TERM");
     assert_eq!(count(&server.into_log(), "a worker has not ended"), 1);
 }
 
 /// Pauses the server for longer than its timeouts, while clients send.
 fn pause(server: &Server, meanwhile: impl FnOnce()) {
-    server.signal(Signal::STOP);
+    server.signal("STOP");
     std::thread::sleep(SHORT);
     meanwhile();
     std::thread::sleep(SHORT);
-    server.signal(Signal::CONT);
+    server.signal("CONT");
 }
 
 #[test]
 fn a_pause_ends_no_connection_and_no_channel_whose_client_has_sent_in_real_time() {
     let server = Server::start(Setup::Alone);
-    let mut clients: Vec<_> = (0..20).map(|_| Client::open(server.address, "/short/websocket?vsn=2.0.0")).collect();
-    let send = |clients: &mut [Client], event: &str| {
-        clients.iter_mut().for_each(|client| client.send(&format!(r#"["1","1","quiet","{event}",{{}}]"#)));
+    let mut clients: Vec<_> =
+        (0..20).map(|_| Peer::open(server.address, "/short/websocket?vsn=2.0.0").rude()).collect();
+    let send = |clients: &mut [Peer], event: &str| {
+        clients.iter_mut().for_each(|client| client.send_text(&format!(r#"["1","1","quiet","{event}",{{}}]"#)));
     };
-    let expect_ok = |clients: &mut [Client]| {
+    let expect_ok = |clients: &mut [Peer]| {
         let ok = r#"["1","1","quiet","phx_reply",{"response":{},"status":"ok"}]"#;
-        clients.iter_mut().for_each(|client| assert_eq!(client.recv().as_deref(), Ok(ok)));
+        clients.iter_mut().for_each(|client| assert_eq!(client.recv_text(), ok));
     };
     for event in ["phx_join", "before"] {
         send(&mut clients, event);
@@ -133,8 +128,7 @@ fn a_pause_ends_no_connection_and_no_channel_whose_client_has_sent_in_real_time(
     send(&mut clients, "after");
     expect_ok(&mut clients);
     // Timeouts still work.
-    let end = std::iter::repeat_with(|| clients[0].recv()).find_map(Result::err);
-    assert_eq!(end, Some(CloseCode::PROTOCOL_ERROR));
+    assert_eq!(clients[0].recv_close(), 1002);
 }
 
 /// The client can poll again only after it has got the response, which the paused server does not send.
@@ -156,16 +150,16 @@ fn a_server_without_descriptors_refuses_clients_and_answers_its_routes() {
     let server = Server::start(Setup::Files(256));
     let (address, mut clients) = (server.address, Vec::new());
     let refusal = loop {
-        match Client::try_open(address, SOCKET) {
+        match Peer::try_open(address, SOCKET) {
             Ok(client) => clients.push(client),
-            Err(refusal) => break refusal,
+            Err(refusal) => break refusal.head,
         }
     };
     let begun = Instant::now();
     assert!(refusal.starts_with("HTTP/1.1 503") && refusal.contains("Retry-After"), "{refusal}");
     assert!((180..224).contains(&clients.len()), "{} clients", clients.len());
     for _ in 0..100 {
-        assert!(Client::try_open(address, SOCKET).is_err());
+        assert!(Peer::try_open(address, SOCKET).is_err());
         assert!(get(address, "/ready").starts_with("HTTP/1.1 200"));
     }
     assert!(get(address, "/short/longpoll?vsn=2.0.0").starts_with("HTTP/1.1 503"));
@@ -177,14 +171,12 @@ fn a_server_without_descriptors_refuses_clients_and_answers_its_routes() {
         let closed = silent.read_to_end(&mut Vec::new()).expect("it is closed before the timeout of a handshake");
         assert_eq!(closed, 0, "it has waited its turn, and was not refused");
     }
-    clients[0].send(HEARTBEAT);
-    assert!(clients[0].recv().is_ok());
+    clients[0].send_text(HEARTBEAT);
+    clients[0].recv_text();
     drop(clients);
-    while Client::try_open(address, SOCKET).is_err() {
-        assert!(begun.elapsed() < Duration::from_secs(60), "the server does not recover");
-    }
+    eventually("the server recovers", || Peer::try_open(address, SOCKET).is_ok());
     let seconds = begun.elapsed().as_secs() as usize;
-    server.signal(Signal::TERM);
+    server.signal("TERM");
     let log = server.into_log();
     assert!((1..=seconds + 2).contains(&count(&log, "ulimit")), "{log:#?}");
     assert_eq!(count(&log, "WARN"), count(&log, "ulimit"));
