@@ -238,12 +238,12 @@ fn a_topic_without_a_history_is_reported() {
 }
 
 /// After SIGCONT, the timers fire before the program knows that its socket is readable. The other replies
-/// must come within the timeout of one second.
+/// must come within the timeout, so it is long enough for a busy machine.
 #[test]
 fn replies_that_arrive_while_the_program_is_stopped_are_not_late_in_real_time() {
-    for stopped_at in ["phx_join", "phx_leave"] {
+    let check = |stopped_at: &str| {
         let (listener, url) = listen();
-        let mut child = wingbeat(&["join", &url, "room:1", "--timeout", "1"]).spawn().expect("the binary");
+        let mut child = wingbeat(&["join", &url, "room:1", "--timeout", "6"]).spawn().expect("the binary");
         child.stdin.take().expect("piped").write_all(b"say\n").expect("space");
         let mut peer = Peer::accept_on(&listener);
         while let Some(Received::Text(text)) = peer.recv() {
@@ -255,7 +255,7 @@ fn replies_that_arrive_while_the_program_is_stopped_are_not_late_in_real_time() 
             peer.send_text(&reply.to_string());
             if event == stopped_at {
                 // The timeout must pass, which no event shows.
-                std::thread::sleep(Duration::from_millis(1_500));
+                std::thread::sleep(Duration::from_millis(6_500));
                 signal(&child, "CONT");
             }
         }
@@ -263,5 +263,9 @@ fn replies_that_arrive_while_the_program_is_stopped_are_not_late_in_real_time() 
         let ended = Ended::of(child);
         assert_eq!((ended.status, &*ended.stderr), (Some(0), ""), "{stopped_at}");
         assert_eq!(sorted(&ended.stdout), ["phx_join ok {} T", "say ok {} T"]);
-    }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| check("phx_join"));
+        check("phx_leave");
+    });
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use wingbeat_channels::{Config, Endpoint, History, Running, not_found};
 use wingbeat_supabase::{Claims, Denied, Grants, Keys, Limits, Policy, Supabase, sign};
-use wingbeat_testkit::{Peer, dial, eventually, upgrade};
+use wingbeat_testkit::{PATIENCE, Peer, dial, eventually, upgrade};
 use wingbeat_websocket::Received;
 
 use crate::clock::Clock;
@@ -255,7 +255,7 @@ fn a_broadcast_that_is_too_large_is_answered_and_the_connection_stays() {
 
 #[test]
 fn broadcasts_by_http() {
-    let running = serve(Limits::new().with_max_payload_bytes(100).with_body(1000, Duration::from_secs(5)));
+    let running = serve(Limits::new().with_max_payload_bytes(100).with_body(1000, PATIENCE));
     let address = running.local_addr();
     let mut client = Client::connect(address, "2.0.0");
     client.join("a/b c", quiet());

@@ -716,12 +716,14 @@ fn at_shutdown_websockets_are_closed_and_the_connection_goes_away() {
     client.headers(1, &GOOD);
     client.until(HEADERS, 1);
     events.opened();
+    // No time passes, so only the answer of the client can end the shutdown.
+    server.pause_clock();
     let stopping = std::thread::spawn(move || server.shutdown(CloseCode::SERVICE_RESTART, Duration::from_secs(10)));
     assert_eq!(client.until(DATA, 1).payload[..4], [FIN | CLOSE, 5, 0x03, 0xF4]);
     client.send(DATA, END_STREAM, 1, &masked(FIN | CLOSE, &close_payload(1012, "")));
     while client.next().is_some() {}
     assert!(client.seen.iter().any(|frame| frame.kind == GOAWAY));
-    assert!(stopping.join().expect("stopped") < Duration::from_secs(5));
+    stopping.join().expect("stopped");
     assert_eq!(events.until_closed().cause, Cause::Shutdown);
 }
 

@@ -130,7 +130,7 @@ async fn own_users_reach_other_replicas_across_a_restart_of_redis_until_the_node
     theirs.lists(&["wanda", "wes"]).await;
 
     let mut wire = Wire::new(&server);
-    ours.running.shutdown(CloseCode::NORMAL, "", Duration::from_secs(5)).await;
+    ours.running.shutdown(CloseCode::NORMAL, "", PATIENCE).await;
     wait_for_goodbye(&mut wire);
     theirs.lists(&[]).await;
 }

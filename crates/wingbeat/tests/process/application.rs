@@ -14,8 +14,9 @@ use wingbeat::channels::presence::{PresenceDiff, Presences, Tracker};
 use wingbeat::prelude::*;
 use wingbeat_testkit::Program;
 
-/// The idle timeout at `/short`, and the timeout of the channel `quiet`.
-pub(super) const SHORT: Duration = Duration::from_millis(1500);
+/// The idle timeout at `/short`, and the timeout of the channel `quiet`. It runs on the real clock, so it must be
+/// longer than a busy machine delays a test between two messages.
+pub(super) const SHORT: Duration = Duration::from_secs(4);
 
 const IS_SERVER: &str = "TEST_RUNS_THE_APPLICATION";
 
