@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::Value;
 
@@ -58,7 +59,10 @@ impl Peer {
     /// Sends an event to a topic. Returns the status of the POST, if there is one.
     #[track_caller]
     pub(crate) fn push(&mut self, topic: &str, event: &str) -> Option<u64> {
-        self.send(&format!(r#"["1","1","{topic}","{event}",{{}}]"#))
+        // Each push has its own ref, or long poll would take it for a repeated request.
+        static REF: AtomicU64 = AtomicU64::new(2);
+        let message_ref = REF.fetch_add(1, Ordering::Relaxed);
+        self.send(&format!(r#"["1","{message_ref}","{topic}","{event}",{{}}]"#))
     }
 
     #[track_caller]
