@@ -598,7 +598,7 @@ fn ws_x14_a_quiet_websocket_is_not_idle() {
     client.until(HEADERS, 1);
     clock.advance(6 * idle);
     client.send(PING, 0, 0, b"are you?");
-    while client.next().is_none_or(|frame| (frame.kind, frame.flags) != (PING, ACK)) {}
+    while client.next().map(|frame| (frame.kind, frame.flags)).expect("it stays open") != (PING, ACK) {}
     assert!(client.seen.iter().all(|frame| frame.kind != GOAWAY));
     client.send(DATA, 0, 1, &masked(FIN | TEXT, b"hi"));
     assert_eq!(client.until(DATA, 1).payload, [FIN | TEXT, 2, b'h', b'i']);

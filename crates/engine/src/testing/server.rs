@@ -10,6 +10,7 @@ use std::thread;
 
 use super::HeldPort;
 use super::kind::Kind;
+use super::system::has_running_thread;
 
 /// A server that a test has started. Dropping it kills the server and removes its files.
 ///
@@ -125,6 +126,10 @@ impl Server {
         let id = self.child.as_ref().expect("the server runs").id();
         let status = Command::new("sh").arg("-c").arg(format!("kill -{name} {id}")).status();
         assert!(status.is_ok_and(|status| status.success()), "the signal {name} cannot be sent");
+        // The other threads of a process run on until one of them has received the signal.
+        while name == "STOP" && has_running_thread(id) {
+            thread::yield_now();
+        }
     }
 
     /// The folder with the server's files. For PostgreSQL, it is the data folder, and has the Unix socket.

@@ -1,5 +1,5 @@
 //! What depends on the operating system: holding a local port for a test, so that no other test and no outgoing
-//! connection gets it, and running a server as another user.
+//! connection gets it, running a server as another user, and seeing whether it has stopped.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -57,6 +57,13 @@ pub(super) fn unprivileged_command(program: &Path, folder: &Path) -> Command {
         }
     }
     command
+}
+
+/// Whether a thread of the process has neither stopped nor ended. Only Linux tells; elsewhere this is `false`.
+pub(super) fn has_running_thread(process: u32) -> bool {
+    let threads = std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
+    let mut states = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("stat")).ok());
+    states.any(|stat| stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with(['R', 'S', 'D'])))
 }
 
 #[cfg(all(test, target_os = "linux"))]
