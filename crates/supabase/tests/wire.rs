@@ -3,7 +3,6 @@
 
 use std::io::{Read, Write};
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use wingbeat_channels::{Config, Endpoint, History, Running, not_found};
