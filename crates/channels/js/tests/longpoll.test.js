@@ -139,7 +139,7 @@ test("cl_one_request_carries_frames_at_a_time", async (t) => {
   assert.deepEqual(server.post.lines, ["[4]"]);
 });
 
-test("cl_a_request_carries_a_hundred_frames_and_128_kib", async (t) => {
+test("cl_a_request_carries_a_hundred_frames", async (t) => {
   const { server, transport } = await open(t);
   for (let n = 0; n < 250; n++) transport.send(`[${n}]`);
   await settle();
@@ -151,12 +151,20 @@ test("cl_a_request_carries_a_hundred_frames_and_128_kib", async (t) => {
     await server.post.answer({ status: 200 });
   }
   assert.deepEqual(counts, [100, 100, 50]);
-  const long = `["${"x".repeat(70_000)}"]`;
-  for (const frame of [long, long, "[1]", "[2]"]) transport.send(frame);
+});
+
+test("a request carries 128 KiB, and up to 1 MiB after a fast one", async (t) => {
+  const { server, transport } = await open(t);
+  for (let n = 0; n < 40; n++) transport.send(`["${"x".repeat(60_000)}"]`);
   await settle();
-  assert.equal(server.post.lines.length, 1);
-  await server.post.answer({ status: 200 });
-  assert.equal(server.post.lines.length, 3);
+  /** @type {number[]} */
+  const counts = [];
+  for (const ms of [100, 15_000, 0]) {
+    counts.push(server.post.lines.length);
+    mock.timers.tick(ms);
+    await server.post.answer({ status: 200 });
+  }
+  assert.deepEqual(counts, [2, 17, 5]);
 });
 
 test("cl_text_that_is_no_array_has_a_request_to_itself", async (t) => {
@@ -490,13 +498,22 @@ test("a POST has the time that its body needs on a slow link, up to five minutes
   }
 });
 
-test("a session that fails gives up its POST, so that old pushes cannot follow newer ones", async (t) => {
+test("a session that fails gives up its POST and the messages that wait", async (t) => {
   const { server, transport } = await open(t);
   transport.send("[1]");
   await settle();
   transport.send("[2]");
   await server.poll.answer({ status: 500 });
   assert.deepEqual([server.post.signal.aborted, server.count("POST")], [true, 1]);
+});
+
+test("a session that fails begins no POST for a message of the same turn", async (t) => {
+  const { server, transport } = await open(t);
+  const failed = server.poll.answer({ status: 500 });
+  transport.send("[1]");
+  await failed;
+  await settle();
+  assert.equal(server.count("POST"), 0);
 });
 
 test("the token of the session replaces only the param with that name", async (t) => {

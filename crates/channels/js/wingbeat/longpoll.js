@@ -10,8 +10,10 @@ import { BEARER, CLOSED, CLOSING, CONNECTING, OPEN } from "./transport.js";
 
 /** A server accepts this many lines in one request, and ignores the rest. */
 const MAX_BATCH_LINES = 100;
-/** The longest body of a request, in characters, so that it crosses a slow link in time. One message may be longer. */
-const MAX_BATCH_LENGTH = 128 * 1024;
+/** A body of this many characters crosses a slow link in time. One message may be longer. */
+const SAFE_BATCH_LENGTH = 128 * 1024;
+/** Each request costs a round trip, so on a fast link a body grows to what takes this long, up to eight safe ones. */
+const BATCH_MS = 5000;
 /** The largest body that servers accept by default, in bytes. A larger message is still sent: the limit may be higher. */
 const USUAL_BODY_LIMIT = 8_000_000;
 /** In bytes. If the page is closed, browsers finish a request only if it has at most 64 KiB, including its head. */
@@ -177,12 +179,15 @@ export class LongPoll {
 
   /** @internal */
   async _post() {
+    let maxLength = 0;
     while (this._lines.length > 0) {
-      const lines = this._takeBatch();
+      const lines = this._takeBatch(Math.max(maxLength, SAFE_BATCH_LENGTH));
+      const begun = Date.now();
       const body = lines.map(({ text }) => text).join("\n");
       const { status } = await this._request(body, lines[0]?.alone ? "application/json" : "application/x-ndjson");
       // `bufferedAmount` does not include the line breaks.
       this.bufferedAmount -= body.length + 1 - lines.length;
+      maxLength = Math.min((body.length * BATCH_MS) / (Date.now() - begun + 1), 8 * SAFE_BATCH_LENGTH);
       if (status === 200) continue;
       this._lines = [];
       // A server that refuses a body answers without JSON, or closes the connection.
@@ -191,12 +196,16 @@ export class LongPoll {
     }
   }
 
-  /** Removes as many lines as fit into one request, at least one. @internal */
-  _takeBatch() {
+  /**
+   * Removes as many lines as fit into one request, at least one.
+   * @internal
+   * @param {number} maxLength in characters
+   */
+  _takeBatch(maxLength) {
     let length = 0;
     const end = this._lines.findIndex(({ text, alone }, at) => {
       length += text.length + 1;
-      return at > 0 && (alone || this._lines[0]?.alone || at === MAX_BATCH_LINES || length > MAX_BATCH_LENGTH);
+      return at > 0 && (alone || this._lines[0]?.alone || at === MAX_BATCH_LINES || length > maxLength);
     });
     return this._lines.splice(0, end < 0 ? this._lines.length : end);
   }
@@ -258,7 +267,8 @@ export class LongPoll {
     if (this.readyState > OPEN) return;
     this.readyState = CLOSING;
     this._waiting?.abort();
-    // Otherwise its pushes could arrive after those of the next session.
+    // The application hears that its pushes have failed, so send no more of them.
+    this._lines = [];
     this._posting?.abort();
     callSafely(() => this.onerror?.(status));
     this._end(code, reason, false);
