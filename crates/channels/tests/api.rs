@@ -15,11 +15,10 @@ use axum::routing::get;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use wingbeat_channels::{ApiOptions, Config, Endpoint, EndpointHandle, Rate, RateLimits, Running, not_found};
-use wingbeat_testkit::dial;
+use wingbeat_testkit::{ask, dial};
 use wingbeat_websocket::CloseCode;
 
 use crate::support::broker::Broker;
-use crate::support::client::http;
 use crate::support::poller::Answer;
 use crate::support::room::RoomSocket;
 use crate::support::{App, Client, SECRET};
@@ -80,7 +79,7 @@ impl Node {
     }
 
     fn ask(&self, request: &str) -> Answer {
-        Answer::of(&http(self.address, request))
+        Answer::of(&ask(self.address, request))
     }
 
     fn post(&self, path: &str, body: &Value) -> Answer {
@@ -277,9 +276,12 @@ fn the_first_slash_of_the_path_is_optional() {
 fn on_the_servers_own_listener_other_paths_go_to_the_application() {
     let app = Router::new().route("/api/{*rest}", get(async || "[7]"));
     let running = endpoint(config()).start(app).expect("a loopback port");
-    let ask = |request: &str| Answer::of(&http(running.local_addr(), request)).body;
-    assert_eq!(ask("GET /api/users HTTP/1.1\r\nhost: h\r\n\r\n"), json!([7]));
-    assert_eq!(ask(&request("/api/broadcast", AUTHORIZATION, &message("a", 1).to_string())), json!({ "sent": 1 }));
+    let answer_to = |request: &str| Answer::of(&ask(running.local_addr(), request)).body;
+    assert_eq!(answer_to("GET /api/users HTTP/1.1\r\nhost: h\r\n\r\n"), json!([7]));
+    assert_eq!(
+        answer_to(&request("/api/broadcast", AUTHORIZATION, &message("a", 1).to_string())),
+        json!({ "sent": 1 })
+    );
 }
 
 #[test]

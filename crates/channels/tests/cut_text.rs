@@ -8,9 +8,9 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, LongPollOptions, MountOptions, Msgpack, Outcome, Params,
     Payload, Refusal, Routes, Running, Socket, Topic, not_found,
 };
+use wingbeat_testkit::ask;
 
 use crate::support::Client;
-use crate::support::client::http;
 
 const CUT: &str = "hi \u{FFFD}";
 
@@ -140,11 +140,11 @@ fn ch_m17_text_cut_within_an_emoji_comes_by_msgpack_and_goes_to_it() {
 fn ch_l6_text_cut_within_an_emoji_is_answered_by_long_poll() {
     let running = serve();
     let path = "/socket/longpoll?vsn=2.0.0&name=hi+%ED%A0%BD";
-    let ask = |request: &str| -> Value {
-        let answer = http(running.local_addr(), request);
+    let answer_to = |request: &str| -> Value {
+        let answer = ask(running.local_addr(), request);
         serde_json::from_str(answer.split_once("\r\n\r\n").expect("a head").1).expect("JSON")
     };
-    let opened = ask(&format!("GET {path} HTTP/1.1\r\nhost: h\r\n\r\n"));
+    let opened = answer_to(&format!("GET {path} HTTP/1.1\r\nhost: h\r\n\r\n"));
     let target = format!("{path}&token={}", opened["token"].as_str().expect("a token"));
     let lines = SAID
         .iter()
@@ -152,8 +152,8 @@ fn ch_l6_text_cut_within_an_emoji_is_answered_by_long_poll() {
         .map(|(at, (event, payload, _))| format!(r#"["0","{at}","room:a","{event}",{payload}]"#));
     let body = lines.collect::<Vec<_>>().join("\n");
     let head = format!("POST {target} HTTP/1.1\r\nhost: h\r\ncontent-type: application/x-ndjson\r\n");
-    assert_eq!(ask(&format!("{head}content-length: {}\r\n\r\n{body}", body.len())), json!({ "status": 200 }));
-    let polled = ask(&format!("GET {target} HTTP/1.1\r\nhost: h\r\n\r\n"));
+    assert_eq!(answer_to(&format!("{head}content-length: {}\r\n\r\n{body}", body.len())), json!({ "status": 200 }));
+    let polled = answer_to(&format!("GET {target} HTTP/1.1\r\nhost: h\r\n\r\n"));
     let messages = polled["messages"].as_array().expect("messages");
     let read = |message: &Value| serde_json::from_str::<Value>(message.as_str().expect("text")).expect("JSON");
     let answers: Vec<_> = messages.iter().map(|message| read(message)[4]["response"].clone()).collect();

@@ -9,20 +9,19 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use wingbeat_channels::{CheckOrigin, Config, Endpoint, History, LongPollOptions, MountOptions, Running, not_found};
+use wingbeat_testkit::{PATIENCE, ask, block_on, eventually};
 use wingbeat_transport::{Context, Drain, Handler, Message, SocketOptions};
 
-use crate::support::client::http;
 use crate::support::clock::{Clock, PRECISION};
 use crate::support::poller::{Answer, Poller, get, ok};
 use crate::support::room::RoomSocket;
-use crate::support::waiting::{block_on, until};
 use crate::support::{self, App, Client, TestServer, serve_with};
 
 /// Longer than any test, so no poll ends because of the window.
@@ -59,11 +58,7 @@ fn finish_after(time: Duration, clock: &Clock, held: TcpStream) -> Answer {
 /// Waits until the server has this number of connections, including sessions.
 #[track_caller]
 fn wait_for_connections(server: &TestServer, expected: usize) {
-    let begun = Instant::now();
-    while server.running.connections() != expected {
-        assert!(begun.elapsed() < Duration::from_secs(10), "{} connections", server.running.connections());
-        std::thread::yield_now();
-    }
+    eventually(&format!("{expected} connections"), || server.running.connections() == expected);
 }
 
 /// Reads the response to a poll that was sent by `hold`.
@@ -85,7 +80,7 @@ fn ch_l1_l14_the_first_poll_opens_a_session() {
     for path in
         [SOCKET, "/socket/longpoll/?vsn=2.0.0", "/ws/7/longpoll?vsn=2.0.0", "/socket/longpoll?a=1&&b&vsn=2.0.0&"]
     {
-        let answer = http(address, &get(path, ""));
+        let answer = ask(address, &get(path, ""));
         assert!(answer.contains(r#"{"messages":[],"status":410,"token":"SFMyNTY."#), "{answer}");
         let head = Answer::of(&answer).head;
         assert!(head.starts_with("http/1.1 200 ok\r\n"), "{head}");
@@ -114,7 +109,7 @@ fn ch_l2_the_session_token_is_in_a_header_or_in_the_query() {
     let ask = |query: &str, header: &str| {
         assert_eq!(poller.post(HEARTBEAT), 200);
         let more = if header.is_empty() { String::new() } else { format!("x-phoenix-longpoll-token: {header}\r\n") };
-        Answer::of(&http(address, &get(&format!("{SOCKET}{query}"), &more))).status()
+        Answer::of(&ask(address, &get(&format!("{SOCKET}{query}"), &more))).status()
     };
     assert_eq!(ask(&format!("&token={token}"), ""), 200);
     assert_eq!(ask("", token), 200);
@@ -123,7 +118,7 @@ fn ch_l2_the_session_token_is_in_a_header_or_in_the_query() {
     let body = format!(
         "POST {SOCKET} HTTP/1.1\r\nhost: h\r\nx-phoenix-longpoll-token: {token}\r\ncontent-type: application/x-ndjson\r\ncontent-length: 36\r\n\r\n{HEARTBEAT}"
     );
-    assert_eq!(Answer::of(&http(address, &body)).status(), 200);
+    assert_eq!(Answer::of(&ask(address, &body)).status(), 200);
 }
 
 /// Older clients append the session's token to the URL, even if the application has its own parameter `token`.
@@ -140,7 +135,7 @@ fn an_ended_session_does_not_hide_the_applications_token() {
     assert_eq!(answer.status(), 410, "the application is asked about its own");
     let poller = Poller { token: answer.token(), ..poller };
     assert_eq!(poller.post(HEARTBEAT), 200);
-    let refused = http(address, &get("/socket/longpoll?vsn=2.0.0&token=garbage", ""));
+    let refused = ask(address, &get("/socket/longpoll?vsn=2.0.0&token=garbage", ""));
     assert_eq!(Answer::of(&refused).status(), 403, "and about any that is not ours");
 }
 
@@ -192,15 +187,8 @@ fn a_newer_poll_replaces_the_one_that_is_held() {
         stream.set_nonblocking(true).expect("a socket");
     }
     let is_over = |stream: &TcpStream| stream.peek(&mut [0]).is_ok();
-    let begun = Instant::now();
-    let (over, held) = loop {
-        match (is_over(&older), is_over(&newer)) {
-            (true, false) => break (older, newer),
-            (false, true) => break (newer, older),
-            _ => assert!(begun.elapsed() < Duration::from_secs(10), "neither is answered"),
-        }
-        std::thread::yield_now();
-    };
+    eventually("one of them is answered", || is_over(&older) != is_over(&newer));
+    let (over, held) = if is_over(&older) { (older, newer) } else { (newer, older) };
     for stream in [&over, &held] {
         stream.set_nonblocking(false).expect("a socket");
     }
@@ -307,9 +295,9 @@ fn ch_l17_a_drain_ends_sessions() {
     wait_for_connections(&server, 2);
     let log = server.into_log(|mut running: Running| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        runtime.block_on(running.drain(Drain::default().with_within(Duration::from_secs(10))));
+        runtime.block_on(running.drain(Drain::default().with_within(PATIENCE)));
     });
-    assert_eq!(log.recv_timeout(Duration::from_secs(10)).as_deref(), Ok("room:a draining"));
+    assert_eq!(log.recv_timeout(PATIENCE).as_deref(), Ok("room:a draining"));
     let held = finish(held).status();
     assert!(held == 204 || held == 410, "{held}: it is answered before the server is gone");
 }
@@ -326,7 +314,7 @@ fn ch_l11_messages_that_are_not_accepted_in_time_are_answered_with_408() {
     let body = (2..42).map(echo).collect::<Vec<_>>().join("\n");
     let held =
         poller.hold_post(&format!("content-type: application/x-ndjson\r\ncontent-length: {}", body.len()), &body);
-    until("the server has read the body", || server.handle.stats().handled > 0);
+    eventually("the server has read the body", || server.handle.stats().handled > 0);
     assert_eq!(finish_after(window, &clock, held).status(), 408);
     let handled = server.handle.stats().handled;
     assert!((1..40).contains(&handled), "{handled}");
@@ -393,9 +381,9 @@ fn a_refusal_reaches_a_client_that_is_still_sending() {
     let post =
         |fields: &str, body: &str| format!("POST {} HTTP/1.1\r\nhost: h\r\n{fields}\r\n\r\n{body}", poller.target());
     let chunked = post("transfer-encoding: chunked", &format!("{:x}\r\n{body}\r\n0\r\n\r\n", body.len()));
-    assert!(http(poller.address, &chunked).starts_with("HTTP/1.1 400 "));
+    assert!(ask(poller.address, &chunked).starts_with("HTTP/1.1 400 "));
     let foreign = post(&format!("origin: http://evil.example\r\ncontent-length: {}", body.len()), &body);
-    assert_eq!(Answer::of(&http(poller.address, &foreign)).status(), 403);
+    assert_eq!(Answer::of(&ask(poller.address, &foreign)).status(), 403);
     assert_eq!(Poller { token: "gone".into(), ..poller }.post(&body), 410);
 }
 
@@ -449,7 +437,7 @@ fn ch_l12_refusals_are_in_the_body() {
     let server = serve_with(1, options.clone());
     let address = server.running.local_addr();
     let refused = |target: &str, more: &str| {
-        let answer = http(address, &get(target, more));
+        let answer = ask(address, &get(target, more));
         assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
         assert!(answer.ends_with("\r\n\r\n{\"status\":403}"), "{answer}");
     };
@@ -460,19 +448,19 @@ fn ch_l12_refusals_are_in_the_body() {
     }
     refused("/socket/longpoll?vsn[]=2.0.0", "");
     refused(SOCKET, "origin: http://evil.example\r\n");
-    let good = http(address, &get(SOCKET, "origin: http://good.example\r\n"));
+    let good = ask(address, &get(SOCKET, "origin: http://good.example\r\n"));
     assert_eq!(Answer::of(&good).status(), 410);
     let post =
         format!("POST {SOCKET} HTTP/1.1\r\nhost: h\r\norigin: http://evil.example\r\ncontent-length: 2\r\n\r\n[]");
-    assert_eq!(Answer::of(&http(address, &post)).status(), 403);
-    let panic = http(address, &get("/socket/longpoll?vsn=2.0.0&why=panic", ""));
+    assert_eq!(Answer::of(&ask(address, &post)).status(), 403);
+    let panic = ask(address, &get("/socket/longpoll?vsn=2.0.0&why=panic", ""));
     assert!(panic.starts_with("HTTP/1.1 500 "), "{panic}");
-    assert!(http(address, &get("/socket/longpoll?%FF", "")).starts_with("HTTP/1.1 400 "));
+    assert!(ask(address, &get("/socket/longpoll?%FF", "")).starts_with("HTTP/1.1 400 "));
 
     let longpoll = LongPollOptions::new().with_check_origin(CheckOrigin::Any);
     let options = options.with_longpoll(longpoll);
     let server = serve_with(1, options);
-    let evil = http(server.running.local_addr(), &get(SOCKET, "origin: http://evil.example\r\n"));
+    let evil = ask(server.running.local_addr(), &get(SOCKET, "origin: http://evil.example\r\n"));
     assert_eq!(Answer::of(&evil).status(), 410, "it may be polled by other pages than those that may open a WebSocket");
 }
 
@@ -483,7 +471,7 @@ fn ch_l13_preflight_requests_are_answered() {
         MountOptions::default().with_check_origin(CheckOrigin::Any).with_longpoll(LongPollOptions::new()),
     );
     let address = server.running.local_addr();
-    let answer = http(
+    let answer = ask(
         address,
         &format!(
             "OPTIONS {SOCKET} HTTP/1.1\r\nhost: h\r\norigin: http://x.example\r\naccess-control-request-method: POST\r\naccess-control-request-headers: content-type, x-a\r\n\r\n"
@@ -500,7 +488,7 @@ fn ch_l13_preflight_requests_are_answered() {
         assert!(answer.contains(line), "{line} in {answer}");
     }
     for method in ["PUT", "DELETE", "PATCH"] {
-        assert!(http(address, &format!("{method} {SOCKET} HTTP/1.1\r\nhost: h\r\n\r\n")).starts_with("HTTP/1.1 400 "));
+        assert!(ask(address, &format!("{method} {SOCKET} HTTP/1.1\r\nhost: h\r\n\r\n")).starts_with("HTTP/1.1 400 "));
     }
 }
 
@@ -536,7 +524,7 @@ fn ch_l19_replies_come_with_the_poll() {
 fn clients_that_send_a_cursor_get_lost_messages_again() {
     let server = serve(LONG);
     let address = server.running.local_addr();
-    let opened = Answer::of(&http(address, &get(&format!("{SOCKET}&_wingbeat_cursor=0"), "")));
+    let opened = Answer::of(&ask(address, &get(&format!("{SOCKET}&_wingbeat_cursor=0"), "")));
     assert_eq!(opened.body["cursor"], 0);
     let poller = Poller { address, path: SOCKET.into(), token: opened.token() };
     let beat = |n| format!(r#"[null,"{n}","phoenix","heartbeat",{{}}]"#);
@@ -559,10 +547,10 @@ fn the_application_does_not_get_the_params_of_the_long_poll_client() {
     let server = serve(LONG);
     let address = server.running.local_addr();
     let path = "/ws/7/longpoll?cursor=5&vsn=2.0.0";
-    let plain = Answer::of(&http(address, &get(path, "")));
+    let plain = Answer::of(&ask(address, &get(path, "")));
     assert_eq!(plain.body.get("cursor"), None, "it does not count");
     let ours = "&_wingbeat_cursor=0&_wingbeat_binary=object";
-    let opened = Answer::of(&http(address, &get(&format!("{path}{ours}"), "")));
+    let opened = Answer::of(&ask(address, &get(&format!("{path}{ours}"), "")));
     assert_eq!(opened.body["cursor"], 0);
     let poller = Poller { address, path: path.into(), token: opened.token() };
     poller.post(r#"["1","1","room:whoami","phx_join",{}]"#);
@@ -575,19 +563,19 @@ fn the_application_does_not_get_the_params_of_the_long_poll_client() {
 fn ch_l9_the_first_rust_client_gets_only_strings() {
     let server = serve(LONG);
     let address = server.running.local_addr();
-    let ask = |target: &str| Answer::of(&http(address, &get(target, "accept: application/json\r\n")));
-    let opened = ask(SOCKET);
+    let answer_to = |target: &str| Answer::of(&ask(address, &get(target, "accept: application/json\r\n")));
+    let opened = answer_to(SOCKET);
     assert_eq!((opened.status(), opened.body.get("cursor")), (410, None));
     let poller = Poller { address, path: SOCKET.into(), token: opened.token().replace('.', "%2E") };
     let push = [&[0, 1, 1, 6, 4], "12room:aecho".as_bytes(), &[0, 255]].concat();
     let lines = format!("{}\n{}", r#"["1","1","room:a","phx_join",{}]"#, STANDARD.encode(push));
     assert_eq!(poller.post(&lines), 200);
-    let answer = ask(&format!("{}&_wingbeat_cursor=0", poller.target()));
+    let answer = answer_to(&format!("{}&_wingbeat_cursor=0", poller.target()));
     let reply = [&[1, 1, 1, 6, 2], "12room:aok".as_bytes(), &[0, 255]].concat();
     assert_eq!(answer.messages(), [ok("1", "room:a", "{}"), STANDARD.encode(&reply)]);
     assert_eq!((answer.status(), &answer.body["cursor"], answer.body.get("binary")), (200, &json!(2), None));
     // A client that supports marked binary messages gets them, and the response says so.
-    let answer = ask(&format!("{}&_wingbeat_cursor=1&_wingbeat_binary=object", poller.target()));
+    let answer = answer_to(&format!("{}&_wingbeat_cursor=1&_wingbeat_binary=object", poller.target()));
     assert_eq!((answer.binary(), &answer.body["binary"]), (reply, &json!("object")));
 }
 
@@ -631,10 +619,7 @@ fn session_tokens_are_valid_for_one_mount_and_a_limited_time() {
         MountOptions::default().with_longpoll(LongPollOptions::new().with_max_age(Duration::from_millis(1))),
     );
     let poller = Poller::open(server.running.local_addr(), SOCKET);
-    let begun = Instant::now();
-    while poller.post(HEARTBEAT) != 410 {
-        assert!(begun.elapsed() < Duration::from_secs(10));
-    }
+    eventually("the token is too old", || poller.post(HEARTBEAT) == 410);
     let server = serve(LONG);
     let elsewhere = Poller::open(server.running.local_addr(), "/ws/1/longpoll?vsn=2.0.0");
     let poller = Poller { path: SOCKET.into(), ..elsewhere };
@@ -711,7 +696,7 @@ fn ch_l9_r31_binary_messages_are_base64_for_raw_handlers_too() {
     let mut client = support::Client::connect(running.local_addr(), "/raw/websocket");
     client.send("hello");
     assert_eq!(client.recv(), "hello", "by a WebSocket as well");
-    let refused = http(running.local_addr(), &get("/raw/longpoll?reject=1", ""));
+    let refused = ask(running.local_addr(), &get("/raw/longpoll?reject=1", ""));
     assert_eq!(Answer::of(&refused).status(), 403);
 }
 
@@ -733,20 +718,10 @@ fn bodies_and_sessions_have_limits() {
     slow.shutdown(Shutdown::Write).expect("a socket");
     let slow = finish(slow);
     assert!(slow.head.starts_with("http/1.1 400 "), "{}", slow.head);
-    let begun = Instant::now();
-    while running.connections() > 1 {
-        assert!(begun.elapsed() < Duration::from_secs(10), "the server never notices that the requests have ended");
-        std::thread::yield_now();
-    }
+    eventually("the server notices that the requests have ended", || running.connections() <= 1);
     // There are three connections: two sessions, and the one that sends the request.
     let _second = Poller::open(address, "/raw/longpoll?a=1");
-    loop {
-        let third = http(address, &get("/raw/longpoll?a=1", ""));
-        if third.starts_with("HTTP/1.1 503 ") {
-            break;
-        }
-        assert!(begun.elapsed() < Duration::from_secs(10), "{third}");
-    }
+    eventually("a third is refused", || ask(address, &get("/raw/longpoll?a=1", "")).starts_with("HTTP/1.1 503 "));
 }
 
 #[test]
@@ -770,7 +745,7 @@ fn many_clients_poll_at_once_and_get_their_own_replies() {
         });
     }
     for _ in 0..8 {
-        all_done.recv_timeout(Duration::from_secs(20)).expect("all are answered");
+        all_done.recv_timeout(PATIENCE).expect("all are answered");
     }
 }
 

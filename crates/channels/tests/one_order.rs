@@ -8,9 +8,9 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, History, Joined, Outcome, Params, Payload,
     RawEvent, Refusal, Routes, Socket, Topic,
 };
+use wingbeat_testkit::ask;
 
 use crate::support::Client;
-use crate::support::client::http;
 
 const MEMBERS: usize = 8;
 /// In each round, a member causes 8 broadcasts in its channel and 2 in its thread; in every fourth, 10 in a route.
@@ -102,7 +102,7 @@ fn take_part(address: SocketAddr, in_step: &Barrier, broadcast: impl Fn()) -> Se
         client.send_all(&pushes);
         (0..2).for_each(|_| broadcast());
         if round % 4 == 0 {
-            assert!(http(address, "GET / HTTP/1.1\r\nhost: h\r\n\r\n").starts_with("HTTP/1.1 200"));
+            assert!(ask(address, "GET / HTTP/1.1\r\nhost: h\r\n\r\n").starts_with("HTTP/1.1 200"));
         }
         for _ in pushes {
             while !seen.read(&mut client) {}

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, masked};
-use wingbeat_testkit::{PATIENCE, Program, ask_to_end, dial, eventually, upgrade};
+use wingbeat_testkit::{Program, ask_to_end, dial, eventually, upgrade};
 
 use crate::support::{SECRET, wingbeat};
 
@@ -48,16 +47,10 @@ impl Server {
 
     #[track_caller]
     fn expect(&self, expected: &[(&str, f64)]) {
-        let begun = Instant::now();
-        loop {
+        eventually(&format!("the metrics are {expected:#?}"), || {
             let figures = self.scrape();
-            let is_so = |(name, value): &(&str, f64)| figures.get(*name) == Some(value);
-            if expected.iter().all(is_so) {
-                return;
-            }
-            assert!(begun.elapsed() < PATIENCE, "{figures:#?} are not {expected:#?}");
-            std::thread::sleep(Duration::from_millis(5));
-        }
+            expected.iter().all(|(name, value)| figures.get(*name) == Some(value))
+        });
     }
 }
 

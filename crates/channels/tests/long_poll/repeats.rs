@@ -47,7 +47,7 @@ fn the_repeat_of_a_post_that_broke_off_handles_the_rest() {
         let payload = json!({ "x": "x".repeat(10_000) }).to_string();
         let body = (2..62).map(|message_ref| echo(message_ref, &payload)).collect::<Vec<_>>().join("\n");
         let original = poller.hold_post(&fields(&body, accept), &body);
-        until("the server has read the body", || server.handle.stats().handled > 0);
+        eventually("the server has read the body", || server.handle.stats().handled > 0);
         drop(original);
         wait_for_connections(&server, 1);
         assert!(server.handle.stats().handled < 60);

@@ -66,8 +66,6 @@ fn trickle(bytes: usize) -> (TestServer, Clock, Poller, TcpStream) {
     let (server, clock) = serve_paused(LongPollOptions::new().window);
     let poller = Poller::open(server.running.local_addr(), SOCKET);
     let mut post = poller.hold_post(&format!("content-length: {}", HEARTBEAT.len()), "");
-    // Otherwise the system may hold back a byte, and the paused clock would not wait for it.
-    post.set_nodelay(true).expect("a socket");
     for byte in HEARTBEAT.bytes().take(bytes) {
         clock.advance(9 * SECOND);
         post.write_all(&[byte]).expect("the server reads");

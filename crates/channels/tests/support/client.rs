@@ -4,7 +4,6 @@ use std::io;
 use std::net::SocketAddr;
 
 use wingbeat_testkit::Peer;
-pub use wingbeat_testkit::ask as http;
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
 use wingbeat_websocket::deflate::DeflateConfig;
 use wingbeat_websocket::handshake::Extension;

@@ -10,10 +10,6 @@ pub mod clock;
 pub mod poller;
 pub mod room;
 pub mod stay;
-#[allow(unused_imports, reason = "each test program uses its own part")]
-pub mod waiting {
-    pub use wingbeat_testkit::{block_on, eventually as until};
-}
 
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, channel};

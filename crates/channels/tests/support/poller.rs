@@ -2,13 +2,11 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
-
-use super::client::http;
+use wingbeat_testkit::{ask, dial};
 
 /// An HTTP response with its decoded body.
 pub struct Answer {
@@ -60,7 +58,7 @@ pub fn get(target: &str, more: &str) -> String {
 impl Poller {
     #[track_caller]
     pub fn open(address: SocketAddr, path: &str) -> Self {
-        let answer = Answer::of(&http(address, &get(path, "")));
+        let answer = Answer::of(&ask(address, &get(path, "")));
         assert_eq!(answer.status(), 410, "{}", answer.body);
         assert_eq!(answer.messages(), [""; 0]);
         Self { address, path: path.into(), token: answer.token() }
@@ -77,7 +75,7 @@ impl Poller {
 
     #[track_caller]
     pub fn poll_with(&self, more: &str) -> Answer {
-        Answer::of(&http(self.address, &get(&format!("{}{more}", self.target()), "")))
+        Answer::of(&ask(self.address, &get(&format!("{}{more}", self.target()), "")))
     }
 
     /// Sends a poll without waiting for the response.
@@ -94,8 +92,7 @@ impl Poller {
     }
 
     fn hold_request(&self, request: &str) -> TcpStream {
-        let mut stream = TcpStream::connect(self.address).expect("the server accepts");
-        stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a timeout");
+        let mut stream = dial(self.address);
         // Send it together with another request. The response to that one shows that the server has read both. A server
         // that has not begun to answer a poll may close the connection.
         let question = "HEAD / HTTP/1.1\r\nhost: h\r\n\r\n";
@@ -111,7 +108,7 @@ impl Poller {
 
     pub fn post_as(&self, content_type: &str, body: &str) -> String {
         let length = body.len();
-        http(
+        ask(
             self.address,
             &format!(
                 "POST {} HTTP/1.1\r\nhost: h\r\ncontent-type: {content_type}\r\ncontent-length: {length}\r\n\r\n{body}",
