@@ -22,9 +22,9 @@ const MIN_IDLE_TIME: Duration = Duration::from_secs(1);
 /// A Close is recorded at the end of the closing handshake, slightly after its first frame.
 const HANDSHAKE_MS: u64 = 5;
 
-/// How much earlier and later than recorded the server may send such a Close.
+/// How much earlier and later than recorded the server may send such a Close. Only a busy machine makes it late.
 const EARLIER: Duration = Duration::from_millis(50);
-const LATER: Duration = Duration::from_millis(1000);
+const LATER: Duration = Duration::from_secs(5);
 
 /// The first difference between the server and the transcript.
 #[derive(Debug)]

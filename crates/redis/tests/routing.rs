@@ -206,7 +206,8 @@ async fn a_shard_that_hangs_delays_other_broadcasts_once_in_real_time() {
     other.reaches(&node).await;
     let (before, mut direct) = (subscribers(&primary), node.handle.subscribe("direct"));
     shard.signal("STOP");
-    for (limit, is_accepted) in [(4_000, true), (500, false), (500, false)] {
+    // A wait for the shard takes 2 s. The first round may have one, and the others none.
+    for (limit, is_accepted) in [(4_000, true), (2_000, false), (2_000, false)] {
         let since = Instant::now();
         assert_eq!(other.handle.broadcast("room:1", "lost", json!({})).is_ok(), is_accepted);
         other.adapter.flush().await;
