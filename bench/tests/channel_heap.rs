@@ -1,20 +1,23 @@
 //! Measures the heap memory and allocations of channels exactly, so that noise cannot hide a regression. It is a
 //! separate program, because the allocator counts for the whole process.
 
-use std::io::{Read, Write};
+mod stillness;
+
+use std::io::Write;
 use std::net::{SocketAddr, TcpStream};
 use std::sync::mpsc;
-use std::thread::{sleep, yield_now};
-use std::time::{Duration, Instant};
 
-use wingbeat_bench::heap::{CountingAllocator, allocations, live_bytes, watch_this_thread};
-use wingbeat_bench::load::frame::{Opcode, client_frame, server_frame_len};
+use wingbeat_bench::heap::{CountingAllocator, allocations, watch_this_thread};
+use wingbeat_bench::load::frame::{Opcode, client_frame, read_server_frame};
 use wingbeat_bench::load::target::Target;
 use wingbeat_bench::process::raise_open_files;
 use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, RawEvent, Refusal, Routes,
     Running, Socket, Topic, not_found,
 };
+use wingbeat_testkit::{PATIENCE, eventually};
+
+use crate::stillness::{Clock, heap_bytes};
 
 /// The measured connections. Together with the first one they are a power of two, so slabs and maps, which double their
 /// size, have no unused places beyond the usual ones.
@@ -27,7 +30,6 @@ const MAX_ALLOCATIONS_PER_REPLY: usize = 3;
 /// The most allocations per broadcast including its push, for any number of members.
 const MAX_ALLOCATIONS_PER_BROADCAST: usize = 10;
 const REPETITIONS: usize = 200;
-const TIMEOUT: Duration = Duration::from_secs(30);
 const PATH: &str = "/socket/websocket?vsn=2.0.0";
 
 #[global_allocator]
@@ -69,6 +71,7 @@ impl Channel for Room {
 /// A server with one worker whose allocations are counted.
 struct Server {
     running: Running,
+    clock: Clock,
     target: Target,
 }
 
@@ -84,9 +87,9 @@ impl Server {
             told.send(()).expect("somebody waits for it");
         };
         running.workers().run(worker, watch).expect("it works");
-        done.recv_timeout(TIMEOUT).expect("the worker is watched");
+        done.recv_timeout(PATIENCE).expect("the worker is watched");
         let target = Target { address: running.local_addr(), pid: None };
-        Self { running, target }
+        Self { clock: Clock::pause(running.workers()), running, target }
     }
 
     /// Opens connections that have joined a channel.
@@ -100,15 +103,17 @@ impl Server {
         streams
     }
 
+    /// The allocations of the worker so far, once it has finished its turn.
+    fn allocations(&self) -> usize {
+        heap_bytes(&self.clock);
+        allocations()
+    }
+
     /// Waits until all connections are closed: their later allocations would count for the next measurement.
     fn end(self, streams: Vec<TcpStream>) {
         drop(streams);
-        let begun = Instant::now();
-        while self.running.connections() > 0 {
-            assert!(begun.elapsed() < TIMEOUT, "{} connections are still there", self.running.connections());
-            yield_now();
-        }
-        settled_heap_bytes();
+        eventually("all connections are closed", || self.running.connections() == 0);
+        heap_bytes(&self.clock);
     }
 }
 
@@ -118,34 +123,7 @@ fn text(topic: &str, event: &str, payload: &str) -> Vec<u8> {
 
 fn ask(stream: &mut TcpStream, frame: &[u8]) -> Vec<u8> {
     stream.write_all(frame).expect("the server reads");
-    receive(stream)
-}
-
-/// Receives one complete frame.
-fn receive(stream: &mut TcpStream) -> Vec<u8> {
-    let mut frame = vec![0; 2];
-    stream.read_exact(&mut frame).expect("the server answers");
-    while server_frame_len(&frame).is_none() {
-        let mut byte = [0];
-        stream.read_exact(&mut byte).expect("a whole header");
-        frame.push(byte[0]);
-    }
-    let (begun, len) = (frame.len(), server_frame_len(&frame).expect("its header is there"));
-    frame.resize(len, 0);
-    stream.read_exact(&mut frame[begun..]).expect("a whole frame");
-    frame
-}
-
-/// The heap memory after it has stayed the same for some time.
-fn settled_heap_bytes() -> isize {
-    // This counts sleeps, not time: other threads can run in each, but not while the whole process is stopped.
-    let (mut bytes, mut sleeps) = (live_bytes(), 0);
-    while sleeps < 20 {
-        sleep(Duration::from_millis(5));
-        let now = live_bytes();
-        (bytes, sleeps) = (now, if now == bytes { sleeps + 1 } else { 0 });
-    }
-    bytes
+    read_server_frame(stream).expect("the server answers")
 }
 
 fn own(index: usize) -> String {
@@ -160,7 +138,7 @@ fn idle_bytes(topic: fn(usize) -> String, is_pushed: bool) -> isize {
     let server = Server::start();
     // The first connection allocates what a worker needs only once.
     let first = server.join(1, |_| topic(CONNECTIONS));
-    let before = settled_heap_bytes();
+    let before = heap_bytes(&server.clock);
     let mut streams = server.join(CONNECTIONS, topic);
     if is_pushed {
         for (index, stream) in streams.iter_mut().enumerate() {
@@ -168,7 +146,7 @@ fn idle_bytes(topic: fn(usize) -> String, is_pushed: bool) -> isize {
         }
     }
     let ours = (streams.capacity() * size_of::<TcpStream>()) as isize;
-    let each = (settled_heap_bytes() - before - ours) / CONNECTIONS as isize;
+    let each = (heap_bytes(&server.clock) - before - ours) / CONNECTIONS as isize;
     assert_eq!(server.running.connections(), CONNECTIONS + 1);
     streams.extend(first);
     server.end(streams);
@@ -182,12 +160,12 @@ fn allocations_per_reply() -> usize {
     let mut before = 0;
     for round in 0..2 * REPETITIONS {
         if round == REPETITIONS {
-            before = allocations();
+            before = server.allocations();
         }
         let reply = ask(&mut client, &push);
         assert!(reply.ends_with(br#"{"response":{"m":"x"},"status":"ok"}]"#), "{reply:?}");
     }
-    let pieces = (allocations() - before) / REPETITIONS;
+    let pieces = (server.allocations() - before) / REPETITIONS;
     server.end(vec![client]);
     pieces
 }
@@ -199,15 +177,15 @@ fn allocations_per_broadcast(members: usize) -> usize {
     let mut before = 0;
     for round in 0..2 * REPETITIONS {
         if round == REPETITIONS {
-            before = allocations();
+            before = server.allocations();
         }
         clients[0].write_all(&push).expect("the server reads");
         for client in &mut clients {
-            let delivery = receive(client);
+            let delivery = read_server_frame(client).expect("the server delivers");
             assert!(delivery.ends_with(br#"[null,null,"room:shared","shout",{"m":"x"}]"#), "{delivery:?}");
         }
     }
-    let pieces = (allocations() - before) / REPETITIONS;
+    let pieces = (server.allocations() - before) / REPETITIONS;
     server.end(clients);
     pieces
 }
@@ -227,9 +205,7 @@ fn channels_take_no_more_than_they_should() {
     let replies = allocations_per_reply();
     println!("{replies} pieces for each push and reply");
     assert!((1..=MAX_ALLOCATIONS_PER_REPLY).contains(&replies), "{replies} pieces for each push and reply");
-    // On a busy machine a worker may need an additional turn, which costs an allocation. It never saves one.
-    let least = |members| (0..3).map(|_| allocations_per_broadcast(members)).min().expect("three times");
-    let (few, many) = (least(40), least(160));
+    let (few, many) = (allocations_per_broadcast(40), allocations_per_broadcast(160));
     println!("{few} pieces for each broadcast to 40, {many} to 160");
     assert!((1..=MAX_ALLOCATIONS_PER_BROADCAST).contains(&few), "{few} pieces for each broadcast");
     // If each member needed an allocation, 120 more members would need 120.

@@ -1,19 +1,22 @@
 //! Measures the heap memory of idle connections exactly, so that noise cannot hide a regression. It is a separate
 //! program, because the allocator counts for the whole process.
 
+mod stillness;
+
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::thread::{sleep, yield_now};
-use std::time::{Duration, Instant};
 
-use wingbeat_bench::heap::{CountingAllocator, by_size, live_bytes, take_largest, watch_this_thread};
+use wingbeat_bench::heap::{CountingAllocator, by_size, take_largest, watch_this_thread};
 use wingbeat_bench::load::idle::{IdleLoad, Lane};
 use wingbeat_bench::load::payload::Payload;
 use wingbeat_bench::load::target::Target;
 use wingbeat_bench::process::raise_open_files;
 use wingbeat_client::{ConnectOptions, DeflateConfig, OwnedMessage, WebSocket};
+use wingbeat_testkit::eventually;
 use wingbeat_transport::{Config, Context, Handler, Message, Running, Server, SocketOptions, not_found};
+
+use crate::stillness::{Clock, heap_bytes};
 
 /// The measured connections. Together with the first one they are a power of two, so the slab, which doubles its size,
 /// has no unused places.
@@ -30,7 +33,6 @@ const MAX_BYTES_LEFT: isize = 16;
 const MAX_BYTES_HTTP2: isize = 38_500;
 /// The largest heap memory of a client without context takeover, together with the server's side of its connection.
 const MAX_BYTES_CLIENT: isize = 10 << 10;
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
@@ -58,23 +60,7 @@ fn open(target: &Target) -> Vec<TcpStream> {
 
 fn close(streams: Vec<TcpStream>, running: &Running) {
     drop(streams);
-    let begun = Instant::now();
-    while running.connections() > 0 {
-        assert!(begun.elapsed() < TIMEOUT, "{} connections are still there", running.connections());
-        yield_now();
-    }
-}
-
-/// The heap memory after it has stayed the same for some time.
-fn settled_heap_bytes() -> isize {
-    // This counts sleeps, not time: other threads can run in each, but not while the whole process is stopped.
-    let (mut bytes, mut sleeps) = (live_bytes(), 0);
-    while sleeps < 20 {
-        sleep(Duration::from_millis(5));
-        let now = live_bytes();
-        (bytes, sleeps) = (now, if now == bytes { sleeps + 1 } else { 0 });
-    }
-    bytes
+    eventually("all connections are closed", || running.connections() == 0);
 }
 
 /// Makes the other tests wait, because their memory would be counted.
@@ -94,15 +80,15 @@ fn echo_server() -> Server {
 fn an_idle_connection_is_small_and_leaves_nothing_behind() {
     let _alone = measure_alone();
     let running = echo_server().start(not_found()).expect("the server starts");
-    let target = Target { address: running.local_addr(), pid: None };
+    let (target, clock) = (Target { address: running.local_addr(), pid: None }, Clock::pause(running.workers()));
 
     // The first connection allocates what a worker needs only once.
     let first = target.open("/", 1).expect("a connection opens");
-    let before = settled_heap_bytes();
+    let before = heap_bytes(&clock);
     take_largest();
     let streams = open(&target);
     let ours = (streams.capacity() * size_of::<TcpStream>()) as isize;
-    let each = (settled_heap_bytes() - before - ours) / CONNECTIONS as isize;
+    let each = (heap_bytes(&clock) - before - ours) / CONNECTIONS as isize;
     // With this many connections, the slab is the largest allocation.
     let place = take_largest() / (CONNECTIONS + 1);
     println!("{each} bytes of heap for each idle connection: {place} in the slab, the rest in lists");
@@ -111,9 +97,9 @@ fn an_idle_connection_is_small_and_leaves_nothing_behind() {
     drop(first);
     close(streams, &running);
 
-    let closed = settled_heap_bytes();
+    let closed = heap_bytes(&clock);
     close(open(&target), &running);
-    let left = (settled_heap_bytes() - closed) / CONNECTIONS as isize;
+    let left = (heap_bytes(&clock) - closed) / CONNECTIONS as isize;
     println!("{left} bytes of heap left by each closed connection");
     assert!(left <= MAX_BYTES_LEFT, "{left} bytes of heap left by each closed connection");
 }
@@ -121,20 +107,26 @@ fn an_idle_connection_is_small_and_leaves_nothing_behind() {
 #[test]
 fn a_connection_from_axum_is_small_before_its_first_message() {
     let _alone = measure_alone();
-    let (mounted, _running) = echo_server().into_service().expect("the workers start");
+    let (mounted, running) = echo_server().into_service().expect("the workers start");
+    let clock = Clock::pause(running.workers());
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).expect("a port");
     let target = Target { address: listener.local_addr().expect("it is bound"), pid: None };
     let app: axum::Router = mounted.router();
     runtime.spawn(async { axum::serve(listener, app).await });
 
-    let _first = target.open("/", 1).expect("a connection opens");
-    let before = settled_heap_bytes();
+    let first = target.open("/", 1).expect("a connection opens");
+    let before = heap_bytes(&clock);
     let streams = target.open("/", CONNECTIONS).expect("connections open");
     let ours = (streams.capacity() * size_of::<TcpStream>()) as isize;
-    let each = (settled_heap_bytes() - before - ours) / CONNECTIONS as isize;
+    // A client has its response before axum has passed the connection on and freed its buffers.
+    let each = eventually("the connections are small", || {
+        Some((heap_bytes(&clock) - before - ours) / CONNECTIONS as isize).filter(|each| *each <= MAX_BYTES_MOUNTED)
+    });
     println!("{each} bytes of heap for each silent connection");
-    assert!((100..=MAX_BYTES_MOUNTED).contains(&each), "{each} bytes of heap for each silent connection");
+    assert!(each >= 100, "{each} bytes: that was not counted");
+    drop(first);
+    close(streams, &running);
 }
 
 #[test]
@@ -145,8 +137,9 @@ fn a_websocket_alone_on_http2_adds_little_to_the_buffers_of_h2() {
     for worker in running.workers().ids() {
         running.workers().run(worker, |_| watch_this_thread()).expect("the worker runs");
     }
+    let clock = Clock::pause(running.workers());
     let worker_bytes = || {
-        settled_heap_bytes();
+        heap_bytes(&clock);
         Ok(by_size().into_iter().zip(0..).map(|(count, size)| count * size).sum::<isize>())
     };
     // The slab does not grow between these numbers.
@@ -166,6 +159,7 @@ fn an_idle_client_holds_a_compressor_only_with_context_takeover() {
     let takeover = DeflateConfig::DEFAULT.with_client_takeover(true);
     let server = echo_server().handler("/deflate", SocketOptions::default().with_deflate(takeover), |_| Ok(Echo));
     let running = server.start(not_found()).expect("the server starts");
+    let clock = Clock::pause(running.workers());
     let (url, text) = (format!("ws://{}/deflate", running.local_addr()), "good day".repeat(512));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     for (deflate, expected) in [(DeflateConfig::DEFAULT, 1024..=MAX_BYTES_CLIENT), (takeover, 256 << 10..=400 << 10)] {
@@ -179,10 +173,12 @@ fn an_idle_client_holds_a_compressor_only_with_context_takeover() {
         };
         // The first client allocates what a thread needs only once.
         let _first = runtime.block_on(open());
-        let before = settled_heap_bytes();
+        let before = heap_bytes(&clock);
         let _sockets: Vec<_> = (0..CLIENTS).map(|_| runtime.block_on(open())).collect();
-        let each = (settled_heap_bytes() - before) / CLIENTS;
+        let each = (heap_bytes(&clock) - before) / CLIENTS;
         println!("{each} bytes of heap for each client");
         assert!(expected.contains(&each), "{each} bytes of heap for each client with {deflate:?}");
     }
+    drop(runtime);
+    close(Vec::new(), &running);
 }

@@ -1,13 +1,13 @@
 //! Measures the heap memory of an idle presence, in addition to its joined channel. It is a separate program, because
 //! the allocator counts for the whole process.
 
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::thread::{sleep, yield_now};
-use std::time::{Duration, Instant};
+mod stillness;
 
-use wingbeat_bench::heap::{CountingAllocator, live_bytes};
-use wingbeat_bench::load::frame::{Opcode, client_frame, server_frame_len};
+use std::io::Write;
+use std::net::{SocketAddr, TcpStream};
+
+use wingbeat_bench::heap::CountingAllocator;
+use wingbeat_bench::load::frame::{Opcode, client_frame, read_server_frame};
 use wingbeat_bench::load::target::Target;
 use wingbeat_bench::process::raise_open_files;
 use wingbeat_channels::{
@@ -15,12 +15,13 @@ use wingbeat_channels::{
     RawEvent, Refusal, Reply, Routes, Socket, Topic, not_found,
 };
 
+use crate::stillness::{Clock, heap_bytes};
+
 /// The members of the topic.
 const MEMBERS: usize = 1500;
 /// The largest heap memory of a presence with a key of ten bytes and a meta with one short member: the channel's state,
 /// the key, the meta with its ref, and the entry in the topic.
 const MAX_BYTES_EACH: isize = 300;
-const TIMEOUT: Duration = Duration::from_secs(30);
 const PATH: &str = "/socket/websocket?vsn=2.0.0";
 const TOPIC: &str = "room:shared";
 
@@ -64,35 +65,8 @@ impl Channel for Room {
 fn ask(stream: &mut TcpStream, event: &str, payload: &str) {
     let text = format!(r#"["1","2","{TOPIC}","{event}",{payload}]"#);
     stream.write_all(&client_frame(Opcode::Text, text.as_bytes())).expect("the server reads");
-    let reply = receive(stream);
+    let reply = read_server_frame(stream).expect("the server answers");
     assert!(reply.ends_with(br#""phx_reply",{"response":{},"status":"ok"}]"#), "{}", String::from_utf8_lossy(&reply));
-}
-
-/// Receives one complete frame.
-fn receive(stream: &mut TcpStream) -> Vec<u8> {
-    let mut frame = vec![0; 2];
-    stream.read_exact(&mut frame).expect("the server answers");
-    while server_frame_len(&frame).is_none() {
-        let mut byte = [0];
-        stream.read_exact(&mut byte).expect("a whole header");
-        frame.push(byte[0]);
-    }
-    let (begun, len) = (frame.len(), server_frame_len(&frame).expect("its header is there"));
-    frame.resize(len, 0);
-    stream.read_exact(&mut frame[begun..]).expect("a whole frame");
-    frame
-}
-
-/// The heap memory after it has stayed the same for longer than presence collects changes.
-fn settled_heap_bytes() -> isize {
-    // This counts sleeps, not time: other threads can run in each, but not while the whole process is stopped.
-    let (mut bytes, mut sleeps) = (live_bytes(), 0);
-    while sleeps < 60 {
-        sleep(Duration::from_millis(5));
-        let now = live_bytes();
-        (bytes, sleeps) = (now, if now == bytes { sleeps + 1 } else { 0 });
-    }
-    bytes
 }
 
 fn count(handle: &EndpointHandle) -> usize {
@@ -110,8 +84,13 @@ fn a_presence_takes_no_more_than_it_should() {
         .with_presence("room:*", PresenceOptions::new().with_dispatcher(|_| {}))
         .socket::<User>("/socket");
     let handle = endpoint.handle();
-    let mut running = Some(endpoint.start(not_found()).expect("the server starts"));
-    let address = running.as_ref().map(wingbeat_channels::Running::local_addr).expect("it runs");
+    let running = endpoint.start(not_found()).expect("the server starts");
+    let (address, clock) = (running.local_addr(), Clock::pause(running.workers()));
+    // Presence keeps its changes until it has published them.
+    let settled_heap_bytes = || {
+        clock.advance(2 * PresenceOptions::new().window);
+        heap_bytes(&clock)
+    };
     let mut streams = Target { address, pid: None }.open(PATH, MEMBERS).expect("connections open");
     for stream in &mut streams {
         ask(stream, "phx_join", "{}");
@@ -133,11 +112,4 @@ fn a_presence_takes_no_more_than_it_should() {
     println!("{left} bytes of heap are left of each that was untracked");
     assert_eq!(count(&handle), 0);
     assert!(left < 100, "{left} bytes of heap are left of each that was untracked");
-    let begun = Instant::now();
-    drop(streams);
-    while running.as_ref().is_some_and(|running| running.connections() > 0) {
-        assert!(begun.elapsed() < TIMEOUT, "connections are still there");
-        yield_now();
-    }
-    running.take();
 }

@@ -8,7 +8,7 @@ use flate2::{Decompress, FlushDecompress};
 use super::bursts::{Bursts, RunLength};
 use super::echo;
 use super::flow::expect;
-use super::frame::server_frame_len;
+use super::frame::{read_server_frame, server_header_len};
 use super::link::Link;
 use super::payload::Payload;
 use super::report::Report;
@@ -101,21 +101,11 @@ pub(super) fn check(streams: &mut [impl Link], frame: &[u8], delivery: &[u8]) ->
 /// Receives a frame, and fails unless it is a compressed message that inflates to `payload` (RFC 7692 §7.2.2).
 fn read_compressed(stream: &mut impl Read, payload: &[u8]) -> io::Result<Vec<u8>> {
     const RSV1: u8 = 0x40;
-    let mut frame = Vec::new();
-    let len = loop {
-        let mut byte = [0];
-        stream.read_exact(&mut byte)?;
-        frame.extend(byte);
-        if let Some(len) = server_frame_len(&frame) {
-            break len;
-        }
-    };
+    let frame = read_server_frame(stream)?;
     if frame[0] & RSV1 == 0 {
         return Err(Error::new(ErrorKind::InvalidData, "expected a compressed message, got an uncompressed one"));
     }
-    let header_len = frame.len();
-    stream.take((len - header_len) as u64).read_to_end(&mut frame)?;
-    let deflated = [&frame[header_len..], &[0, 0, 0xff, 0xff]].concat();
+    let deflated = [&frame[server_header_len(frame[1])..], &[0, 0, 0xff, 0xff]].concat();
     let mut inflated = Vec::with_capacity(payload.len() + 1);
     Decompress::new(false).decompress_vec(&deflated, &mut inflated, FlushDecompress::Sync)?;
     if inflated == payload {

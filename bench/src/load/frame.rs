@@ -1,6 +1,8 @@
 //! Encodes frames, and finds the length of received ones, for the load generator and the floor (RFC 6455 §5.2). This is
 //! a second implementation, independent of the crate that is measured.
 
+use std::io::{self, ErrorKind, Read};
+
 use base64::Engine;
 use sha1::{Digest, Sha1};
 
@@ -74,6 +76,23 @@ pub fn server_frame_len(bytes: &[u8]) -> Option<usize> {
         short => 2 + usize::from(short),
     };
     Some(len)
+}
+
+/// Reads one whole server frame, and nothing after it. Blocks.
+///
+/// # Errors
+/// Reading fails, or the stream ends before the frame.
+pub fn read_server_frame(stream: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut frame = Vec::new();
+    loop {
+        let missing = server_frame_len(&frame).map_or(1, |len| len - frame.len());
+        if missing == 0 {
+            return Ok(frame);
+        }
+        if stream.take(missing as u64).read_to_end(&mut frame)? < missing {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+    }
 }
 
 #[cfg(test)]
