@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { WebSocket } from "ws";
 
-import { join, next } from "../../kit/channel.js";
+import { join } from "../../kit/channel.js";
 import { client as library } from "../../kit/clients.js";
 import { PATIENCE } from "../../kit/wait.js";
 import { nameOf } from "../paths.js";
@@ -17,8 +17,8 @@ const { Socket } = await library("wingbeat");
 /** The reference app keeps this many messages of a history. */
 const KEPT_MESSAGES = 1_000;
 
-/** More than the 25 MiB by which a client may fall behind, and what the kernel buffers. */
-const FLOOD = { messages: 20, bytes: 2 << 20 };
+/** Messages that each broker can carry. Together they exceed the 25 MiB for a slow client, and the kernel's buffers. */
+const FLOOD = { messages: 80, bytes: 512 << 10 };
 
 /** If a busy machine stalls a client for this many milliseconds, its connection may end before it has read the code. */
 const CLOSE_TIMEOUT = 5_000;
@@ -158,17 +158,21 @@ async function stopReading({ t, servers, cast, speaker, plain, history, room }) 
   t.after(() => socket.disconnect());
   socket.connect();
   const flood = await join(socket, plain.name);
+  let echoes = 0;
+  flood.on("bin_shout", () => {
+    echoes += 1;
+  });
 
   const since = performance.now();
   for (const { link } of cast) link.stall("down");
   for (let count = 0; count < FLOOD.messages; count += 1) {
-    for (const topic of [plain, history, room]) topic.send(speaker);
+    if (count % 10 === 0) for (const topic of [plain, history, room]) topic.send(speaker);
     flood.push("bin_shout", new ArrayBuffer(FLOOD.bytes));
-    await next(flood, "bin_shout");
+    await untilEach([plain], "topic returns the flood to its sender", () => echoes > count);
   }
   for (const { link } of cast) link.restore();
   const isLate = performance.now() - since > CLOSE_TIMEOUT;
-  await untilEach(cast, "client is closed", ({ closes }) => closes.length > 0);
+  await untilClosed(cast);
   for (const { name, closes, path } of cast) {
     const [code, expected] = [closes[0], path.transport.tooSlowCode];
     const isRight = code === expected || (isLate && LOST_CODES.includes(code));
@@ -176,4 +180,21 @@ async function stopReading({ t, servers, cast, speaker, plain, history, room }) 
   }
   await untilEach(cast, "client joins again", (client) => client.hasJoinedSince(since));
   assert.deepEqual(speaker.closes, [], "a client that reads stays connected");
+}
+
+/**
+ * A client first reads all that was queued before the Close. That can take long, so progress renews the patience.
+ * @param {import("../client.js").Client[]} clients
+ */
+async function untilClosed(clients) {
+  let bytes = 0;
+  for (const { link } of clients) {
+    link.on("down", (chunk) => {
+      bytes += chunk.length;
+    });
+  }
+  while (clients.some(({ closes }) => closes.length === 0)) {
+    const enough = bytes + FLOOD.bytes;
+    await untilEach(clients, "client is closed", ({ closes }) => closes.length > 0 || bytes > enough);
+  }
 }
