@@ -18,7 +18,7 @@ import { PUSHES } from "./scenarios/pushes.js";
  * @property {"no broker" | "a broker" | "a broker with files"} [needs] by default, it can run with and without one
  * @property {string[]} [few] its brokers in the selection; by default, all
  * @property {number} [nodes] the number of nodes if there is a broker; by default 2
- * @property {boolean} [hasBrokerLinks] puts a faulty proxy between each node and the broker
+ * @property {number} [brokerLinks] how many of the first nodes reach the broker through a faulty proxy
  * @property {boolean} [hasBrowser] adds the clients in Chromium
  * @property {string[]} [exposes] the known defects of foreign clients that would fail it
  * @property {(path: import("./paths.js").Path) => boolean} [takes] chooses its paths; by default, all

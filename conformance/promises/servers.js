@@ -14,7 +14,7 @@ export class Servers {
   nodes = [];
   /** @type {Awaited<ReturnType<typeof Broker.start>> | undefined} */
   #broker;
-  /** @type {FaultyProxy[]} for each node, the proxy through which it reaches the broker, if the scenario asks for it */
+  /** @type {FaultyProxy[]} the proxies through which the first nodes reach the broker */
   brokerLinks = [];
   /** @type {Node[]} */
   #started = [];
@@ -75,7 +75,8 @@ export class Servers {
   async #brokerOptions() {
     if (!this.#broker) return [];
     const { url } = this.#broker;
-    const link = this.#run.scenario.hasBrokerLinks ? await FaultyProxy.start(url, this.#t) : undefined;
+    const hasLink = this.brokerLinks.length < (this.#run.scenario.brokerLinks ?? 0);
+    const link = hasLink ? await FaultyProxy.start(url, this.#t) : undefined;
     if (link) this.brokerLinks.push(link);
     return [optionOf(this.#run.broker.name), link?.reroute(url) ?? url, "--cluster", CLUSTER];
   }

@@ -35,7 +35,7 @@ export const BROKER_FAULTS = [
     play: cutBriefly,
     seconds: 12,
     few: ["nats", "redis"],
-    hasBrokerLinks: true,
+    brokerLinks: 2,
     largeCrowds,
   },
   {
@@ -44,7 +44,7 @@ export const BROKER_FAULTS = [
     play: cutBeyondLease,
     seconds: 20,
     few: ["redis", "pgbouncer"],
-    hasBrokerLinks: true,
+    brokerLinks: 2,
     largeCrowds,
   },
   {
@@ -53,7 +53,7 @@ export const BROKER_FAULTS = [
     play: cutBeyondQueue,
     seconds: 55,
     few: ["nats"],
-    hasBrokerLinks: true,
+    brokerLinks: 2,
   },
   {
     ...UNREACHABLE,

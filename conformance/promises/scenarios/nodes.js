@@ -49,7 +49,7 @@ export const NODE_FAULTS = [
     needs: "a broker",
     few: ["nats", "redis", "postgres"],
     nodes: 3,
-    hasBrokerLinks: true,
+    brokerLinks: 1,
     ...CROWDS,
   },
 ];
@@ -125,6 +125,8 @@ async function crash(stage) {
   const node = servers.takeOldest();
   const clients = stage.clients.filter((client) => client.node === node);
   const rooms = stage.rooms.filter(({ members }) => members[0]?.client.node === node);
+  // On a busy machine, the rooms may move between this time and the kill.
+  const cutAt = performance.now();
   const unsent = await leaveUnsent(stage, node);
   const since = performance.now();
   await node.stop("SIGKILL");
@@ -136,8 +138,8 @@ async function crash(stage) {
   await untilEach(clients, "client joins on another node", (client) => client.hasJoinedSince(since));
   await untilEach(rooms, "room of the node confirms a call", (room) => room.confirmedSince(deadAt).length > 0);
   const members = rooms.flatMap(({ members }) => members);
-  await untilEach(members, "member of these rooms joins again", (member) => member.hasSeen("join", deadAt));
-  const joins = members.map(({ seen }) => seen.find(({ type, at }) => type === "join" && at > deadAt)?.at);
+  await untilEach(members, "member of these rooms joins again", (member) => member.hasSeen("join", cutAt));
+  const joins = members.map(({ seen }) => seen.find(({ type, at }) => type === "join" && at > cutAt)?.at);
   const calls = rooms.map((room) => confirmations(room, deadAt)[0]);
   const periods = [...joins, ...calls].map((until = Infinity) => ({ from: since, until }));
   expectWithin(stage, "the return of a room and its members", periods, WITHIN.back);
