@@ -12,6 +12,7 @@ import { fileURLToPath } from "node:url";
 import { Broker, BROKERS } from "../kit/brokers.js";
 import { chromiumForFile } from "../kit/chromium.js";
 import { FaultyProxy } from "../kit/proxy.js";
+import { eventually } from "../kit/wait.js";
 import { Character, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
 
@@ -217,7 +218,7 @@ test("an answer of a killed node keeps its saved text, is marked as incomplete, 
   const server = await Server.start(t, [ASSISTANT, file]);
   const tab = await open(server);
   await tab.say("Count to 80");
-  while (!sql(file, "SELECT turns FROM conversations").includes(counted(2))) await pause(50);
+  await eventually("a part is saved", () => sql(file, "SELECT turns FROM conversations").includes(counted(2)));
   await server.stop("SIGKILL");
   await server.start();
   await tab.reads("The server was interrupted, so this answer is incomplete.");

@@ -1,12 +1,12 @@
 // Runs several nodes of the reference app, and a load balancer in front of them.
 
 import { readFile } from "node:fs/promises";
-import { setTimeout as pause } from "node:timers/promises";
 
 import { optionOf } from "../kit/brokers.js";
 import { holdAddress } from "../kit/port.js";
 import { Program, variable } from "../kit/program.js";
 import { FaultyProxy } from "../kit/proxy.js";
+import { eventually } from "../kit/wait.js";
 
 /** The name of the cluster. */
 export const CLUSTER = `deploy-${process.pid}`;
@@ -40,7 +40,8 @@ export class Node extends Program {
   /** Sends SIGSTOP, and waits until the process has stopped. */
   async freeze() {
     this.child.kill("SIGSTOP");
-    while (!(await readFile(`/proc/${this.child.pid}/stat`, "utf8")).includes(") T ")) await pause(1);
+    const stat = `/proc/${this.child.pid}/stat`;
+    await eventually("the node has stopped", async () => (await readFile(stat, "utf8")).includes(") T "));
   }
 
   /** Stops the node, which then drains, or kills it. Returns how long that took, in milliseconds. */

@@ -30,10 +30,11 @@ import { inRust } from "./drivers/rust.js";
 /** @type {Transport[]} */
 export const TRANSPORTS = [
   { name: "WebSocket", canPush: true, tooSlowCode: 1013, misses: [] },
-  { name: "long poll", canPush: true, tooSlowCode: 3410, misses: ["lostSessions", "slowRequests"] },
+  { name: "long poll", canPush: true, tooSlowCode: 3410, misses: ["lostSessions", "repeatedPolls", "slowRequests"] },
 ];
 
 const slowRequests = "it aborts each request after 20 s, even if bytes still flow";
+const repeatedPolls = "it does not confirm what it has received, so a poll that the browser repeats loses broadcasts";
 
 /** @type {ClientType[]} */
 export const CLIENTS = [
@@ -46,7 +47,7 @@ export const CLIENTS = [
   },
   { name: "Rust", start: inRust },
   { name: "wingbeat in Chromium", start: inPage(), isInBrowser: true },
-  { name: "phoenix in Chromium", start: inPage("phoenix"), isInBrowser: true, misses: { slowRequests } },
+  { name: "phoenix in Chromium", start: inPage("phoenix"), isInBrowser: true, misses: { repeatedPolls, slowRequests } },
 ];
 
 /** The brokers of the kit. With `none`, there is a single node. */

@@ -21,8 +21,6 @@ import { PUSHES } from "./scenarios/pushes.js";
  * @property {number} [brokerLinks] how many of the first nodes reach the broker through a faulty proxy
  * @property {boolean} [hasBrowser] adds the clients in Chromium
  * @property {string[]} [exposes] the known defects of foreign clients that would fail it
- * @property {(path: import("./paths.js").Path) => boolean} [takes] chooses its paths; by default, all
- * @property {string} [todo] why Wingbeat does not pass it yet
  * @property {Crowd} [crowd]
  * @property {Crowd[]} [largeCrowds] each has a run of its own in the full plan
  */
@@ -71,8 +69,8 @@ function canRun({ needs }, broker) {
 }
 
 /** @param {Scenario} scenario */
-function pathsOf({ hasBrowser, exposes = [], takes = () => true }) {
-  const all = PATHS.filter((path) => (hasBrowser || !path.type.isInBrowser) && takes(path)).map((path) => {
+function pathsOf({ hasBrowser, exposes = [] }) {
+  const all = PATHS.filter((path) => hasBrowser || !path.type.isInBrowser).map((path) => {
     const defect = exposes.find((name) => path.transport.misses.includes(name) && path.type.misses?.[name]);
     return { path, reason: defect && path.type.misses?.[defect] };
   });

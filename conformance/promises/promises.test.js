@@ -18,7 +18,7 @@ after(closeBrowser);
 function define(run) {
   const { scenario, broker, crowd, isLarge, exceptions } = run;
   const size = isLarge ? `, ${JSON.stringify(crowd)}` : "";
-  const options = { skip: broker.skip, todo: scenario.todo, timeout: 20 * PATIENCE };
+  const options = { skip: broker.skip, timeout: 20 * PATIENCE };
   test(`${scenario.row}: ${scenario.name} (${broker.name}${size})`, options, async (t) => {
     for (const exception of exceptions) t.diagnostic(exception);
     await admission();

@@ -9,6 +9,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 
 import { Broker } from "../../kit/brokers.js";
+import { eventually } from "../../kit/wait.js";
 import { Cluster } from "../cluster.js";
 import { Ledger } from "./ledger.js";
 import { connect, Member } from "./member.js";
@@ -21,11 +22,8 @@ import { savedBoard } from "./saved.js";
 /** The calls per second of one board, and of all. With more, two cores have no time left for a wave of rejoins. */
 const MAX_RATE = { each: 4, all: 600 };
 
-/** The time between two checks of a condition, in milliseconds. */
-const POLL_INTERVAL = 50;
-
-/** The timeout of each wait, in milliseconds: a lease, the longest delay of a rejoin, and a reserve. */
-const PATIENCE = 45_000;
+/** How soon a board without a joined writer tries again to call, in milliseconds. */
+const RETRY_DELAY = 50;
 
 /**
  * Starts three nodes that share a folder for their boards.
@@ -112,13 +110,7 @@ export class Boards {
    * @param {(board: Board) => boolean | Promise<boolean>} isTrue
    */
   async until(expected, isTrue) {
-    const deadline = performance.now() + PATIENCE;
-    for (const board of this.all) {
-      while (!(await isTrue(board))) {
-        assert.ok(performance.now() < deadline, `expected ${expected} in ${board.ledger.topic} within ${PATIENCE} ms`);
-        await pause(POLL_INTERVAL);
-      }
-    }
+    for (const board of this.all) await eventually(`${board.ledger.topic} has ${expected}`, () => isTrue(board));
   }
 
   /** Waits until each board has confirmed `count` new calls. @param {number} count */
@@ -184,7 +176,7 @@ export class Boards {
     for (let turn = 0; this.#isWriting; turn += 1) {
       const joined = writers.filter(({ isJoined }) => isJoined);
       if (joined.length > 0) pick(joined, turn).add();
-      await pause(joined.length > 0 ? interval : POLL_INTERVAL);
+      await pause(joined.length > 0 ? interval : RETRY_DELAY);
     }
   }
 }

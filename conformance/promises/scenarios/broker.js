@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
 
-import { delaySince } from "../../nodes/spare-time.js";
+import { delaySince, spareTime } from "../../nodes/spare-time.js";
 import { untilEach } from "../until.js";
 
 /** @typedef {import("../servers.js").Servers} Servers */
@@ -17,6 +17,8 @@ const TIMES = {
   survived: 6_000,
   /** The broker keeps the lease of a node for this long. */
   lease: 10_000,
+  /** After the end of its lease, a room has stopped and saved within this much spare time. */
+  saved: 1_000,
   /** A message of a history waits for this long. */
   queue: 45_000,
   /** The reference app keeps a message for this long. A longer outage may cause a gap. */
@@ -90,9 +92,10 @@ async function cutBriefly(stage) {
   await pause(TIMES.brief / 2);
   const calls = ownMembers(stage).map(({ topic, client }) => ({ name: topic.name, sent: topic.send(client) }));
   await pause(Math.max(0, outage.since + TIMES.brief - performance.now()));
+  // The next wait does not count, or a room that serves nobody would make the outage long enough to be excused.
+  const length = performance.now() - outage.since;
   const hasStopped = () => ownMembers(stage).some((member) => member.hasSeen("error", outage.since));
   await untilEach(calls, "room confirms a call on its own node", ({ sent }) => sent.confirmedAt || hasStopped());
-  const length = performance.now() - outage.since;
   await endOutage(stage, outage, restoreLinks);
   await expectRoomsToStay(stage, outage.since, length);
 }
@@ -205,7 +208,7 @@ async function beginOutage(stage, takeAway) {
 }
 
 /**
- * Brings the broker back. The judge holds that the waiting messages arrive late and in order.
+ * Brings the broker back, and waits for the messages that have waited. The judge holds that they arrive in order.
  * @param {Stage} stage
  * @param {Awaited<ReturnType<typeof beginOutage>>} outage
  * @param {(servers: Servers) => unknown} bringBack
@@ -218,6 +221,7 @@ async function endOutage(stage, { since, local, waiting }, bringBack) {
   );
   await bringBack(stage.servers);
   await untilLinked(stage);
+  await untilEach(waiting.map(named), "waiting message is answered", ({ sent }) => sent.confirmedAt || sent.refusal);
   for (const member of stage.plain.members) {
     const crossed = local.filter(({ node, sent }) => node !== member.client.node && member.has(sent));
     assert.equal(crossed.length, 0, `${member.name} got messages that another node had sent during the outage`);
@@ -258,11 +262,13 @@ async function expectRoomsToStop(stage, { since }) {
   const { rooms, servers } = stage;
   await pause(Math.max(0, since + TIMES.lease - performance.now()));
   const overAt = performance.now();
+  for (const room of rooms) room.sendFromAll();
   await untilEach(ownMembers(stage), "room stops without its lease", (member) => member.hasSeen("error", since));
   await untilEach(rooms, "room saves its confirmed changes", async (room) => {
     const saved = await servers.saved(room);
     return room.confirmedSince(0).every(({ n }) => saved.includes(n));
   });
+  assert.ok(spareTime(overAt) <= TIMES.saved, `a room has stopped and saved ${spareTime(overAt)} ms after its lease`);
   const visitors = await Promise.all(ownMembers(stage).map(({ topic, client }) => stage.visit(topic, client.node)));
   await untilEach(visitors, "join is refused", ({ refusals }) => refusals.length > 0);
   for (const { refusals } of visitors) assert.equal(refusals[0], "room unavailable");
@@ -275,3 +281,6 @@ async function expectRoomsToStop(stage, { since }) {
 
 /** For each room, a member on the node that has loaded it. @param {Stage} stage */
 const ownMembers = ({ rooms }) => rooms.flatMap(({ members }) => members.slice(0, 1));
+
+/** @param {import("../judge.js").Sent} sent */
+const named = (sent) => ({ name: `${sent.n} of ${sent.sender}`, sent });

@@ -6,7 +6,6 @@ import { WebSocket } from "ws";
 import { join } from "../../kit/channel.js";
 import { client as library } from "../../kit/clients.js";
 import { PATIENCE } from "../../kit/wait.js";
-import { nameOf } from "../paths.js";
 import { LARGE_BYTES, sendSlowly } from "../slow-link.js";
 import { untilEach } from "../until.js";
 
@@ -25,11 +24,6 @@ const CLOSE_TIMEOUT = 5_000;
 
 /** @type {unknown[]} what clients report for such a connection */
 const LOST_CODES = [1005, 1006, 1011];
-
-const LOST_ANSWER = { row: "A broadcast arrives", play: loseBroadcasts, seconds: 8, few: ["none"], hasBrowser: true };
-
-/** @param {import("../paths.js").Path} path */
-const pollsBlindly = (path) => nameOf(path) === "phoenix in Chromium by long poll";
 
 /** @type {import("../plan.js").Scenario[]} */
 export const LINK_FAULTS = [
@@ -50,12 +44,14 @@ export const LINK_FAULTS = [
     few: ["none"],
     exposes: ["slowRequests"],
   },
-  { ...LOST_ANSWER, name: "an answer with broadcasts is lost", takes: (path) => !pollsBlindly(path) },
   {
-    ...LOST_ANSWER,
-    name: "Chromium repeats a poll of npm phoenix",
-    takes: pollsBlindly,
-    todo: "npm phoenix sends no cursor, so the server counts an answer as received when it has written it",
+    row: "A broadcast arrives",
+    name: "an answer with broadcasts is lost",
+    play: loseBroadcasts,
+    seconds: 8,
+    few: ["none"],
+    hasBrowser: true,
+    exposes: ["repeatedPolls"],
   },
   {
     row: "A client reconnects",

@@ -54,7 +54,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     while let Some(line) = lines.recv().await {
         match serde_json::from_str(&line?)? {
             Command::Join { topic, has_history } => {
-                _ = channels.insert(topic.clone(), join(&socket, &topic, has_history))
+                channels.insert(topic.clone(), join(&socket, &topic, has_history));
             }
             Command::Push { topic, event, payload, timeout } => {
                 let channel = channels.get(&topic).ok_or("expected a join before a push")?;
