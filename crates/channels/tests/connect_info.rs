@@ -10,9 +10,10 @@ use wingbeat_channels::{
     Channel, CheckOrigin, Config, ConnectInfo, Context, Endpoint, Error, Joined, LongPollOptions, MountOptions,
     Outcome, Params, RawEvent, Refusal, Routes, Running, SessionRequest, Socket, Topic, not_found,
 };
+use wingbeat_testkit::ask;
 
 use crate::support;
-use crate::support::client::{Client, http, upgrade};
+use crate::support::client::{Client, upgrade};
 
 /// Keeps what `connect` got, or refuses.
 struct Told(Value);
@@ -114,7 +115,7 @@ fn told(address: SocketAddr, target: &str, more: &str) -> (Value, String) {
 
 #[track_caller]
 fn status(address: SocketAddr, target: &str, more: &str) -> u16 {
-    let answer = http(address, &upgrade(target, more));
+    let answer = ask(address, &upgrade(target, more));
     answer.split(' ').nth(1).expect("a status").parse().expect("a number")
 }
 
@@ -176,17 +177,17 @@ fn ch_c17_c18_c19_an_auth_token_in_a_subprotocol() {
 #[test]
 fn ch_l18_long_poll_clients_send_the_auth_token_in_a_header() {
     let polled = || MountOptions::new().with_longpoll(LongPollOptions::default());
-    let ask = |address, more: &str| {
+    let poll = |address, more: &str| {
         let target = "/told/longpoll?vsn=2.0.0&expect_token=tok%3E%3F%7E";
-        http(address, &format!("GET {target} HTTP/1.1\r\nhost: h\r\n{more}\r\n"))
+        ask(address, &format!("GET {target} HTTP/1.1\r\nhost: h\r\n{more}\r\n"))
     };
     let (_running, address) = serve(polled().with_auth_token(true));
     for (more, status) in [("x-phoenix-authtoken: tok>?~\r\n", 410), ("x-phoenix-authtoken: x\r\n", 403), ("", 403)] {
-        let answer = ask(address, more);
+        let answer = poll(address, more);
         assert!(answer.contains(&format!("\"status\":{status}")), "{more} {answer}");
     }
     let (_running, address) = serve(polled());
-    assert!(ask(address, "x-phoenix-authtoken: tok>?~\r\n").contains("\"status\":403"), "off by default");
+    assert!(poll(address, "x-phoenix-authtoken: tok>?~\r\n").contains("\"status\":403"), "off by default");
 }
 
 #[test]
@@ -298,7 +299,7 @@ fn ch_c31_values_of_a_mount() {
 #[test]
 fn ch_c11_refusals_have_a_status_and_a_retry_after() {
     let (_running, address) = serve(MountOptions::new());
-    let refused = |address, why: &str| http(address, &upgrade(&format!("{TARGET}&refuse={why}"), "")).to_lowercase();
+    let refused = |address, why: &str| ask(address, &upgrade(&format!("{TARGET}&refuse={why}"), "")).to_lowercase();
     for (why, expected) in [("unauthorized", 401), ("forbidden", 403), ("plain", 403), ("rate", 429)] {
         assert_eq!(status(address, &format!("{TARGET}&refuse={why}"), ""), expected, "{why}");
     }
@@ -338,7 +339,7 @@ fn refusals_can_be_sent_to_browsers_as_close_codes() {
         assert_eq!((u16::from(frame.code()), frame.reason()), (code, reason), "{why}");
     }
     let plain = format!("GET {TARGET}&refuse=forbidden HTTP/1.1\r\nhost: h\r\n\r\n");
-    assert!(http(address, &plain).starts_with("HTTP/1.1 400"), "what is no upgrade cannot be told so");
+    assert!(ask(address, &plain).starts_with("HTTP/1.1 400"), "what is no upgrade cannot be told so");
 }
 
 #[test]

@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use wingbeat_channels::token::Tokens;
 use wingbeat_channels::{CheckOrigin, DeflateConfig, MountOptions};
+use wingbeat_testkit::ask;
 
-use crate::support::client::{http, upgrade};
+use crate::support::client::upgrade;
 use crate::support::clock::Clock;
 use crate::support::{Client, SECRET, TestServer, serve, serve_with};
 
 /// Sends a request, and returns the status and body of the response.
-fn ask(server: &TestServer, request: &str) -> (u16, String) {
-    let answer = http(server.running.local_addr(), request);
+fn answer_of(server: &TestServer, request: &str) -> (u16, String) {
+    let answer = ask(server.running.local_addr(), request);
     let (head, body) = answer.split_once("\r\n\r\n").expect("a head");
     let status = head.split(' ').nth(1).expect("a status").parse().expect("a number");
     (status, body.to_owned())
@@ -21,7 +22,7 @@ fn ask(server: &TestServer, request: &str) -> (u16, String) {
 
 #[track_caller]
 fn check(server: &TestServer, target: &str, more: &str, status: u16, body: &str) {
-    assert_eq!(ask(server, &upgrade(target, more)), (status, body.to_owned()), "{target} {more}");
+    assert_eq!(answer_of(server, &upgrade(target, more)), (status, body.to_owned()), "{target} {more}");
 }
 
 #[test]
@@ -96,19 +97,19 @@ fn ch_c13_c14_c15_requests_that_are_no_upgrade() {
     let server = serve();
     let plain = |method, target| format!("{method} {target} HTTP/1.1\r\nhost: h\r\ncontent-length: 0\r\n\r\n");
     let target = "/socket/websocket?vsn=2.0.0";
-    assert_eq!(ask(&server, &plain("POST", target)), (400, String::new()));
+    assert_eq!(answer_of(&server, &plain("POST", target)), (400, String::new()));
     let no_upgrade = "'connection' header must contain 'upgrade', got []".to_owned();
-    assert_eq!(ask(&server, &plain("GET", target)), (400, no_upgrade));
-    assert_eq!(ask(&server, &plain("GET", "/socket/websocket?vsn=2.0.0&why=no")), (403, String::new()));
+    assert_eq!(answer_of(&server, &plain("GET", target)), (400, no_upgrade));
+    assert_eq!(answer_of(&server, &plain("GET", "/socket/websocket?vsn=2.0.0&why=no")), (403, String::new()));
     let request = upgrade(target, "");
     for (from, to, body) in [
         ("Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n", "", "'sec-websocket-key' header is absent"),
         ("Version: 13", "Version: 12", "'sec-websocket-version' header must equal '13', got [\"12\"]"),
         ("Upgrade: websocket", "Upgrade: h2c", "'upgrade' header must contain 'websocket', got [\"h2c\"]"),
     ] {
-        assert_eq!(ask(&server, &request.replace(from, to)), (400, body.to_owned()));
+        assert_eq!(answer_of(&server, &request.replace(from, to)), (400, body.to_owned()));
     }
-    let (status, body) = ask(&server, &request.replace("dGhlIHNhbXBsZSBub25jZQ==", "short"));
+    let (status, body) = answer_of(&server, &request.replace("dGhlIHNhbXBsZSBub25jZQ==", "short"));
     assert!(status == 400 && !body.is_empty(), "{status} {body}");
 }
 
@@ -121,7 +122,7 @@ fn ch_c19_c26_c27_origins_and_subprotocols() {
     check(&server, "/socket/websocket?vsn=2.0.0&why=no", "origin: http://evil.example\r\n", 403, "");
     let any = serve_with(1, MountOptions::default().with_check_origin(CheckOrigin::Any));
     check(&any, target, "origin: http://evil.example\r\n", 101, "");
-    let answer = http(server.running.local_addr(), &upgrade(target, "sec-websocket-protocol: phoenix, x\r\n"));
+    let answer = ask(server.running.local_addr(), &upgrade(target, "sec-websocket-protocol: phoenix, x\r\n"));
     assert!(!answer.to_lowercase().contains("sec-websocket-protocol"), "{answer}");
 }
 
@@ -180,7 +181,7 @@ fn a_slow_connect_is_decided_by_a_task() {
 #[test]
 fn the_browser_client_is_served() {
     let server = serve();
-    let (status, body) = ask(&server, "GET /wingbeat.js HTTP/1.1\r\nhost: h\r\n\r\n");
+    let (status, body) = answer_of(&server, "GET /wingbeat.js HTTP/1.1\r\nhost: h\r\n\r\n");
     assert_eq!(status, 200);
     assert!(body.contains("export { Socket }"), "{body}");
 }

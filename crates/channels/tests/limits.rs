@@ -9,8 +9,9 @@ use wingbeat_channels::{
     ObservedLimit, Observer, Outcome, Params, Payload, Rate, RateLimits, RawEvent, Refusal, Routes, Running, Socket,
     Topic, not_found,
 };
+use wingbeat_testkit::ask;
 
-use crate::support::client::{http, upgrade};
+use crate::support::client::upgrade;
 use crate::support::clock::Clock;
 use crate::support::{Client, serve_with};
 
@@ -87,7 +88,7 @@ impl Server {
     }
 
     fn get(&self, target: &str) -> String {
-        http(self.running.local_addr(), &upgrade(target, ""))
+        ask(self.running.local_addr(), &upgrade(target, ""))
     }
 
     fn noted(&self) -> Vec<String> {

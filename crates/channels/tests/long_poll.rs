@@ -106,15 +106,15 @@ fn ch_l2_the_session_token_is_in_a_header_or_in_the_query() {
     let address = server.running.local_addr();
     let poller = Poller::open(address, SOCKET);
     let token = &poller.token;
-    let ask = |query: &str, header: &str| {
+    let status_of = |query: &str, header: &str| {
         assert_eq!(poller.post(HEARTBEAT), 200);
         let more = if header.is_empty() { String::new() } else { format!("x-phoenix-longpoll-token: {header}\r\n") };
         Answer::of(&ask(address, &get(&format!("{SOCKET}{query}"), &more))).status()
     };
-    assert_eq!(ask(&format!("&token={token}"), ""), 200);
-    assert_eq!(ask("", token), 200);
-    assert_eq!(ask("&token=garbage", token), 200, "the header wins");
-    assert_eq!(ask(&format!("&token={token}"), "garbage"), 410);
+    assert_eq!(status_of(&format!("&token={token}"), ""), 200);
+    assert_eq!(status_of("", token), 200);
+    assert_eq!(status_of("&token=garbage", token), 200, "the header wins");
+    assert_eq!(status_of(&format!("&token={token}"), "garbage"), 410);
     let body = format!(
         "POST {SOCKET} HTTP/1.1\r\nhost: h\r\nx-phoenix-longpoll-token: {token}\r\ncontent-type: application/x-ndjson\r\ncontent-length: 36\r\n\r\n{HEARTBEAT}"
     );

@@ -11,9 +11,9 @@ use tokio::runtime::Runtime;
 use wingbeat_channels::{
     Config, ConnectInfo, Endpoint, LongPollOptions, MountOptions, Params, Refusal, Routes, Socket,
 };
-use wingbeat_testkit::PATIENCE;
+use wingbeat_testkit::{PATIENCE, ask};
 
-use crate::support::client::{http, upgrade};
+use crate::support::client::upgrade;
 use crate::support::poller::get;
 
 #[derive(Clone)]
@@ -83,7 +83,7 @@ fn middleware_passes_the_user_to_connect() {
         let ada = r#"Some("ada") Some("Bearer ada")"#;
         for (field, expected) in [("authorization: Bearer ada\r\n", ada), ("", "None None")] {
             for request in [upgrade("/socket/websocket", field), get("/socket/longpoll", field)] {
-                http(address, &request);
+                ask(address, &request);
                 assert_eq!(reported(&reports), expected, "{request}");
             }
         }

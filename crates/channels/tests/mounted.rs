@@ -11,10 +11,10 @@ use axum::routing::get;
 use bytes::Bytes;
 use tokio::sync::Semaphore;
 use wingbeat_channels::{Config, Endpoint, EndpointHandle, LongPollOptions, MountOptions, Running};
-use wingbeat_testkit::PATIENCE;
+use wingbeat_testkit::{PATIENCE, ask};
 use wingbeat_websocket::{CloseCode, Connection, Limits, Received, Role};
 
-use crate::support::client::{http, upgrade};
+use crate::support::client::upgrade;
 use crate::support::room::RoomSocket;
 use crate::support::{App, Client, SECRET, serve};
 
@@ -52,14 +52,12 @@ fn channels_merged_into_an_axum_app() {
     for client in [&mut client, &mut other] {
         client.expect(&[r#"[null,null,"room:lobby","news",{"from":"outside"}]"#]);
     }
-    let polled = http(addr, "GET /socket/longpoll?vsn=2.0.0 HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n");
+    let polled = ask(addr, "GET /socket/longpoll?vsn=2.0.0 HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n");
     assert!(polled.contains(r#"{"messages":[],"status":410,"token":""#), "{polled}");
-    assert!(http(addr, "GET / HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").ends_with("a page"));
-    assert!(
-        http(addr, "GET /wingbeat.js HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").starts_with("HTTP/1.1 200")
-    );
+    assert!(ask(addr, "GET / HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").ends_with("a page"));
+    assert!(ask(addr, "GET /wingbeat.js HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").starts_with("HTTP/1.1 200"));
     let refused = upgrade("/socket/websocket?vsn=9", "connection: close\r\n");
-    assert!(http(addr, &refused).starts_with("HTTP/1.1 403"));
+    assert!(ask(addr, &refused).starts_with("HTTP/1.1 403"));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO));
 }
@@ -72,7 +70,7 @@ fn channels_nested_in_an_axum_app() {
     client.expect(&[
         r#"["1","1","room:whoami","phx_reply",{"response":{"id":"users:7","params":{"uid":"7","vsn":"2.0.0"}},"status":"ok"}]"#,
     ]);
-    assert!(http(addr, &upgrade("/ws/7/websocket", "connection: close\r\n")).starts_with("HTTP/1.1 404"));
+    assert!(ask(addr, &upgrade("/ws/7/websocket", "connection: close\r\n")).starts_with("HTTP/1.1 404"));
 }
 
 #[test]

@@ -333,12 +333,12 @@ async fn a_crowd_of_rooms_takes_few_requests_and_delays_no_renewal_in_real_time(
         releases.for_each(async |released| released.expect("an answer")).await;
         expect("releases", [1, 0]).await;
     };
-    let mut delays = Vec::new();
-    let mut renew = async |leases: &dyn Leases, lease| {
+    let renew = async |leases: &dyn Leases, lease| {
         loop {
             let sent_at = Instant::now();
             assert!(leases.renew(lease).await.expect("an answer"));
-            delays.push(sent_at.elapsed());
+            // A room survives 6 s without a renewal. On a busy machine, the requests before one can take 2 s.
+            assert!(sent_at.elapsed() < Duration::from_secs(5), "a renewal has taken {:?}", sent_at.elapsed());
             sleep(Duration::from_millis(200)).await;
         }
     };
@@ -346,9 +346,6 @@ async fn a_crowd_of_rooms_takes_few_requests_and_delays_no_renewal_in_real_time(
         () = crowd => {}
         _ = renew(&*leases, 2) => {}
     }
-    // A busy machine delays single renewals, but a queue of claims would delay most of them.
-    let late = delays.iter().filter(|delay| delay.as_secs() >= 1).count();
-    assert!(2 * late < delays.len(), "the renewals have taken {delays:?}");
 
     let (sweeper, since) = (node.leases(Duration::from_secs(10)), Instant::now());
     sweeper.begin(3).await.expect("a lease");

@@ -5,9 +5,10 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::Value;
+use wingbeat_testkit::ask;
 
 use crate::support::Client;
-use crate::support::client::{http, upgrade};
+use crate::support::client::upgrade;
 use crate::support::poller::{Answer, Poller, get};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +44,7 @@ impl Transport {
     #[track_caller]
     pub(crate) fn refusal(self, address: SocketAddr, query: &str, fields: &str) -> (u16, bool) {
         let request = if self == Self::WebSocket { upgrade } else { get };
-        let Answer { head, body } = Answer::of(&http(address, &request(&self.target(query), fields)));
+        let Answer { head, body } = Answer::of(&ask(address, &request(&self.target(query), fields)));
         let status = head[9..12].parse().expect("a status");
         let has_retry_after = head.contains("\r\nretry-after: ");
         if self == Self::LongPoll {
