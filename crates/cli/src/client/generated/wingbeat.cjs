@@ -471,7 +471,8 @@ function byXhr(address, { method, headers, body, signal }, handleProgress) {
 const BEARER = "base64url.bearer.phx.";
 // crates/channels/js/wingbeat/longpoll.js
 const MAX_BATCH_LINES = 100;
-const MAX_BATCH_LENGTH = 131072;
+const SAFE_BATCH_LENGTH = 131072;
+const BATCH_MS = 5e3;
 const USUAL_BODY_LIMIT = 8e6;
 const MAX_KEPT_ALIVE = 6e4;
 const MS_PER_CHARACTER = 1.5;
@@ -565,22 +566,25 @@ var LongPoll = class {
 		return this._flushing ??= this._post().finally(() => this._flushing = null);
 	}
 	async _post() {
+		let maxLength = 0;
 		while (this._lines.length > 0) {
-			const lines = this._takeBatch();
+			const lines = this._takeBatch(Math.max(maxLength, SAFE_BATCH_LENGTH));
+			const begun = Date.now();
 			const body = lines.map(({ text }) => text).join("\n");
 			const { status } = await this._request(body, lines[0]?.alone ? "application/json" : "application/x-ndjson");
 			this.bufferedAmount -= body.length + 1 - lines.length;
+			maxLength = Math.min(body.length * BATCH_MS / (Date.now() - begun + 1), 8 * SAFE_BATCH_LENGTH);
 			if (status === 200) continue;
 			this._lines = [];
 			if (!status && new Blob([body]).size > USUAL_BODY_LIMIT) this._fail(status, 1009, "message too big");
 			else this._fail(status);
 		}
 	}
-	_takeBatch() {
+	_takeBatch(maxLength) {
 		let length = 0;
 		const end = this._lines.findIndex(({ text, alone }, at) => {
 			length += text.length + 1;
-			return at > 0 && (alone || this._lines[0]?.alone || at === MAX_BATCH_LINES || length > MAX_BATCH_LENGTH);
+			return at > 0 && (alone || this._lines[0]?.alone || at === MAX_BATCH_LINES || length > maxLength);
 		});
 		return this._lines.splice(0, end < 0 ? this._lines.length : end);
 	}
@@ -625,6 +629,7 @@ var LongPoll = class {
 		if (this.readyState > 1) return;
 		this.readyState = 2;
 		this._waiting?.abort();
+		this._lines = [];
 		this._posting?.abort();
 		callSafely(() => this.onerror?.(status));
 		this._end(code, reason, false);
