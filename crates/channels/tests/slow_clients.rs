@@ -323,10 +323,17 @@ fn slow_clients_are_disconnected_by_default() {
     let server = serve();
     let clock = Clock::pause(server.running.workers());
     let stuck = ["plain:1", "strict:1"].map(|topic| flood(&server, topic));
-    // The kernel may accept a little more after the burst has begun, which counts as reading at the check after 30 s. The
-    // next check closes the connection in any case. Then it has twice the close timeout, which is 10 s.
-    clock.advance(Duration::from_secs(30 + 30 + 20));
-    let next = |_: &Client| server.closed.try_recv().unwrap();
+    // A check every 30 s closes a connection that has read nothing. Then it has twice the close timeout, which is 10 s.
+    clock.advance(Duration::from_secs(30 + 20));
+    // On its own clock, the kernel may accept a little more a few times. Each time counts as reading at one check.
+    let mut checks = 0..6;
+    let next = |_: &Client| loop {
+        if let Ok(code) = server.closed.try_recv() {
+            return code;
+        }
+        assert!(checks.next().is_some(), "a client that reads nothing stays connected");
+        clock.advance(Duration::from_secs(30));
+    };
     assert_eq!(stuck.iter().flatten().map(next).collect::<Vec<_>>(), [1013; 20]);
     assert!(server.closed.try_recv().is_err(), "nobody else");
     assert_eq!(server.handle.stats().dropped, 0);

@@ -2,12 +2,12 @@
 
 mod application;
 
-use std::io::Read;
+use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use application::{SHORT, Server, Setup};
-use wingbeat_testkit::{Peer, ask_to_end, eventually};
+use wingbeat_testkit::{Peer, ask_to_end, dial, eventually};
 
 const SOCKET: &str = "/socket/websocket?vsn=2.0.0";
 const HEARTBEAT: &str = r#"[null,"beat","phoenix","heartbeat",{}]"#;
@@ -34,8 +34,8 @@ fn count(log: &[String], text: &str) -> usize {
 fn all_work_finishes_at_sigterm(setup: Setup) {
     let mut server = Server::start(setup);
     let mut clients: Vec<_> = (0..1_000).map(|room| pushing(&server, room, &["running", "queued"])).collect();
-    let address = server.address;
-    let saving = std::thread::spawn(move || get(address, "/save"));
+    let mut saving = dial(server.address);
+    saving.write_all(b"GET /save HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").expect("the server reads");
     server.wait_for("a request waits");
     server.signal("TERM");
     // Half of the clients hang up at once, and the others when they get the Close.
@@ -47,7 +47,7 @@ fn all_work_finishes_at_sigterm(setup: Setup) {
     for row in ["running", "queued", "terminate", "task", "leave"] {
         assert_eq!(count(&log, &format!("wrote {row}")), 1_000, "{row}");
     }
-    assert!(saving.join().expect("no panic").starts_with("HTTP/1.1 200"));
+    assert!(std::io::read_to_string(saving).expect("a response").starts_with("HTTP/1.1 200"));
     assert_eq!(count(&log, "wrote after the request"), 1);
     // The server measures its turns on the real clock, so a busy machine is enough for this warning.
     let mut lines = log.iter().filter(|line| !line.contains("a callback blocks its worker"));
