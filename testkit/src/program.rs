@@ -15,7 +15,7 @@ pub struct Program {
     pub stdout: Lines,
     /// Standard error. It has no lines unless the command pipes it.
     pub stderr: Lines,
-    /// What followed `listening on`, such as `http://127.0.0.1:4000`. It is empty after [`Program::start`].
+    /// The text after `listening on`, such as `http://127.0.0.1:4000`. It is empty after [`Program::start`].
     pub place: String,
 }
 

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 /// The most bytes that [`Fault::Jitter`] joins. This is more than a server reads from a TLS connection at once.
 const MAX_JOINED_BYTES: usize = 256 << 10;
 
-/// What the proxy does to one connection.
+/// The fault that the proxy causes on one connection.
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
     /// Forwards everything.

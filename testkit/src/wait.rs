@@ -11,7 +11,7 @@ pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The result of one look at a state: `true` or `Some` ends the wait.
 pub trait Finding {
-    /// What the wait returns.
+    /// The value that the wait returns.
     type Found;
 
     /// `None` if the wait goes on.

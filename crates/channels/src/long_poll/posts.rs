@@ -23,7 +23,7 @@ const MAX_POSTS: usize = 4;
 /// How long a body counts as a repeat. Clients give up on a request after 20 s.
 const MAX_AGE: Duration = Duration::from_secs(30);
 
-/// What a POST has in common with its repeats.
+/// Identifies a POST. A repeat of the POST has the same value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PostId {
     Number(NonZeroU64),
