@@ -22,7 +22,7 @@ use crate::pubsub::BroadcastError;
 use crate::refusal::Refusal;
 use crate::serializers::encode;
 use crate::socket::Socket;
-use crate::socket::client::Client;
+use crate::socket::client::TypedClient;
 use crate::telemetry::{Histogram, RouteHistograms, Stopwatch, Watched};
 
 /// The context of one join: its socket and topic, and the methods to push, broadcast, subscribe and track presences.
@@ -77,7 +77,7 @@ use crate::telemetry::{Histogram, RouteHistograms, Stopwatch, Watched};
 /// [`local_broadcast_to`]: EndpointHandle::local_broadcast_to
 /// [`direct_broadcast`]: EndpointHandle::direct_broadcast
 pub struct Context<C: Channel> {
-    pub(crate) client: Arc<Client<C::Socket>>,
+    pub(crate) client: Arc<TypedClient<C::Socket>>,
     pub(crate) topic: Topic,
     /// Part of every message that this join sends.
     pub(crate) join_ref: RefBuf,
@@ -157,7 +157,7 @@ impl<C: Channel> Context<C> {
     /// # }
     /// ```
     pub fn endpoint(&self) -> &EndpointHandle {
-        &self.client.endpoint().handle
+        &self.client.mounted.endpoint
     }
 
     /// A handle to this join, with which other tasks can send it messages.

@@ -1,6 +1,7 @@
 //! Runs `join`, and the callbacks of a joined channel. All code of the application is guarded here, its `Deserialize`
 //! and `Drop` included: a panic ends only this channel. If it has joined, `terminate` still runs.
 
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,8 +20,7 @@ use crate::delivery::{Author, Intercepted};
 use crate::payload::payload_or_panic;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
-use crate::socket::Socket;
-use crate::socket::client::Client;
+use crate::socket::TypedClient;
 use crate::telemetry::{Verdict, Watch};
 
 /// A successful join: the channel, and the reply to the client.
@@ -78,8 +78,9 @@ impl<C: Channel> From<C> for Joined<C> {
 }
 
 /// The arguments of a join, from which the route creates the activation of its channel.
-pub(crate) struct JoinRequest<S: Socket> {
-    pub(crate) client: Arc<Client<S>>,
+pub(crate) struct JoinRequest<'a> {
+    /// For [`TypedClient::of`].
+    pub(crate) client: &'a dyn Any,
     pub(crate) topic: Topic,
     pub(crate) join_ref: RefBuf,
     pub(crate) instance: u32,
@@ -89,8 +90,9 @@ pub(crate) struct JoinRequest<S: Socket> {
 }
 
 /// Begins `C::join`.
-pub(crate) fn join<C: Channel>(request: JoinRequest<C::Socket>) -> Activation {
+pub(crate) fn join<C: Channel>(request: JoinRequest<'_>) -> Activation {
     let JoinRequest { client, topic, join_ref, instance, payload, author } = request;
+    let client = TypedClient::of(client);
     let rare = author.map(|author| Box::new(RareState::returned(author)));
     let mut cx =
         Context { client, topic, join_ref, message_ref: None, instance, has_joined: false, has_presences: false, rare };

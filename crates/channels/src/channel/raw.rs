@@ -1,6 +1,7 @@
 //! Raw channels: topics whose messages the application handles itself. Their callbacks run directly on the worker. Each
 //! of them is guarded, so that a panic ends only this raw channel.
 
+use std::any::Any;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -11,8 +12,7 @@ use super::handle::ChannelHandle;
 use super::info::Info;
 use crate::callback::discard;
 use crate::reason::Reason;
-use crate::socket::Socket;
-use crate::socket::client::Client;
+use crate::socket::{Socket, TypedClient};
 
 /// One client in one topic, without the rules of a [`Channel`](super::Channel). It gets every message of its topic
 /// decoded, including `phx_join`, `phx_leave` and messages with an old `join_ref`, and sends every reply itself. Use it
@@ -46,7 +46,7 @@ pub trait RawChannel: Sized + Send + 'static {
 
 /// The context of a [`RawChannel`]: its socket and topic, and the method to send to the client.
 pub struct RawContext<'a, S: Socket> {
-    client: &'a Client<S>,
+    client: &'a TypedClient<S>,
     topic: &'a Topic,
     instance: u32,
     send: SendFrame<'a>,
@@ -92,47 +92,49 @@ pub(crate) trait Raw: Send {
 /// A callback panicked.
 pub(crate) struct Panicked;
 
-/// The client and the topic of a raw channel.
-pub(crate) struct RawJoin<S: Socket> {
-    pub(crate) client: Arc<Client<S>>,
+/// The topic of a raw channel, and the number of its join.
+pub(crate) struct RawJoin {
     pub(crate) topic: Topic,
     pub(crate) instance: u32,
 }
 
 /// `R::join`.
 pub(crate) fn join_raw<R: RawChannel>(
-    join: RawJoin<R::Socket>,
+    client: &dyn Any,
+    join: RawJoin,
     message: &Message<'_>,
     send: SendFrame<'_>,
 ) -> Result<Option<Box<dyn Raw>>, Panicked> {
-    let joined = guard(|| R::join(message, &mut join.context(send)))?;
-    Ok(joined.map(|channel| Box::new(JoinedChannel { channel, join }) as Box<dyn Raw>))
+    let client = TypedClient::of(client);
+    let joined = guard(|| R::join(message, &mut join.context(&client, send)))?;
+    Ok(joined.map(|channel| Box::new(JoinedChannel { channel, client, join }) as Box<dyn Raw>))
 }
 
-impl<S: Socket> RawJoin<S> {
-    fn context<'a>(&'a self, send: SendFrame<'a>) -> RawContext<'a, S> {
-        RawContext { client: &self.client, topic: &self.topic, instance: self.instance, send }
+impl RawJoin {
+    fn context<'a, S: Socket>(&'a self, client: &'a TypedClient<S>, send: SendFrame<'a>) -> RawContext<'a, S> {
+        RawContext { client, topic: &self.topic, instance: self.instance, send }
     }
 }
 
 /// A raw channel that has joined.
 struct JoinedChannel<R: RawChannel> {
     channel: R,
-    join: RawJoin<R::Socket>,
+    client: Arc<TypedClient<R::Socket>>,
+    join: RawJoin,
 }
 
 impl<R: RawChannel> Raw for JoinedChannel<R> {
     fn handle_message(&mut self, message: &Message<'_>, send: SendFrame<'_>) -> Result<ControlFlow<()>, Panicked> {
-        guard(|| self.channel.handle_message(message, &mut self.join.context(send)))
+        guard(|| self.channel.handle_message(message, &mut self.join.context(&self.client, send)))
     }
 
     fn handle_info(&mut self, info: Info, send: SendFrame<'_>) -> Result<ControlFlow<()>, Panicked> {
-        guard(|| self.channel.handle_info(info, &mut self.join.context(send)))
+        guard(|| self.channel.handle_info(info, &mut self.join.context(&self.client, send)))
     }
 
     fn handle_end(mut self: Box<Self>, reason: Reason, send: SendFrame<'_>) {
         // The channel ends here, even if this panics.
-        let _ = guard(|| self.channel.handle_end(reason, &mut self.join.context(send)));
+        let _ = guard(|| self.channel.handle_end(reason, &mut self.join.context(&self.client, send)));
         discard(self);
     }
 }

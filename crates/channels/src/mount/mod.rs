@@ -5,7 +5,8 @@ pub(crate) mod handshake;
 pub(crate) mod refused;
 pub(crate) mod subprotocols;
 
-use std::any::type_name;
+use std::any::{Any, type_name};
+use std::marker::PhantomData;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
@@ -20,8 +21,8 @@ use wingbeat_transport::{Answer, CheckOrigin, Handler, Handshake, Mount, Request
 
 use crate::callback::{catch, poll_once};
 use crate::error::Error;
-use crate::handle::EndpointState;
-use crate::limits::{CountedConnection, Limit, Limits};
+use crate::handle::{EndpointHandle, EndpointState};
+use crate::limits::{CountedConnection, Limit, Limits, RateLimits};
 use crate::long_poll::{LongPollMount, Opened, Opener, SocketHooks};
 use crate::multiplexer::backpressure::SHARED_UNITS;
 use crate::multiplexer::listing::list;
@@ -30,7 +31,7 @@ use crate::params::{Param, Params};
 use crate::refusal::Refusal;
 use crate::serializers::SerializerId;
 use crate::socket::{
-    ConnectInfo, KeptRequest, MountOptions, Mounted, Routes, SessionHook, Socket, Transport, expiry_of,
+    ConnectInfo, KeptRequest, MountOptions, Mounted, RouteTable, Routes, SessionHook, Socket, Transport, expiry_of,
 };
 use crate::telemetry::{Connecting, Histogram, ObservedLimit, Verdict, note_request};
 use refused::Refused;
@@ -39,11 +40,11 @@ pub(crate) use subprotocols::offer_token;
 use subprotocols::{Agreed, agree, forget_tokens, take_header_token};
 
 /// A socket that is mounted at a path.
-pub(crate) struct SocketMount<S: Socket>(Arc<Mounted<S>>);
+pub(crate) struct SocketMount<S: Socket>(Arc<Mounted>, PhantomData<fn(S)>);
 
 impl<S: Socket> Clone for SocketMount<S> {
     fn clone(&self) -> Self {
-        Self(self.0.clone())
+        Self(self.0.clone(), PhantomData)
     }
 }
 
@@ -51,7 +52,7 @@ impl<S: Socket> SocketMount<S> {
     /// The same socket for long polling, if the options enable it.
     pub(crate) fn long_poll(&self) -> Option<LongPollMount<Self>> {
         let options = self.0.options.longpoll.clone()?;
-        Some(LongPollMount::new(self.clone(), options, self.0.endpoint.handle.tokens().clone()))
+        Some(LongPollMount::new(self.clone(), options, self.0.endpoint.tokens().clone()))
     }
 
     /// The patterns whose channels intercept broadcasts.
@@ -60,28 +61,41 @@ impl<S: Socket> SocketMount<S> {
     }
 
     pub(crate) fn new(options: MountOptions, endpoint: Arc<EndpointState<S::State>>) -> Result<Self, Error> {
+        let (handle, routes) = (endpoint.handle.clone(), Routes::<S>::declared());
+        handle.listing().add::<S>(list::<S>);
+        Ok(Self(Mounted::new(routes, options, handle, &endpoint.rate_limits, endpoint.clone())?, PhantomData))
+    }
+}
+
+impl Mounted {
+    fn new(
+        routes: RouteTable,
+        options: MountOptions,
+        endpoint: EndpointHandle,
+        rate_limits: &RateLimits,
+        state: Arc<dyn Any + Send + Sync>,
+    ) -> Result<Arc<Self>, Error> {
         if options.is_unguarded() {
             return Err(Error::UnguardedSession);
         }
-        endpoint.handle.listing().add::<S>(list::<S>);
-        let drainer = options.drainer.to_transport(type_name::<S>(), options.log, endpoint.handle.telemetry());
+        let socket_name = routes.socket_name();
+        let drainer = options.drainer.to_transport(socket_name, options.log, endpoint.telemetry());
         let socket_options = Arc::new(options.to_transport().with_drainer(drainer));
         let polled = options.longpoll.as_ref().map(|longpoll| Arc::new(longpoll.socket_options(&socket_options)));
         let polled_options = polled.unwrap_or_else(|| socket_options.clone());
-        let serializers = endpoint.handle.pubsub().serializers().clone();
+        let serializers = endpoint.pubsub().serializers().clone();
         let version = |(serializer, requirement): &(Arc<dyn Serializer>, String)| {
             Ok((requirement.parse()?, serializers.intern(serializer)?))
         };
         let versions = options.serializers.iter().map(version).collect::<Result<_, Error>>()?;
-        let routes = Routes::declared();
-        let telemetry = endpoint.handle.telemetry().clone();
-        let rates = options.rate_limits.clone().unwrap_or_else(|| endpoint.rate_limits.clone());
+        let telemetry = endpoint.telemetry().clone();
+        let rates = options.rate_limits.clone().unwrap_or_else(|| rate_limits.clone());
         let limits = Limits::new(rates, options.max_connections_per_id);
         // Leaves space for topics that the client has left recently: three times as many as it may have joined.
         let max_buckets =
             options.max_channels_per_transport.saturating_mul(4).saturating_mul(routes.max_buckets_per_topic());
         let limits_messages = limits.rates.messages.is_some() || routes.are_limited();
-        Ok(Self(Arc::new(Mounted {
+        Ok(Arc::new(Self {
             routes,
             limits_messages,
             max_buckets,
@@ -89,15 +103,16 @@ impl<S: Socket> SocketMount<S> {
             limits,
             options,
             endpoint,
+            state,
             telemetry,
-            connect_durations: Histogram::of_connect(type_name::<S>()),
+            connect_durations: Histogram::of_connect(socket_name),
             serializers,
             versions,
             socket_options,
             polled_options,
             waiting_units: Arc::new(tokio::sync::Semaphore::new(SHARED_UNITS)),
             started_at: tokio::time::Instant::now(),
-        })))
+        }))
     }
 }
 
@@ -115,10 +130,10 @@ impl<S: Socket> Mount for SocketMount<S> {
         let mounted = self.0.clone();
         let mut answer = Box::pin(async move {
             let subprotocol = agreed.subprotocol.as_deref();
-            match mounted.connect(Transport::WebSocket, &params, serializer, &info).await {
-                Some(Ok(accepted)) => {
+            match mounted.connect::<S>(Transport::WebSocket, &params, serializer, &info).await {
+                Some(Ok(multiplexer)) => {
                     let options = mounted.socket_options.clone();
-                    accept(&info.head, subprotocol, Box::new(Multiplexer::new(accepted)), options)
+                    accept(&info.head, subprotocol, Box::new(multiplexer), options)
                 }
                 Some(Err(refusal)) => mounted.refuse(&refusal, &info.head, subprotocol),
                 None => respond(StatusCode::INTERNAL_SERVER_ERROR, ""),
@@ -141,7 +156,7 @@ struct Checked {
 /// Accepts long-poll sessions in the same way as WebSockets, but without an upgrade.
 impl<S: Socket> Opener for SocketMount<S> {
     fn note(&self, request: &Request) {
-        self.0.endpoint.handle.pubsub().start(&request.workers);
+        self.0.endpoint.pubsub().start(&request.workers);
         note_request(self.0.options.transport_log, request, &self.0.telemetry.redaction);
     }
 
@@ -156,10 +171,10 @@ impl<S: Socket> Opener for SocketMount<S> {
         let mut request = request.clone();
         let auth_token = take_header_token(&mut request.head.headers, &mounted.options);
         let info = mounted.connect_info(request, &params, auth_token);
-        match mounted.connect(Transport::LongPoll, &params, serializer, &info).await {
-            Some(Ok(accepted)) => {
+        match mounted.connect::<S>(Transport::LongPoll, &params, serializer, &info).await {
+            Some(Ok(multiplexer)) => {
                 let options = mounted.polled_options.clone();
-                let handler = Box::new(Multiplexer::new(accepted));
+                let handler = Box::new(multiplexer);
                 let (send_positions, has_ended) = (Multiplexer::<S>::send_positions, Multiplexer::<S>::has_ended);
                 let serializer = Some(mounted.serializers.get(serializer).clone());
                 Ok(Opened { handler, options, hooks: Some(SocketHooks { send_positions, has_ended }), serializer })
@@ -171,15 +186,15 @@ impl<S: Socket> Opener for SocketMount<S> {
     }
 }
 
-impl<S: Socket> Mounted<S> {
+impl Mounted {
     /// Calls the application's `connect`; `None` if it panicked.
-    async fn connect(
+    async fn connect<S: Socket>(
         self: &Arc<Self>,
         transport: Transport,
         params: &Params,
         serializer: SerializerId,
         info: &ConnectInfo<S::State>,
-    ) -> Option<Result<AcceptedClient<S>, Refusal>> {
+    ) -> Option<Result<Multiplexer<S>, Refusal>> {
         self.telemetry.recorder.detect();
         let _stopwatch = self.telemetry.recorder.stopwatch(|| Some(&self.connect_durations));
         let asked_at = Instant::now();
@@ -189,7 +204,11 @@ impl<S: Socket> Mounted<S> {
             let id = socket.id();
             let expiry = expiry_of(&socket)?.map(|at| Box::new((at, KeptRequest::of(info))));
             let counted = self.count_connection(id.as_deref())?;
-            Ok(AcceptedClient { mounted: self.clone(), socket, id, serializer, transport, counted, expiry, asked_at })
+            let mounted = self.clone();
+            Ok(Multiplexer::new(
+                AcceptedClient { mounted, id, serializer, transport, counted, expiry, asked_at },
+                socket,
+            ))
         })));
         let connected: Option<Result<_, Refusal>> = catch(connected).await;
         if let Some(Err(refusal)) = &connected {
@@ -244,13 +263,18 @@ impl<S: Socket> Mounted<S> {
         Ok(Checked { params, agreed, serializer })
     }
 
-    fn connect_info(&self, mut request: Request, params: &Params, auth_token: Option<String>) -> ConnectInfo<S::State> {
+    fn connect_info<A: Send + Sync + 'static>(
+        &self,
+        mut request: Request,
+        params: &Params,
+        auth_token: Option<String>,
+    ) -> ConnectInfo<A> {
         forget_tokens(&mut request.head.headers);
         let headers = &request.head.headers;
         let find = |hook: &SessionHook| hook.find(headers, params.get("_csrf_token"), self.options.check_csrf);
         let session = self.options.session.as_ref().and_then(find);
         let values = self.options.values.clone();
-        let (endpoint, Request { head, peer_addr, scheme, path_params, .. }) = (self.endpoint.clone(), request);
+        let (endpoint, Request { head, peer_addr, scheme, path_params, .. }) = (self.state(), request);
         ConnectInfo { endpoint, head, peer_addr, scheme, path_params, auth_token, session, values }
     }
 

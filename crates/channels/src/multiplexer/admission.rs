@@ -10,7 +10,6 @@ use super::open_socket::OpenSocket;
 use super::slots::Stage;
 use crate::limits::{BucketKey, Limit, rate};
 use crate::refusal::Refusal;
-use crate::socket::Socket;
 use crate::telemetry::ObservedLimit;
 
 /// Smaller messages are checked only if they have to wait, because the callback of a channel holds at most one of them.
@@ -26,7 +25,7 @@ pub(super) enum Admission {
     TooMany,
 }
 
-impl<S: Socket> OpenSocket<S> {
+impl OpenSocket<'_> {
     /// Decides whether the message may be handled.
     #[inline]
     pub(super) fn admit(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) -> Admission {
@@ -58,7 +57,7 @@ impl<S: Socket> OpenSocket<S> {
     /// Refuses a large message if too many bytes wait already: its callback may have to wait and keep it.
     fn admit_large(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) -> Admission {
         let (topic, event) = (message.topic.as_str(), message.event.as_str());
-        let index = topic.and_then(|topic| self.slots.find_by(topic, S::unscope));
+        let index = topic.and_then(|topic| self.find_slot(topic));
         let is_raw = index.is_some_and(|index| matches!(self.slots[index].stage, Stage::Raw(..)));
         if is_raw || event == Some(events::LEAVE) || self.has_space_for(message) {
             return Admission::Admitted;
@@ -69,7 +68,7 @@ impl<S: Socket> OpenSocket<S> {
 
     fn admit_by_rate(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) -> Admission {
         let Some((limit, retry_after)) = self.exceeded_limit(message) else { return Admission::Admitted };
-        let client = self.client.clone();
+        let client = self.client;
         let limits = &client.mounted.limits;
         let is_dry = limits.rates.dry_run;
         let (topic, event) = (message.topic.as_str(), message.event.as_str());
@@ -97,8 +96,7 @@ impl<S: Socket> OpenSocket<S> {
     /// Returns the limit that the message exceeds, and how long the client has to wait. If it exceeds none, it counts
     /// for all limits that apply to it. Without limits no clock is read.
     fn exceeded_limit(&mut self, message: &Message<'_>) -> Option<(Limit, Duration)> {
-        let client = self.client.clone();
-        let mounted = &client.mounted;
+        let mounted = &self.client.mounted;
         let (topic, event) = (message.topic.as_str(), message.event.as_str());
         let most = mounted.limits.rates.messages;
         if event == Some(events::LEAVE) {
@@ -130,15 +128,14 @@ impl<S: Socket> OpenSocket<S> {
     /// Like [`exceeded_limit`](Self::exceeded_limit), for the limits of the topic's route. Messages to topics that the
     /// client has not joined are refused anyway.
     fn exceeded_route_limit(&mut self, topic: &str, event: &str) -> Option<(Limit, Duration)> {
-        let client = self.client.clone();
-        let mounted = &client.mounted;
+        let mounted = &self.client.mounted;
         let options = mounted.routes.options(topic)?;
         let of_event = options.event_rate(event).map(|rate| (Limit::Event, Some(event), rate));
         let of_topic = options.topic_rate().map(|rate| (Limit::Topic, None, rate));
         if of_event.is_none() && of_topic.is_none() {
             return None;
         }
-        self.slots.find_by(topic, S::unscope)?;
+        self.find_slot(topic)?;
         let (now, buckets) = (rate::now(), &mut self.rare().buckets);
         let rates = [of_event, of_topic].map(|rate| {
             let (limit, event, rate) = rate?;

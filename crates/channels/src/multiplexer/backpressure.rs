@@ -18,7 +18,7 @@ use super::slots::{Activity, Slot, Stage};
 use crate::channel::{Alarm, AlarmKind, FiredAlarm, Units};
 use crate::delivery::SOCKET;
 use crate::reason::Reason;
-use crate::socket::{DEFAULT_TIMEOUT, Socket, Transport};
+use crate::socket::{DEFAULT_TIMEOUT, Transport};
 
 /// The memory for the waiting pushes of one client.
 const MAX_CLIENT_BYTES: usize = 16 << 20;
@@ -56,7 +56,7 @@ impl Backpressure {
     }
 }
 
-impl<S: Socket> OpenSocket<S> {
+impl OpenSocket<'_> {
     pub(super) fn has_backpressure(&self) -> bool {
         self.rare.as_ref().is_some_and(|rare| rare.backpressure.is_some())
     }

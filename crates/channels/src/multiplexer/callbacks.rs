@@ -12,9 +12,8 @@ use super::slots::{ActiveJoin, Activity, Busy, Stage};
 use crate::callback::poll_once;
 use crate::channel::{Activation, Actor, AlarmKind, Done, Finished, Grace, Outcome, Reply, SpareTask, Task, TimeLimit};
 use crate::reason::Reason;
-use crate::socket::Socket;
 
-impl<S: Socket> OpenSocket<S> {
+impl OpenSocket<'_> {
     /// Passes an event to a joined channel.
     pub(super) fn deliver(
         &mut self,
@@ -189,7 +188,7 @@ impl<S: Socket> OpenSocket<S> {
 
     /// The grace period of a channel whose callback waits. A shutdown waits while it exists.
     pub(super) fn grace(&self, topic: &Topic) -> Grace {
-        let workers = self.client.endpoint().handle.workers().expect("a channel runs on a worker");
+        let workers = self.client.mounted.endpoint.workers().expect("a channel runs on a worker");
         let guard = workers.task_guard(self.client.connection.id().worker());
         Grace { period: self.client.mounted.options.shutdown_grace, topic: topic.clone(), guard }
     }

@@ -7,14 +7,14 @@ use wingbeat_transport as transport;
 use super::open_socket::OpenSocket;
 use super::slots::ActiveJoin;
 use crate::delivery::DROPPED;
-use crate::socket::Socket;
 
-impl<S: Socket> OpenSocket<S> {
+impl OpenSocket<'_> {
     /// Tells a client that reads again which broadcasts were dropped for it.
     pub(super) fn report_dropped(&mut self, cx: &mut transport::Context<'_>) {
         while let Some((instance, count)) = cx.take_missed() {
             let Some(topic) = self.note_dropped(instance, count) else { continue };
-            let tells = self.client.mounted.routes.slow(S::unscope(&topic)).is_some_and(|slow| slow.reports_drops);
+            let tells =
+                self.client.mounted.routes.slow(self.socket.unscope(&topic)).is_some_and(|slow| slow.reports_drops);
             if tells {
                 self.send_dropped_count(instance, &topic, count, cx);
             }

@@ -14,9 +14,8 @@ use crate::channel::{Activation, Actor, Done, TimeLimit};
 use crate::delivery::{Dismissals, MemberId};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
-use crate::socket::Socket;
 
-impl<S: Socket> OpenSocket<S> {
+impl OpenSocket<'_> {
     /// Handles a leave: the reply comes first, then the close, then what `terminate` pushes (protocol.md, "Leaving,
     /// closing, crashing").
     pub(super) fn leave(
@@ -135,7 +134,7 @@ impl<S: Socket> OpenSocket<S> {
     pub(super) fn hide_if_dismissed(&self, topic: &Topic, instance: u32, reason: &Reason) {
         if reason.is_dismissal() || self.client.is_logged_out() {
             let channel = MemberId { connection: self.client.connection.id(), instance };
-            self.client.endpoint().handle.presence_service().untrack_channel(topic, channel);
+            self.client.mounted.endpoint.presence_service().untrack_channel(topic, channel);
         }
     }
 
@@ -223,7 +222,7 @@ impl<S: Socket> OpenSocket<S> {
             }
             Activity::Replacing { old, join } => {
                 let topic = self.slots.remove(index).topic;
-                self.join(&join.to_message(S::unscope(&topic)), Some(old), cx);
+                self.join(&join.to_message(self.socket.unscope(&topic)), Some(old), cx);
             }
             _ => drop(self.slots.remove(index)),
         }

@@ -1,7 +1,6 @@
 //! The expiry of a whole socket, and its renewal (protocol-extensions.md). The server tells the client when
 //! to renew. So the client needs no clock, and no timer, which a browser would delay in a hidden page.
 
-use std::any::type_name;
 use std::time::{Duration, SystemTime};
 
 use serde_json::json;
@@ -16,7 +15,7 @@ use crate::channel::{Alarm, AlarmKind, FiredAlarm};
 use crate::delivery::SOCKET;
 use crate::limits::Rate;
 use crate::refusal::{Refusal, to_millis};
-use crate::socket::{KeptRequest, Renewal, Socket};
+use crate::socket::KeptRequest;
 use crate::telemetry::{enabled, log_at};
 
 /// How long before its expiry a socket is first asked to renew, if it lives at least twice as long.
@@ -86,7 +85,7 @@ impl Drop for Expiry {
     }
 }
 
-impl<S: Socket> OpenSocket<S> {
+impl OpenSocket<'_> {
     /// Whether the credentials have expired, even if the alarm for this has not arrived yet.
     #[inline]
     pub(super) fn has_expired(&self) -> bool {
@@ -115,15 +114,14 @@ impl<S: Socket> OpenSocket<S> {
     pub(super) fn reauth(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) {
         let Some(expiry) = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut()) else { return };
         let admitted = expiry.admit();
-        let renewal =
-            match admitted.and_then(|()| Renewal::read(message.payload, &expiry.request, &self.client.mounted)) {
-                Ok(renewal) => renewal,
-                Err(refusal) => return self.reply(&Ref::NULL, message, "error", refusal.payload(), cx),
-            };
-        let (client, message_ref) = (self.client.clone(), message.message_ref.to_buf());
+        let check = match admitted.and_then(|()| self.socket.renew(message.payload, &expiry.request)) {
+            Ok(check) => check,
+            Err(refusal) => return self.reply(&Ref::NULL, message, "error", refusal.payload(), cx),
+        };
+        let (connection, message_ref) = (self.client.connection.clone(), message.message_ref.to_buf());
         let task = tokio::spawn(async move {
-            let checked = Checked { message_ref, expires_at: renewal.check(&client).await };
-            while let Err(SendError::Busy) = client.connection.info(checked.clone()) {
+            let checked = Checked { message_ref, expires_at: check.await };
+            while let Err(SendError::Busy) = connection.info(checked.clone()) {
                 sleep(RETRY).await;
             }
         });
@@ -141,7 +139,7 @@ impl<S: Socket> OpenSocket<S> {
             }
             Err(refusal) => {
                 if let Some(level) = enabled(self.client.mounted.options.log) {
-                    log_at!(level, socket = type_name::<S>(), reason = %refusal, "refused to renew a socket");
+                    log_at!(level, socket = self.client.mounted.routes.socket_name(), reason = %refusal, "refused to renew a socket");
                 }
                 ("error", refusal.payload().cloned())
             }

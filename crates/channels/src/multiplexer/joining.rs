@@ -19,7 +19,7 @@ use crate::delivery::BrokerSubscription;
 use crate::history::{HistoryId, HistoryRequest};
 use crate::reason::Reason;
 use crate::refusal::Refusal;
-use crate::socket::{Entry, JoinChannel, Socket};
+use crate::socket::{Entry, JoinChannel};
 
 /// The longest topic and the longest join_ref that a client may join with, in bytes. Binary frames carry at most 255
 /// bytes of each.
@@ -64,7 +64,7 @@ enum Halt {
 /// A channel whose join was accepted and answered, with the events that its client must not get.
 type Accepted = (Box<dyn Actor>, &'static [&'static str]);
 
-impl<S: Socket> OpenSocket<S> {
+impl OpenSocket<'_> {
     /// Joins a topic that has no channel. `replaces` is the join that ended for this one. It is closed after the reply,
     /// whether the new join is accepted or refused.
     pub(super) fn join(&mut self, message: &Message<'_>, replaces: Option<JoinRef>, cx: &mut transport::Context<'_>) {
@@ -122,7 +122,7 @@ impl<S: Socket> OpenSocket<S> {
     }
 
     /// Returns the topic as the client names it, and its route.
-    fn find_route<'m>(&self, message: &'m Message<'_>) -> Result<(&'m str, Entry<S>), Halt> {
+    fn find_route<'m>(&self, message: &'m Message<'_>) -> Result<(&'m str, Entry), Halt> {
         let routes = &self.client.mounted.routes;
         message.topic.as_str().and_then(|name| Some((name, routes.find(name)?.entry))).ok_or_else(|| {
             if let Some(suppressed) = self.client.mounted.unmatched_log.admit().map(NonZero::new) {
@@ -149,9 +149,9 @@ impl<S: Socket> OpenSocket<S> {
     }
 
     /// The topic under which the server knows the channel.
-    fn scope(&self, name: &str, entry: Entry<S>, message: &Message<'_>) -> Topic {
+    fn scope(&self, name: &str, entry: Entry, message: &Message<'_>) -> Topic {
         match entry {
-            Entry::Channel(_) => self.client.socket.scope(name, message.payload),
+            Entry::Channel(_) => self.socket.scope(name, message.payload),
             Entry::Raw(_) => name.into(),
         }
     }
@@ -180,7 +180,7 @@ impl<S: Socket> OpenSocket<S> {
         done: &Done,
         cx: &mut transport::Context<'_>,
     ) {
-        let message = &join.to_message(S::unscope(topic));
+        let message = &join.to_message(self.socket.unscope(topic));
         let reason = match done {
             Done::Subscribed { is_confirmed: true } => {
                 return self.attempt(Attempt { message, replaces, confirmed: Some(at_broker) }, cx);
@@ -230,13 +230,13 @@ impl<S: Socket> OpenSocket<S> {
     /// Calls [`Channel::join`](crate::Channel::join). If it has to wait, it continues as a task.
     fn call_join(
         &mut self,
-        callback: JoinChannel<S>,
+        callback: JoinChannel,
         topic: &Topic,
         joining: Joining,
         message: &Message<'_>,
     ) -> Result<(Joining, Done), Halt> {
         let mut activation = callback(JoinRequest {
-            client: self.client.clone(),
+            client: self.socket,
             topic: topic.clone(),
             join_ref: joining.join_ref.stamp().clone(),
             instance: joining.instance,
@@ -304,7 +304,7 @@ impl<S: Socket> OpenSocket<S> {
     }
 
     pub(super) fn new_instance(&mut self) -> u32 {
-        self.instances = self.instances.checked_add(1).unwrap_or(1);
-        self.instances
+        *self.instances = self.instances.checked_add(1).unwrap_or(1);
+        *self.instances
     }
 }

@@ -5,7 +5,7 @@ use std::any::type_name;
 
 use wingbeat_transport::{ConnectionId, Turn};
 
-use super::open_socket::OpenSocket;
+use super::open_socket::SocketState;
 use super::slots::{Activity, Slot, Stage};
 use super::{Multiplexer, Phase};
 use crate::handle::{ChannelStatus, ListedChannel, ListedSocket};
@@ -18,24 +18,24 @@ pub(crate) fn list<S: Socket>(turn: &Turn, only: Option<ConnectionId>) -> Vec<(L
     let of_interest =
         turn.handlers::<Multiplexer<S>>().chain(polled).filter(|(id, _)| only.is_none_or(|only| only == *id));
     let open = of_interest.filter_map(|(id, multiplexer)| match &multiplexer.phase {
-        Phase::Open(open) => Some((id, open)),
+        Phase::Open(client, state) => Some((id, client, state)),
         Phase::Opening(_) | Phase::Closed(_) => None,
     });
-    open.map(|(connection, open)| {
+    open.map(|(connection, client, state)| {
         let socket = ListedSocket {
             connection,
             socket: type_name::<S>(),
-            id: open.client.id.as_deref().map(str::to_owned),
-            channels: open.slots.len(),
+            id: client.id.as_deref().map(str::to_owned),
+            channels: state.slots.len(),
             waiting_bytes: turn.waiting_bytes(connection).unwrap_or(0),
         };
-        (socket, if only.is_some() { channels(open) } else { Vec::new() })
+        (socket, if only.is_some() { channels(state) } else { Vec::new() })
     })
     .collect()
 }
 
-fn channels<S: Socket>(open: &OpenSocket<S>) -> Vec<ListedChannel> {
-    open.slots.iter().map(|slot| ListedChannel { topic: slot.topic.clone(), status: status(slot) }).collect()
+fn channels(state: &SocketState) -> Vec<ListedChannel> {
+    state.slots.iter().map(|slot| ListedChannel { topic: slot.topic.clone(), status: status(slot) }).collect()
 }
 
 fn status(slot: &Slot) -> ChannelStatus {

@@ -8,9 +8,8 @@ use super::recovery::Positioned;
 use super::slots::{ActiveJoin, Joining};
 use crate::delivery::{Broker as _, Interest, Joiners, Member, MemberId, Registry};
 use crate::history::Progress;
-use crate::socket::Socket;
 
-impl<S: Socket> OpenSocket<S> {
+impl OpenSocket<'_> {
     /// Call this before `join`, so that a broadcast made meanwhile waits for this worker and reaches the new member.
     pub(super) fn add_interest(&self, topic: &str) -> Interest {
         self.pubsub().add_interest(topic, self.client.connection.id().worker())
@@ -28,7 +27,7 @@ impl<S: Socket> OpenSocket<S> {
     ) -> ActiveJoin {
         let id = MemberId { connection: self.client.connection.id(), instance };
         let registry = cx.turn().local::<Registry>();
-        let lane = registry.lane(intercepts, deaf_to, self.client.mounted.routes.slow(S::unscope(topic)));
+        let lane = registry.lane(intercepts, deaf_to, self.client.mounted.routes.slow(self.socket.unscope(topic)));
         let member = Member { id, serializer: self.client.serializer, lane };
         let index = match history {
             Some(history) => self.recover(Positioned { topic, join_ref: &join_ref, member }, &history, interest, cx),

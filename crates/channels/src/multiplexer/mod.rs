@@ -14,8 +14,11 @@
 //! afterwards. Other topics and heartbeats do not wait, unless the mailboxes are full and `backpressure` stops reading
 //! from the client. Tasks report their results through `Handler::handle_info`, so only one thread at a time uses the
 //! state of a client.
+//!
+//! Each application compiles [`Multiplexer`] for its socket, so that type only passes events on to [`OpenSocket`].
 
 mod admission;
+mod any_socket;
 pub(crate) mod backpressure;
 mod callbacks;
 mod dropped;
@@ -40,7 +43,7 @@ use std::time::{Instant, SystemTime};
 use admission::Admission;
 use expiry::Checked;
 use mailbox::Notification;
-use open_socket::{OpenSocket, Queued};
+use open_socket::{OpenSocket, Queued, SocketState};
 use wingbeat_phoenix::{DecodeError, UncheckedMessage};
 use wingbeat_transport::{self as transport, Closed, Handler};
 use wingbeat_websocket::CloseCode;
@@ -50,13 +53,12 @@ use crate::delivery::{SOCKET, SocketCommand};
 use crate::limits::CountedConnection;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, with_scratch};
-use crate::socket::{Control, KeptRequest, Mounted, Socket, Transport};
+use crate::socket::{Control, KeptRequest, Mounted, Socket, Transport, TypedClient};
 use crate::telemetry::Telemetry;
 
 /// A client that `Socket::connect` has accepted, before its connection is open.
-pub(crate) struct AcceptedClient<S: Socket> {
-    pub(crate) mounted: Arc<Mounted<S>>,
-    pub(crate) socket: S,
+pub(crate) struct AcceptedClient {
+    pub(crate) mounted: Arc<Mounted>,
     pub(crate) id: Option<String>,
     pub(crate) serializer: SerializerId,
     pub(crate) transport: Transport,
@@ -72,23 +74,23 @@ pub(crate) struct Multiplexer<S: Socket> {
 }
 
 enum Phase<S: Socket> {
-    Opening(Option<Box<AcceptedClient<S>>>),
-    Open(OpenSocket<S>),
+    Opening(Option<Box<(AcceptedClient, S)>>),
+    Open(Arc<TypedClient<S>>, SocketState),
     /// The client broke a rule, was logged out, has expired or has disconnected, and its messages are ignored. `Some`
     /// until telemetry has counted the disconnect.
     Closed(Option<Arc<Telemetry>>),
 }
 
 impl<S: Socket> Multiplexer<S> {
-    pub(crate) fn new(accepted: AcceptedClient<S>) -> Self {
-        Self { phase: Phase::Opening(Some(Box::new(accepted))) }
+    pub(crate) fn new(accepted: AcceptedClient, socket: S) -> Self {
+        Self { phase: Phase::Opening(Some(Box::new((accepted, socket)))) }
     }
 
     /// Tells the client of `handler`, which must be a multiplexer, its position in each topic with history.
     pub(crate) fn send_positions(handler: &mut dyn Handler, cx: &mut transport::Context<'_>) {
         let handler: &mut dyn Any = handler;
-        if let Some(Self { phase: Phase::Open(open) }) = handler.downcast_mut() {
-            open.send_positions(cx);
+        if let Some(multiplexer) = handler.downcast_mut::<Self>() {
+            multiplexer.with_open(|open| open.send_positions(cx));
         }
     }
 
@@ -97,51 +99,116 @@ impl<S: Socket> Multiplexer<S> {
         let handler: &dyn Any = handler;
         matches!(handler.downcast_ref(), Some(Self { phase: Phase::Closed(_) }))
     }
+
+    /// Calls `handle` if the socket is open, and drops the socket if that has ended it.
+    #[inline]
+    fn with_open(&mut self, handle: impl FnOnce(&mut OpenSocket<'_>)) {
+        let Phase::Open(client, state) = &mut self.phase else { return };
+        let mut open = state.view(client, client);
+        handle(&mut open);
+        if open.has_ended {
+            self.close();
+        }
+    }
+
+    fn close(&mut self) {
+        if let Phase::Open(client, _) = &self.phase {
+            self.phase = Phase::Closed(Some(client.telemetry().clone()));
+        }
+    }
+
+    fn handle_control(&self, control: Control<'_>) {
+        if let Phase::Open(client, _) = &self.phase {
+            client.socket.handle_control(control);
+        }
+    }
 }
 
 impl<S: Socket> Handler for Multiplexer<S> {
     fn handle_open(&mut self, cx: &mut transport::Context<'_>) {
         if let Phase::Opening(opening) = &mut self.phase
-            && let Some(accepted) = opening.take()
+            && let Some(opening) = opening.take()
         {
+            let (accepted, socket) = *opening;
             let asked_at = accepted.asked_at;
-            let open = OpenSocket::new(*accepted, cx);
-            // `connect` may have checked the login just before it was revoked. Check only now: a later `disconnect`
-            // finds the worker of this socket.
-            let disconnects = &open.pubsub().local().disconnects;
-            let is_logged_out = open.client.id.as_deref().is_some_and(|id| disconnects.has_since(id, asked_at));
-            self.phase = Phase::Open(open);
-            if is_logged_out {
-                self.disconnect(CloseCode::GOING_AWAY, "", cx);
-            }
+            let (client, state) = SocketState::new(accepted, cx);
+            self.phase = Phase::Open(Arc::new(TypedClient::new(client, socket)), state);
+            self.with_open(|open| open.handle_open(asked_at, cx));
         }
     }
 
     fn handle_message(&mut self, message: transport::Message<'_>, cx: &mut transport::Context<'_>) {
-        let Phase::Open(open) = &mut self.phase else { return };
-        if open.has_expired() {
+        self.with_open(|open| open.handle_message(message, cx));
+    }
+
+    fn handle_unchecked_text(&mut self, text: &[u8], cx: &mut transport::Context<'_>) {
+        self.with_open(|open| open.handle_unchecked_text(text, cx));
+    }
+
+    fn handle_info(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
+        self.with_open(|open| open.handle_info(info, cx));
+    }
+
+    fn handle_ping(&mut self, payload: &[u8], _: &mut transport::Context<'_>) {
+        self.handle_control(Control::Ping(payload));
+    }
+
+    fn handle_pong(&mut self, payload: &[u8], _: &mut transport::Context<'_>) {
+        self.handle_control(Control::Pong(payload));
+    }
+
+    fn handle_drained(&mut self, cx: &mut transport::Context<'_>) {
+        self.with_open(|open| {
+            open.report_dropped(cx);
+            open.continue_recovery(cx);
+        });
+    }
+
+    fn handle_close(&mut self, closed: Closed, cx: &mut transport::Context<'_>) {
+        self.with_open(|open| {
+            open.count_dropped(cx);
+            open.end_with(&closed, cx);
+        });
+        if let Phase::Closed(Some(telemetry)) = std::mem::replace(&mut self.phase, Phase::Closed(None)) {
+            telemetry.note_disconnect(cx.id(), &closed);
+        }
+    }
+}
+
+impl OpenSocket<'_> {
+    /// `connect` may have checked the login just before it was revoked. This can be checked only now, when a later
+    /// `disconnect` finds the worker of this socket.
+    fn handle_open(&mut self, asked_at: Instant, cx: &mut transport::Context<'_>) {
+        let disconnects = &self.pubsub().local().disconnects;
+        if self.client.id.as_deref().is_some_and(|id| disconnects.has_since(id, asked_at)) {
+            self.disconnect(CloseCode::GOING_AWAY, "", cx);
+        }
+    }
+
+    fn handle_message(&mut self, message: transport::Message<'_>, cx: &mut transport::Context<'_>) {
+        if self.has_expired() {
             return self.expire(cx);
         }
-        if open.ignores_messages(cx) {
+        if self.ignores_messages(cx) {
             return;
         }
         let unchecked = match message {
-            transport::Message::Text(text) => open.client.serializer().decode_unchecked(text),
+            transport::Message::Text(text) => self.client.serializer().decode_unchecked(text),
             transport::Message::Binary(_) => None,
         };
-        if unchecked.as_ref().is_some_and(|unchecked| open.take_shortcut(unchecked, cx)) {
+        if unchecked.as_ref().is_some_and(|unchecked| self.take_shortcut(unchecked, cx)) {
             return;
         }
         let handled = with_scratch(|scratch| {
             let message = match (unchecked.and_then(UncheckedMessage::check), message) {
                 (Some(checked), _) => checked,
-                (None, transport::Message::Text(text)) => open.client.serializer().decode_text(text, scratch)?,
-                (None, transport::Message::Binary(bytes)) => open.client.serializer().decode_binary(bytes, scratch)?,
+                (None, transport::Message::Text(text)) => self.client.serializer().decode_text(text, scratch)?,
+                (None, transport::Message::Binary(bytes)) => self.client.serializer().decode_binary(bytes, scratch)?,
             };
-            let admission = open.admit(&message, cx);
+            let admission = self.admit(&message, cx);
             if admission == Admission::Admitted {
-                open.handle(&message, cx);
-                open.regulate_after(message.len(), cx);
+                self.handle(&message, cx);
+                self.regulate_after(message.len(), cx);
             }
             Ok::<_, DecodeError>(admission)
         });
@@ -161,71 +228,31 @@ impl<S: Socket> Handler for Multiplexer<S> {
 
     fn handle_info(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
         self.dispatch(info, cx);
-        if let Phase::Open(open) = &mut self.phase
-            && open.has_backpressure()
-        {
-            open.regulate(cx);
+        if !self.has_ended && self.has_backpressure() {
+            self.regulate(cx);
         }
     }
 
-    fn handle_ping(&mut self, payload: &[u8], _: &mut transport::Context<'_>) {
-        if let Phase::Open(open) = &self.phase {
-            open.client.socket.handle_control(Control::Ping(payload));
-        }
-    }
-
-    fn handle_pong(&mut self, payload: &[u8], _: &mut transport::Context<'_>) {
-        if let Phase::Open(open) = &self.phase {
-            open.client.socket.handle_control(Control::Pong(payload));
-        }
-    }
-
-    fn handle_drained(&mut self, cx: &mut transport::Context<'_>) {
-        if let Phase::Open(open) = &mut self.phase {
-            open.report_dropped(cx);
-            open.continue_recovery(cx);
-        }
-    }
-
-    fn handle_close(&mut self, closed: Closed, cx: &mut transport::Context<'_>) {
-        let telemetry = match &mut self.phase {
-            Phase::Opening(_) => None,
-            Phase::Open(open) => {
-                open.count_dropped(cx);
-                open.end_with(&closed, cx);
-                Some(open.client.telemetry().clone())
-            }
-            Phase::Closed(telemetry) => telemetry.take(),
-        };
-        if let Some(telemetry) = telemetry {
-            telemetry.note_disconnect(cx.id(), &closed);
-        }
-        self.phase = Phase::Closed(None);
-    }
-}
-
-impl<S: Socket> Multiplexer<S> {
     /// Handles what tasks, timers and broadcasts have sent to this connection.
     fn dispatch(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
-        let Phase::Open(open) = &mut self.phase else { return };
         // The last alarm ends the socket here. So does a task that is earlier, because messages may wait behind it.
-        if open.has_expired() {
+        if self.has_expired() {
             return self.expire(cx);
         }
         let info = match info.downcast::<ChannelCommand>() {
             Ok(command) => {
                 return match *command {
-                    ChannelCommand::HandleInfo(instance, info) => open.notify(instance, Notification::Info(info), cx),
+                    ChannelCommand::HandleInfo(instance, info) => self.notify(instance, Notification::Info(info), cx),
                     ChannelCommand::HandleAlarm(alarm) if alarm.instance == SOCKET => match alarm.kind {
-                        AlarmKind::Expiry => open.handle_expiry_alarm(&alarm, cx),
+                        AlarmKind::Expiry => self.handle_expiry_alarm(&alarm, cx),
                         AlarmKind::Silence => {
-                            if let Err(code) = open.end_pause(&alarm, cx) {
+                            if let Err(code) = self.end_pause(&alarm, cx) {
                                 self.disconnect(code, "too many pushes", cx);
                             }
                         }
                     },
-                    ChannelCommand::HandleAlarm(alarm) => open.notify(alarm.instance, Notification::Alarm(alarm), cx),
-                    ChannelCommand::Finish(finished) => open.handle_finished(finished, cx),
+                    ChannelCommand::HandleAlarm(alarm) => self.notify(alarm.instance, Notification::Alarm(alarm), cx),
+                    ChannelCommand::Finish(finished) => self.handle_finished(finished, cx),
                 };
             }
             Err(info) => info,
@@ -234,30 +261,29 @@ impl<S: Socket> Multiplexer<S> {
             Ok(SocketCommand::HandleInfo(instance, broadcast)) => (instance, Notification::Info(Info::new(broadcast))),
             Ok(SocketCommand::HandleOut(instance, intercepted)) => (instance, Notification::Broadcast(intercepted)),
             Ok(SocketCommand::End(instance, reason)) => (instance, Notification::End(reason)),
-            Ok(SocketCommand::Kick(topic)) => return open.kick(&topic, cx),
+            Ok(SocketCommand::Kick(topic)) => return self.kick(&topic, cx),
             Ok(SocketCommand::Disconnect) => {
-                open.client.logged_out.store(true, Ordering::Relaxed);
+                self.client.logged_out.store(true, Ordering::Relaxed);
                 return self.disconnect(CloseCode::GOING_AWAY, "", cx);
             }
             Err(info) => {
                 if let Ok(checked) = info.downcast::<Checked>() {
-                    open.handle_checked(*checked, cx);
+                    self.handle_checked(*checked, cx);
                 }
                 return;
             }
         };
-        open.notify(instance, notification, cx);
+        self.notify(instance, notification, cx);
     }
 
     /// The client sent a malformed message.
     fn handle_malformed(&mut self, error: &dyn std::fmt::Display, cx: &mut transport::Context<'_>) {
-        let Phase::Open(open) = &mut self.phase else { return };
-        let limit = open.client.mounted.options.max_malformed;
-        let malformed = open.rare.as_ref().map_or(0, |rare| rare.malformed);
+        let limit = self.client.mounted.options.max_malformed;
+        let malformed = self.rare.as_ref().map_or(0, |rare| rare.malformed);
         if malformed < limit {
-            open.rare().malformed += 1;
+            self.rare().malformed += 1;
             tracing::debug!(%error, "ignoring a malformed message from a client");
-            return open.refuse_malformed(cx);
+            return self.refuse_malformed(cx);
         }
         let code = if limit == 0 { CloseCode::INTERNAL_ERROR } else { CloseCode::POLICY };
         if let Some(unsaid) = transport::count_limit("malformed") {
@@ -269,23 +295,20 @@ impl<S: Socket> Multiplexer<S> {
     /// Ends a socket whose credentials have expired. Every Phoenix client reconnects after this close code.
     #[cold]
     fn expire(&mut self, cx: &mut transport::Context<'_>) {
-        let Phase::Open(open) = &mut self.phase else { return };
-        open.client.logged_out.store(true, Ordering::Relaxed);
+        self.client.logged_out.store(true, Ordering::Relaxed);
         cx.close(CloseCode::GOING_AWAY, Reason::Expired.error());
-        self.end(&Reason::Expired, cx);
+        self.end_now(&Reason::Expired, cx);
     }
 
     fn disconnect(&mut self, code: CloseCode, reason: &str, cx: &mut transport::Context<'_>) {
         cx.close(code, reason);
-        self.end(&Reason::Closed, cx);
+        self.end_now(&Reason::Closed, cx);
     }
 
     /// Ends the channels of a closing connection at once, and ignores further messages. The client may be far from
     /// reading the Close.
-    fn end(&mut self, reason: &Reason, cx: &mut transport::Context<'_>) {
-        let Phase::Open(open) = &mut self.phase else { return };
-        open.count_dropped(cx);
-        open.end(reason, Queued::Drop, cx);
-        self.phase = Phase::Closed(Some(open.client.telemetry().clone()));
+    fn end_now(&mut self, reason: &Reason, cx: &mut transport::Context<'_>) {
+        self.count_dropped(cx);
+        self.end(reason, Queued::Drop, cx);
     }
 }

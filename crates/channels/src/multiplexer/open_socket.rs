@@ -12,6 +12,7 @@ use wingbeat_transport::{self as transport, Cause, Closed, MessageKind};
 use wingbeat_websocket::CloseCode;
 
 use super::AcceptedClient;
+use super::any_socket::AnySocket;
 use super::backpressure::Backpressure;
 use super::expiry::Expiry;
 use super::joining::{TOO_LONG, is_too_long};
@@ -22,19 +23,34 @@ use crate::limits::{Buckets, CountedConnection};
 use crate::pubsub::PubSub;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
-use crate::socket::{Client, Socket, Transport};
+use crate::socket::{Client, Transport};
 
 /// The state of a client's open connection.
-pub(super) struct OpenSocket<S: Socket> {
-    pub(super) client: Arc<Client<S>>,
+pub(super) struct SocketState {
     pub(super) slots: Slots,
     /// The last instance number that was given to a join. [`SOCKET`] is reserved for the socket itself.
-    pub(super) instances: u32,
+    instances: u32,
     /// The socket's membership in the topic named like its id.
-    pub(super) member_index: Option<MemberIndex>,
+    member_index: Option<MemberIndex>,
     /// The rate limit of joins.
-    pub(super) joins: Bucket,
-    pub(super) rare: Option<Box<RareState>>,
+    joins: Bucket,
+    rare: Option<Box<RareState>>,
+}
+
+/// A client and the fields of its [`SocketState`], borrowed for one event.
+///
+/// This view hides the type of the application's socket, so that applications do not compile its methods again. Trait
+/// objects in the state would do that too, but their wide pointers would make every idle client larger.
+pub(super) struct OpenSocket<'a> {
+    pub(super) client: &'a Client,
+    pub(super) socket: &'a dyn AnySocket,
+    pub(super) slots: &'a mut Slots,
+    pub(super) instances: &'a mut u32,
+    pub(super) member_index: &'a mut Option<MemberIndex>,
+    pub(super) joins: &'a mut Bucket,
+    pub(super) rare: &'a mut Option<Box<RareState>>,
+    /// All channels have ended, so the multiplexer must drop the state after this event.
+    pub(super) has_ended: bool,
 }
 
 /// State that few clients need. It is boxed to save memory for the others.
@@ -64,25 +80,36 @@ pub(super) enum Queued {
     Drop,
 }
 
-impl<S: Socket> OpenSocket<S> {
-    pub(super) fn new(accepted: AcceptedClient<S>, cx: &mut transport::Context<'_>) -> Self {
-        let AcceptedClient { mounted, socket, id, serializer, transport, counted, expiry, .. } = accepted;
+impl SocketState {
+    pub(super) fn new(accepted: AcceptedClient, cx: &mut transport::Context<'_>) -> (Client, Self) {
+        let AcceptedClient { mounted, id, serializer, transport, counted, expiry, .. } = accepted;
         let connection = cx.handle();
         let member_index = id.as_deref().map(|id| {
             let id_of_socket = MemberId { connection: connection.id(), instance: SOCKET };
             let member = Member { id: id_of_socket, serializer, lane: Lane::FAST };
-            let interest = mounted.endpoint.handle.pubsub().add_interest(id, connection.id().worker());
+            let interest = mounted.endpoint.pubsub().add_interest(id, connection.id().worker());
             cx.turn().local::<Registry>().subscribe(&Topic::from(id), member, interest)
         });
         let expiry = expiry.map(|expiry| Box::new(Expiry::new(expiry.0, expiry.1, &connection)));
         let (id, logged_out) = (id.map(Into::into), false.into());
-        let client =
-            Client { socket, id, serializer, transport, logged_out, heartbeat_ms: 0.into(), connection, mounted };
+        let client = Client { id, serializer, transport, logged_out, heartbeat_ms: 0.into(), connection, mounted };
         client.note_heartbeat();
         let rare = (counted.is_some() || expiry.is_some())
             .then(|| Box::new(RareState { _counted: counted, expiry, ..RareState::default() }));
-        let (client, slots, joins) = (Arc::new(client), Slots::default(), Bucket::default());
-        Self { client, slots, instances: SOCKET, member_index, joins, rare }
+        (client, Self { slots: Slots::default(), instances: SOCKET, member_index, joins: Bucket::default(), rare })
+    }
+
+    #[inline]
+    pub(super) fn view<'a>(&'a mut self, client: &'a Client, socket: &'a dyn AnySocket) -> OpenSocket<'a> {
+        let Self { slots, instances, member_index, joins, rare } = self;
+        OpenSocket { client, socket, slots, instances, member_index, joins, rare, has_ended: false }
+    }
+}
+
+impl OpenSocket<'_> {
+    /// The slot whose topic the client knows as `name`.
+    pub(super) fn find_slot(&self, name: &str) -> Option<usize> {
+        self.socket.find_slot(self.slots, name)
     }
 
     pub(super) fn rare(&mut self) -> &mut RareState {
@@ -90,7 +117,7 @@ impl<S: Socket> OpenSocket<S> {
     }
 
     pub(super) fn pubsub(&self) -> &PubSub {
-        self.client.endpoint().handle.pubsub()
+        self.client.mounted.endpoint.pubsub()
     }
 
     /// Handles a message according to the table in protocol.md, "Routing".
@@ -106,7 +133,7 @@ impl<S: Socket> OpenSocket<S> {
                 _ => {}
             }
         }
-        let Some(index) = topic.and_then(|topic| self.slots.find_by(topic, S::unscope)) else {
+        let Some(index) = topic.and_then(|topic| self.find_slot(topic)) else {
             return match event {
                 Some(events::JOIN) => self.join(message, None, cx),
                 Some(events::LEAVE) => self.reply(&message.join_ref, message, "ok", None, cx),
@@ -180,7 +207,7 @@ impl<S: Socket> OpenSocket<S> {
                 return busy.mailbox.prepend(mailbox);
             }
             match mailbox.pop() {
-                Some(MailboxItem::Message(message)) => self.handle(&message.to_message(S::unscope(topic)), cx),
+                Some(MailboxItem::Message(message)) => self.handle(&message.to_message(self.socket.unscope(topic)), cx),
                 Some(MailboxItem::Notification(instance, notification)) => self.notify(instance, notification, cx),
                 None => {}
             }
@@ -204,6 +231,7 @@ impl<S: Socket> OpenSocket<S> {
 
     /// Ends every channel, because the connection is closed or about to be.
     pub(super) fn end(&mut self, reason: &Reason, queued: Queued, cx: &mut transport::Context<'_>) {
+        self.has_ended = true;
         let registry = cx.turn().local::<Registry>();
         cx.turn().local::<Dismissals>().forget(self.client.connection.id());
         let id = self.client.id.as_deref().map(Topic::from);

@@ -13,20 +13,20 @@ use crate::callback::discard;
 use crate::channel::{Info, Panicked, Raw, RawJoin};
 use crate::delivery::{BrokerSubscription, Member, MemberId, Registry};
 use crate::reason::Reason;
-use crate::socket::{JoinRaw, Socket};
+use crate::socket::JoinRaw;
 
-impl<S: Socket> OpenSocket<S> {
+impl OpenSocket<'_> {
     pub(super) fn join_raw(
         &mut self,
         topic: Topic,
         at_broker: BrokerSubscription,
-        join: JoinRaw<S>,
+        join: JoinRaw,
         message: &Message<'_>,
         cx: &mut transport::Context<'_>,
     ) {
         let (instance, interest) = (self.new_instance(), self.add_interest(&topic));
-        let request = RawJoin { client: self.client.clone(), topic: topic.clone(), instance };
-        match join(request, message, &mut |outgoing| self.send(outgoing, cx)) {
+        let request = RawJoin { topic: topic.clone(), instance };
+        match join(self.socket, request, message, &mut |outgoing| self.send(outgoing, cx)) {
             Ok(Some(raw)) => {
                 let id = MemberId { connection: self.client.connection.id(), instance };
                 let registry = cx.turn().local::<Registry>();

@@ -9,7 +9,6 @@ use super::open_socket::OpenSocket;
 use super::slots::JoinRef;
 use crate::delivery::{Broadcast, Interest, Member, MemberIndex, Position, Registry};
 use crate::history::{Answer, Client, HistoryId, HistoryRequest, RecoveryState, Replay, gap};
-use crate::socket::Socket;
 
 /// A channel whose client gets positions.
 #[derive(Clone, Copy)]
@@ -19,7 +18,7 @@ pub(super) struct Positioned<'a> {
     pub(super) member: Member,
 }
 
-impl<S: Socket> OpenSocket<S> {
+impl OpenSocket<'_> {
     /// Adds a member to its topic, and answers its history request.
     pub(super) fn recover(
         &self,
@@ -99,13 +98,13 @@ impl<S: Socket> OpenSocket<S> {
 }
 
 /// The connection of one channel.
-struct Connection<'a, 'turn, S: Socket> {
-    socket: &'a OpenSocket<S>,
+struct Connection<'a, 'turn> {
+    socket: &'a OpenSocket<'a>,
     channel: Positioned<'a>,
     cx: &'a mut transport::Context<'turn>,
 }
 
-impl<S: Socket> Connection<'_, '_, S> {
+impl Connection<'_, '_> {
     fn send_history(&mut self, payload: serde_json::Value) {
         if let Ok(payload) = payload.into_payload() {
             self.socket.send_history(self.channel, &payload, self.cx);
@@ -113,7 +112,7 @@ impl<S: Socket> Connection<'_, '_, S> {
     }
 }
 
-impl<S: Socket> Client for Connection<'_, '_, S> {
+impl Client for Connection<'_, '_> {
     fn send_answer(&mut self, Answer { state, missed, at, author }: Answer) {
         let tally = self.socket.client.tally();
         match state {

@@ -9,9 +9,8 @@ use super::slots::{ActiveJoin, Activity, Stage};
 use crate::callback::poll_once;
 use crate::channel::Actor;
 use crate::reason::Reason;
-use crate::socket::Socket;
 
-impl<S: Socket> OpenSocket<S> {
+impl OpenSocket<'_> {
     /// Handles a second join of the same topic while no callback waits: the old channel terminates first.
     pub(super) fn rejoin_idle(
         &mut self,

@@ -14,9 +14,8 @@ use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
 use super::slots::Stage;
-use crate::socket::Socket;
 
-impl<S: Socket> OpenSocket<S> {
+impl OpenSocket<'_> {
     /// Returns whether a channel has taken the message.
     #[inline]
     pub(super) fn take_shortcut(&mut self, message: &UncheckedMessage<'_>, cx: &mut transport::Context<'_>) -> bool {
@@ -25,7 +24,7 @@ impl<S: Socket> OpenSocket<S> {
         if is_of_protocol || !self.admits_every_push() {
             return false;
         }
-        let Some(index) = self.slots.find_by(topic, S::unscope) else { return false };
+        let Some(index) = self.find_slot(topic) else { return false };
         self.slots[index].stage = match self.slots.take(index) {
             Stage::Idle(join, actor) if join.join_ref.accepts(&message.join_ref) => {
                 match actor.handle_unchecked(event, message.payload, &message.message_ref) {

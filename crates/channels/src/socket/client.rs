@@ -1,6 +1,8 @@
 //! A connected client, and the data that all clients of its mount share. There may be millions of clients, so what is
 //! the same for all of them belongs in [`Mounted`].
 
+use std::any::Any;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
@@ -12,16 +14,46 @@ use wingbeat_phoenix::{Requirement, Serializer};
 use wingbeat_transport::{ConnectionHandle, SocketOptions};
 
 use super::options::MountOptions;
-use super::routes::Routes;
+use super::routes::RouteTable;
 use super::{Socket, Transport};
-use crate::handle::EndpointState;
+use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::Limits;
 use crate::serializers::{SerializerId, Serializers};
 use crate::telemetry::{Histogram, Tally, Telemetry};
 
-/// A connected client, shared by all its channels.
-pub(crate) struct Client<S: Socket> {
+const STATE_OF_SOCKET: &str = "a socket is mounted only on an endpoint with its type of state";
+
+/// A connected client with the application's socket, shared by all its channels.
+pub(crate) struct TypedClient<S> {
     pub(crate) socket: S,
+    client: Client,
+}
+
+impl<S: Socket> TypedClient<S> {
+    pub(crate) fn new(client: Client, socket: S) -> Self {
+        Self { socket, client }
+    }
+
+    /// Gives `client` its type back.
+    pub(crate) fn of(client: &dyn Any) -> Arc<Self> {
+        client.downcast_ref().cloned().expect("a route gets only the clients of its socket")
+    }
+
+    pub(crate) fn endpoint(&self) -> &EndpointState<S::State> {
+        self.mounted.state.downcast_ref().expect(STATE_OF_SOCKET)
+    }
+}
+
+impl<S> Deref for TypedClient<S> {
+    type Target = Client;
+
+    fn deref(&self) -> &Client {
+        &self.client
+    }
+}
+
+/// The part of a connected client that is the same for all types of sockets.
+pub(crate) struct Client {
     pub(crate) id: Option<Box<str>>,
     pub(crate) serializer: SerializerId,
     pub(crate) transport: Transport,
@@ -30,14 +62,10 @@ pub(crate) struct Client<S: Socket> {
     /// When the client last sent a heartbeat, or else connected, in the time of [`Mounted::now_ms`].
     pub(crate) heartbeat_ms: AtomicU32,
     pub(crate) connection: ConnectionHandle,
-    pub(crate) mounted: Arc<Mounted<S>>,
+    pub(crate) mounted: Arc<Mounted>,
 }
 
-impl<S: Socket> Client<S> {
-    pub(crate) fn endpoint(&self) -> &EndpointState<S::State> {
-        &self.mounted.endpoint
-    }
-
+impl Client {
     pub(crate) fn is_logged_out(&self) -> bool {
         self.logged_out.load(Ordering::Relaxed)
     }
@@ -50,30 +78,35 @@ impl<S: Socket> Client<S> {
         Duration::from_millis(self.mounted.now_ms().wrapping_sub(self.heartbeat_ms.load(Ordering::Relaxed)).into())
     }
 
+    #[inline]
     pub(crate) fn serializer(&self) -> &dyn Serializer {
         &**self.mounted.serializers.get(self.serializer)
     }
 
+    #[inline]
     pub(crate) fn telemetry(&self) -> &Arc<Telemetry> {
         &self.mounted.telemetry
     }
 
     /// The counters of this client's worker.
+    #[inline]
     pub(crate) fn tally(&self) -> &Tally {
         self.telemetry().tally(self.connection.id().worker())
     }
 }
 
 /// What all connections of one mount share.
-pub(crate) struct Mounted<S: Socket> {
-    pub(crate) routes: Routes<S>,
+pub(crate) struct Mounted {
+    pub(crate) routes: RouteTable,
     /// Whether messages other than joins have a rate limit.
     pub(crate) limits_messages: bool,
     /// How many buckets of topics and events one client may have.
     pub(crate) max_buckets: usize,
     pub(crate) limits: Limits,
     pub(crate) options: MountOptions,
-    pub(crate) endpoint: Arc<EndpointState<S::State>>,
+    pub(crate) endpoint: EndpointHandle,
+    /// The [`EndpointState`], whose type depends on the application.
+    pub(crate) state: Arc<dyn Any + Send + Sync>,
     /// The endpoint's telemetry. It is also here for fast access, because every event needs it.
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) connect_durations: Histogram,
@@ -90,7 +123,12 @@ pub(crate) struct Mounted<S: Socket> {
     pub(crate) unmatched_log: LogThrottle,
 }
 
-impl<S: Socket> Mounted<S> {
+impl Mounted {
+    /// The endpoint with the application's state, which has the type `A`.
+    pub(crate) fn state<A: Send + Sync + 'static>(&self) -> Arc<EndpointState<A>> {
+        self.state.clone().downcast().expect(STATE_OF_SOCKET)
+    }
+
     /// The milliseconds since the start, modulo 2^32, so that a client needs only four bytes for a time.
     fn now_ms(&self) -> u32 {
         self.started_at.elapsed().as_millis() as u32

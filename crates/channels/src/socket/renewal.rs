@@ -4,6 +4,7 @@
 use std::any::type_name;
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use http::Uri;
@@ -12,7 +13,7 @@ use serde::Deserialize;
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_transport::{PathParams, timeout};
 
-use super::{Client, ConnectInfo, Mounted, Socket};
+use super::{ConnectInfo, Mounted, Socket, TypedClient};
 use crate::callback::catch;
 use crate::params::Params;
 use crate::refusal::Refusal;
@@ -56,7 +57,7 @@ impl KeptRequest {
 
 impl<S: Socket> Renewal<S> {
     /// Reads the payload of a `reauth`. The refusal does not quote it.
-    pub(crate) fn read(payload: PayloadRef<'_>, kept: &KeptRequest, mounted: &Mounted<S>) -> Result<Self, Refusal> {
+    pub(crate) fn read(payload: PayloadRef<'_>, kept: &KeptRequest, mounted: &Mounted) -> Result<Self, Refusal> {
         if payload.len() > MAX_PAYLOAD_BYTES {
             let bytes = payload.len();
             return Err(Refusal::reason(format_args!("expected at most {MAX_PAYLOAD_BYTES} bytes, got {bytes}")));
@@ -68,7 +69,7 @@ impl<S: Socket> Renewal<S> {
         let (mut head, ()) = http::Request::new(()).into_parts();
         head.uri = Uri::try_from(&*kept.uri).unwrap_or_default();
         let info = ConnectInfo {
-            endpoint: mounted.endpoint.clone(),
+            endpoint: mounted.state(),
             scheme: head.uri.scheme().cloned().unwrap_or(Scheme::HTTP),
             head,
             peer_addr: kept.peer_addr,
@@ -81,7 +82,7 @@ impl<S: Socket> Renewal<S> {
     }
 
     /// Returns the new expiry of `client`.
-    pub(crate) async fn check(self, client: &Client<S>) -> Result<Option<SystemTime>, Refusal> {
+    pub(crate) async fn check(self, client: Arc<TypedClient<S>>) -> Result<Option<SystemTime>, Refusal> {
         let checked = pin!(Some(async {
             let renewed = S::connect(&self.params, &self.info).await?;
             if client.id.is_none() || renewed.id().as_deref() != client.id.as_deref() {

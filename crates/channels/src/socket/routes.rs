@@ -2,6 +2,7 @@
 //! wins, so their order counts.
 
 use std::any::{Any, type_name};
+use std::marker::PhantomData;
 use std::sync::Arc;
 
 use wingbeat_phoenix::{Message, TopicPattern};
@@ -28,13 +29,20 @@ use crate::telemetry::RouteHistograms;
 /// # }
 /// ```
 pub struct Routes<S: Socket> {
-    routes: Vec<Route<S>>,
+    table: RouteTable,
+    socket: PhantomData<fn(S)>,
+}
+
+/// The routes of a socket of any type.
+pub(crate) struct RouteTable {
+    socket_name: &'static str,
+    routes: Vec<Route>,
 }
 
 /// A topic pattern, and how to join its channel.
-pub(crate) struct Route<S: Socket> {
+pub(crate) struct Route {
     pattern: TopicPattern,
-    pub(crate) entry: Entry<S>,
+    pub(crate) entry: Entry,
     /// Whether its channel intercepts broadcasts.
     intercepts: bool,
     pub(crate) assigns: Option<Box<dyn Any + Send + Sync>>,
@@ -130,33 +138,24 @@ impl RouteOptions {
 }
 
 /// How to join a route.
-pub(crate) enum Entry<S: Socket> {
-    Channel(JoinChannel<S>),
-    Raw(JoinRaw<S>),
+#[derive(Clone, Copy)]
+pub(crate) enum Entry {
+    Channel(JoinChannel),
+    Raw(JoinRaw),
 }
 
 /// Begins the `join` of a channel.
-pub(crate) type JoinChannel<S> = fn(JoinRequest<S>) -> Activation;
+pub(crate) type JoinChannel = fn(JoinRequest<'_>) -> Activation;
 
-/// Joins a raw channel.
-pub(crate) type JoinRaw<S> = fn(RawJoin<S>, &Message<'_>, SendFrame<'_>) -> Result<Option<Box<dyn Raw>>, Panicked>;
-
-impl<S: Socket> Clone for Entry<S> {
-    fn clone(&self) -> Self {
-        *self
-    }
-}
-
-impl<S: Socket> Copy for Entry<S> {}
+/// Joins a raw channel. The first argument is the client, for [`TypedClient::of`](super::TypedClient::of).
+pub(crate) type JoinRaw = fn(&dyn Any, RawJoin, &Message<'_>, SendFrame<'_>) -> Result<Option<Box<dyn Raw>>, Panicked>;
 
 impl<S: Socket> Routes<S> {
-    pub(crate) fn declared() -> Self {
-        let mut routes = Self { routes: Vec::new() };
+    pub(crate) fn declared() -> RouteTable {
+        let table = RouteTable { socket_name: type_name::<S>(), routes: Vec::new() };
+        let mut routes = Self { table, socket: PhantomData };
         S::channels(&mut routes);
-        for route in &mut routes.routes {
-            route.slow = route.options.slow.drops().then(|| Arc::new(route.options.slow.clone()));
-        }
-        routes
+        routes.table.finish()
     }
 
     /// Serves the topics that match `pattern` with the channel `C`. A pattern is an exact topic, or a prefix such as
@@ -173,7 +172,7 @@ impl<S: Socket> Routes<S> {
     /// If `pattern` has a `*` anywhere but at its end. This happens while the endpoint is built.
     #[track_caller]
     pub fn channel<C: Channel<Socket = S>>(&mut self, pattern: &str) -> &mut RouteOptions {
-        self.add(pattern, Entry::Channel(join::<C>), !C::INTERCEPT.is_empty(), None)
+        self.table.add(pattern, Entry::Channel(join::<C>), !C::INTERCEPT.is_empty(), None)
     }
 
     /// As [`channel`](Self::channel), with a value that [`Context::assigns`](crate::Context::assigns) returns in all
@@ -200,7 +199,7 @@ impl<S: Socket> Routes<S> {
         pattern: &str,
         assigns: impl Any + Send + Sync,
     ) -> &mut RouteOptions {
-        self.add(pattern, Entry::Channel(join::<C>), !C::INTERCEPT.is_empty(), Some(Box::new(assigns)))
+        self.table.add(pattern, Entry::Channel(join::<C>), !C::INTERCEPT.is_empty(), Some(Box::new(assigns)))
     }
 
     /// Serves the topics that match `pattern` with a raw channel, which sends all replies itself.
@@ -209,21 +208,36 @@ impl<S: Socket> Routes<S> {
     /// As [`channel`](Self::channel).
     #[track_caller]
     pub fn raw<R: RawChannel<Socket = S>>(&mut self, pattern: &str) -> &mut RouteOptions {
-        self.add(pattern, Entry::Raw(join_raw::<R>), false, None)
+        self.table.add(pattern, Entry::Raw(join_raw::<R>), false, None)
+    }
+}
+
+impl RouteTable {
+    /// Applies the options, which the application sets after it has added a route.
+    fn finish(mut self) -> Self {
+        for route in &mut self.routes {
+            route.slow = route.options.slow.drops().then(|| Arc::new(route.options.slow.clone()));
+        }
+        self
     }
 
     #[track_caller]
     fn add(
         &mut self,
         pattern: &str,
-        entry: Entry<S>,
+        entry: Entry,
         intercepts: bool,
         assigns: Option<Box<dyn Any + Send + Sync>>,
     ) -> &mut RouteOptions {
-        let (options, histograms) = (RouteOptions::default(), RouteHistograms::new(type_name::<S>(), pattern));
+        let (options, histograms) = (RouteOptions::default(), RouteHistograms::new(self.socket_name, pattern));
         let pattern = TopicPattern::parse(pattern).unwrap_or_else(|error| panic!("{error}"));
         self.routes.push(Route { pattern, entry, intercepts, assigns, options, slow: None, histograms });
         &mut self.routes.last_mut().expect("it was just added").options
+    }
+
+    /// The name of the socket's type.
+    pub(crate) fn socket_name(&self) -> &'static str {
+        self.socket_name
     }
 
     /// All patterns, for the log: `chat:*, lobby`.
@@ -242,7 +256,7 @@ impl<S: Socket> Routes<S> {
         self.routes.iter().filter(|route| route.intercepts).map(|route| &route.pattern)
     }
 
-    pub(crate) fn find(&self, topic: &str) -> Option<&Route<S>> {
+    pub(crate) fn find(&self, topic: &str) -> Option<&Route> {
         self.routes.iter().find(|route| route.pattern.matches(topic))
     }
 
@@ -258,7 +272,7 @@ impl<S: Socket> Routes<S> {
 
     /// The most buckets that one topic needs: its own, and those of its events.
     pub(crate) fn max_buckets_per_topic(&self) -> usize {
-        let of = |route: &Route<S>| usize::from(route.options.topic.is_some()) + route.options.events.len();
+        let of = |route: &Route| usize::from(route.options.topic.is_some()) + route.options.events.len();
         self.routes.iter().map(of).max().unwrap_or_default()
     }
 
