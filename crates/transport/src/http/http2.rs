@@ -2,13 +2,11 @@
 //! (RFC 8441). A WebSocket keeps its `OpenStream` until it ends, so that the idle timeout does not close the connection
 //! below it.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -20,7 +18,7 @@ use crate::http::permit::HttpPermit;
 use crate::http::rewound::Rewound;
 use crate::http::timer::{Timer, sleep};
 use crate::http::upgrade::{self, Placement};
-use crate::http::{Http, HttpService, log_end, stopped};
+use crate::http::{Http, log_end, stopped};
 use crate::mount::request::Source;
 use crate::server::descriptors::RESERVE_TIME;
 
@@ -28,23 +26,19 @@ use crate::server::descriptors::RESERVE_TIME;
 /// its queue, where the limits apply and the worker sees the progress of a slow client.
 pub(super) const MAX_UNSENT_BYTES: u32 = 32 << 10;
 
-impl<S> Http<S> {
+impl Http {
     /// Serves a connection that begins with the HTTP/2 preface, until it ends or is idle, or the server stops.
     ///
     /// The task lives as long as the connection's WebSockets, so it gets only what it needs. The future of an `async fn`
     /// would also keep space for all arguments, and for those of its callers.
-    pub(crate) fn spawn_http2<B>(self, mut io: Rewound, source: Source, permit: HttpPermit)
-    where
-        S: HttpService<B>,
-        B: http_body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
-    {
+    pub(crate) fn spawn_http2(self, mut io: Rewound, source: Source, permit: HttpPermit) {
         let idle_timeout = self.server.config.http2.idle_timeout.min(self.max_idle_timeout(&permit));
-        let Self { service, server, worker, mut stop } = self;
+        let Self { application, server, worker, mut stop } = self;
         let (config, max_head_bytes) = (server.config.http2, server.config.max_head_bytes);
         let (counts, is_in_reserve) = (Arc::new(StreamCounts::default()), source.is_in_reserve);
         let stream_counts = counts.clone();
         let answer = service_fn(move |request: http::Request<Incoming>| {
-            let (mut service, server, source) = (service.clone(), server.clone(), source.clone());
+            let (application, server, source) = (application.clone(), server.clone(), source.clone());
             let open_stream = OpenStream::new(stream_counts.clone());
             async move {
                 let (mut head, body) = request.into_parts();
@@ -55,8 +49,7 @@ impl<S> Http<S> {
                 let request = http::Request::from_parts(head, body);
                 let found = server.routes.find(request.uri().path()).map(|(mount, params)| (mount.clone(), params));
                 let Some((route, params)) = found else {
-                    let response = service.call(request).await.unwrap_or_else(|never: Infallible| match never {});
-                    return Ok(response.map(Either::Left));
+                    return Ok(application.respond(request).await.map(Either::Left));
                 };
                 let quota = server.clone();
                 let place = move |counted_for| {

@@ -3,6 +3,7 @@
 //!
 //! A later request on such a connection may still open a WebSocket. The connection then goes back to a worker.
 
+pub(crate) mod application;
 pub(crate) mod config;
 mod executor;
 pub(crate) mod http2;
@@ -26,6 +27,7 @@ use tokio::sync::watch;
 use tower_service::Service;
 
 use crate::connection::quota::QuotaExceeded;
+use crate::http::application::Application;
 use crate::http::config::PREFACE;
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::Rewound;
@@ -78,20 +80,16 @@ impl<S, B> HttpService<B> for S where
 
 /// What hyper needs to serve a connection.
 #[derive(Clone)]
-pub(crate) struct Http<S> {
-    pub(crate) service: S,
+pub(crate) struct Http {
+    pub(crate) application: Application,
     pub(crate) server: Arc<ServerState>,
     pub(crate) worker: WorkerId,
     pub(crate) stop: watch::Receiver<bool>,
 }
 
-impl<S> Http<S> {
+impl Http {
     /// Serves `stream` until it ends, is upgraded, or the server stops. HTTP/2 continues in a task of its own.
-    pub(crate) async fn serve<B>(self, mut stream: Stream, early: Bytes, source: Source, permit: HttpPermit)
-    where
-        S: HttpService<B>,
-        B: http_body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
-    {
+    pub(crate) async fn serve(self, mut stream: Stream, early: Bytes, source: Source, permit: HttpPermit) {
         let is_http2 = early.starts_with(PREFACE);
         if is_http2 {
             stream.limit_unsent(http2::MAX_UNSENT_BYTES);
@@ -102,15 +100,15 @@ impl<S> Http<S> {
         }
         let idle_timeout = self.server.config.http_idle_timeout.min(self.max_idle_timeout(&permit));
         let permit = Arc::new(parking_lot::Mutex::new(Some(permit)));
-        let Self { service, server, worker, mut stop } = self;
+        let Self { application, server, worker, mut stop } = self;
         let (half_close, is_in_reserve) = (server.config.half_close, source.is_in_reserve);
         let answer = service_fn(move |request: http::Request<Incoming>| {
-            let (mut service, server, permit, source) =
-                (service.clone(), server.clone(), permit.clone(), source.clone());
+            let (application, server, permit, source) =
+                (application.clone(), server.clone(), permit.clone(), source.clone());
             async move {
                 let found = server.routes.find(request.uri().path()).map(|(mount, params)| (mount.clone(), params));
                 let Some((route, params)) = found else {
-                    return service.call(request).await.map(|response| response.map(Either::Left));
+                    return Ok(application.respond(request).await.map(Either::Left));
                 };
                 // The WebSocket takes over the permit of the HTTP connection.
                 let quota = server.clone();

@@ -30,6 +30,7 @@ use wingbeat_websocket::handshake::HeadLimits;
 use crate::config::Config;
 use crate::connection::quota::ConnectionQuota;
 use crate::error::{Error, MAX_LISTENERS};
+use crate::http::application::Application;
 use crate::http::{Http, HttpService};
 use crate::id::WorkerId;
 use crate::mount::accept::{Accept, Opening};
@@ -173,12 +174,17 @@ impl Server {
         S: HttpService<B>,
         B: http_body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
     {
+        self.start_with(&|| Application::new(http.clone()))
+    }
+
+    /// Calls `application` once for each worker, so that the workers share no lock.
+    fn start_with(self, application: &dyn Fn() -> Application) -> Result<Running, Error> {
         let listeners = match &self.config.listeners[..] {
             [] => vec![self.config.listen.into()],
             listeners => listeners.to_vec(),
         };
         let serve_http = |server: &Arc<ServerState>, worker, stop: &watch::Receiver<bool>| -> ServeHttp {
-            let http = Http { service: http.clone(), server: server.clone(), worker, stop: stop.clone() };
+            let http = Http { application: application(), server: server.clone(), worker, stop: stop.clone() };
             Box::new(move |stream, early, source, permit| {
                 tokio::spawn(http.clone().serve(stream, early, source, permit));
             })

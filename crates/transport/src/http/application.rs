@@ -1,0 +1,54 @@
+//! The application's HTTP service, without its type. hyper and h2 are generic over the service and its body, so every
+//! application would otherwise compile them again.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use http_body_util::combinators::UnsyncBoxBody;
+use hyper::body::Incoming;
+use parking_lot::Mutex;
+
+use crate::http::HttpService;
+use crate::mount::http_mount::BoxError;
+
+/// The response that the application is working on.
+type Responding = Pin<Box<dyn Future<Output = http::Response<UnsyncBoxBody<Bytes, BodyFailure>>> + Send>>;
+
+type Respond = Box<dyn Fn(http::Request<Incoming>) -> Responding + Send>;
+
+/// The service that the connections of one worker share. It has a lock only because a service need not be `Sync`.
+#[derive(Clone)]
+pub(crate) struct Application(Arc<Mutex<Respond>>);
+
+impl Application {
+    pub(crate) fn new<S, B>(service: S) -> Self
+    where
+        S: HttpService<B>,
+        B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+    {
+        let respond = move |request| -> Responding {
+            let mut service = service.clone();
+            Box::pin(async move {
+                let Ok(response) = service.call(request).await;
+                response.map(|body| body.map_err(|error| BodyFailure(error.into())).boxed_unsync())
+            })
+        };
+        Self(Arc::new(Mutex::new(Box::new(respond))))
+    }
+
+    /// Passes `request` to a clone of the service.
+    pub(crate) fn respond(&self, request: http::Request<Incoming>) -> Responding {
+        self.0.lock()(request)
+    }
+}
+
+/// The error of a response's body. With a bare [`BoxError`], the compiler cannot prove that hyper's futures are `Send`.
+pub(crate) struct BodyFailure(BoxError);
+
+impl From<BodyFailure> for BoxError {
+    fn from(failure: BodyFailure) -> Self {
+        failure.0
+    }
+}
