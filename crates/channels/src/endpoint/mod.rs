@@ -221,7 +221,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
             let path = format!("{path}{}", longpoll.path);
             let open = move |request: &Request| open(request).map(Into::into);
             let tokens = self.shared.handle.tokens().clone();
-            let mount = LongPollMount::new(RawOpener::new(&options, longpoll.clone(), open), longpoll, tokens);
+            let mount =
+                LongPollMount::new(Box::new(RawOpener::new(&options, longpoll.clone(), open)), longpoll, tokens);
             self.server = self.server.http(&path, mount);
         }
         self

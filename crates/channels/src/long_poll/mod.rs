@@ -33,7 +33,7 @@ use wingbeat_transport::{
 use self::answer::{Messages, Polled, Response, Status};
 use self::batch::FrameError;
 pub(crate) use self::handler::SessionHandler;
-pub(crate) use self::opener::{Opened, Opener, RawOpener, SocketHooks};
+pub(crate) use self::opener::{Opened, Opener, Opening, RawOpener, SocketHooks};
 pub use self::options::LongPollOptions;
 use self::posts::{Post, PostId};
 use self::session::{PostPermit, Session};
@@ -57,36 +57,31 @@ const BINARY: &str = "_wingbeat_binary";
 const OBJECT: &str = "object";
 
 /// A socket that is mounted for long polling.
-pub(crate) struct LongPollMount<O>(Arc<Polling<O>>);
+#[derive(Clone)]
+pub(crate) struct LongPollMount(Arc<Polling>);
 
-impl<O> Clone for LongPollMount<O> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone())
-    }
-}
-
-struct Polling<O> {
-    opener: O,
+struct Polling {
+    opener: Box<dyn Opener>,
     options: LongPollOptions,
     tokens: Tokens,
     sessions: Arc<Sessions>,
 }
 
-impl<O: Opener> LongPollMount<O> {
-    pub(crate) fn new(opener: O, options: LongPollOptions, tokens: Tokens) -> Self {
+impl LongPollMount {
+    pub(crate) fn new(opener: Box<dyn Opener>, options: LongPollOptions, tokens: Tokens) -> Self {
         let sessions = Arc::new(Sessions::new(options.idle_timeout()));
         Self(Arc::new(Polling { opener, options, tokens, sessions }))
     }
 }
 
-impl<O: Opener> HttpMount for LongPollMount<O> {
+impl HttpMount for LongPollMount {
     fn handle_request(&self, request: Request, body: RequestBody) -> HttpAnswer {
         let polling = self.0.clone();
         Box::pin(async move { polling.answer(request, body).await })
     }
 }
 
-impl<O: Opener> Polling<O> {
+impl Polling {
     async fn answer(self: Arc<Self>, request: Request, body: RequestBody) -> Response {
         self.opener.note(&request);
         let params = match Params::of(&request) {

@@ -1,6 +1,7 @@
 //! How a mount accepts long-poll clients: the trait, and its implementation for raw handlers. That for sockets with
 //! channels is in `mount`.
 
+use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -23,8 +24,11 @@ pub(crate) trait Opener: Send + Sync + 'static {
     fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool;
 
     /// Accepts a client, or returns the response with which its WebSocket would be refused.
-    fn open(&self, request: &Request, params: Params) -> impl Future<Output = Result<Opened, Response<Bytes>>> + Send;
+    fn open<'a>(&'a self, request: &'a Request, params: Params) -> Opening<'a>;
 }
+
+/// The decision about a client.
+pub(crate) type Opening<'a> = Pin<Box<dyn Future<Output = Result<Opened, Response<Bytes>>> + Send + 'a>>;
 
 /// An accepted client. The options are those for sessions, see [`LongPollOptions::socket_options`].
 pub(crate) struct Opened {
@@ -66,9 +70,11 @@ where
         check_origin.unwrap_or(&self.options.check_origin).allows(request)
     }
 
-    async fn open(&self, request: &Request, _: Params) -> Result<Opened, Response<Bytes>> {
-        let (handler, options) = (self.open)(request)?.into_parts();
-        let own = options.map(|options| Arc::new(self.longpoll.socket_options(&options)));
-        Ok(Opened { handler, options: own.unwrap_or_else(|| self.options.clone()), hooks: None, serializer: None })
+    fn open<'a>(&'a self, request: &'a Request, _: Params) -> Opening<'a> {
+        Box::pin(async move {
+            let (handler, options) = (self.open)(request)?.into_parts();
+            let own = options.map(|options| Arc::new(self.longpoll.socket_options(&options)));
+            Ok(Opened { handler, options: own.unwrap_or_else(|| self.options.clone()), hooks: None, serializer: None })
+        })
     }
 }

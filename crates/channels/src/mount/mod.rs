@@ -23,7 +23,7 @@ use crate::callback::{catch, poll_once};
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::{CountedConnection, Limit, Limits, RateLimits};
-use crate::long_poll::{LongPollMount, Opened, Opener, SocketHooks};
+use crate::long_poll::{LongPollMount, Opened, Opener, Opening, SocketHooks};
 use crate::multiplexer::backpressure::SHARED_UNITS;
 use crate::multiplexer::listing::list;
 use crate::multiplexer::{AcceptedClient, Multiplexer};
@@ -50,9 +50,9 @@ impl<S: Socket> Clone for SocketMount<S> {
 
 impl<S: Socket> SocketMount<S> {
     /// The same socket for long polling, if the options enable it.
-    pub(crate) fn long_poll(&self) -> Option<LongPollMount<Self>> {
+    pub(crate) fn long_poll(&self) -> Option<LongPollMount> {
         let options = self.0.options.longpoll.clone()?;
-        Some(LongPollMount::new(self.clone(), options, self.0.endpoint.tokens().clone()))
+        Some(LongPollMount::new(Box::new(self.clone()), options, self.0.endpoint.tokens().clone()))
     }
 
     /// The patterns whose channels intercept broadcasts.
@@ -164,25 +164,27 @@ impl<S: Socket> Opener for SocketMount<S> {
         check_origin.unwrap_or(&self.0.options.check_origin).allows(request)
     }
 
-    async fn open(&self, request: &Request, params: Params) -> Result<Opened, http::Response<Bytes>> {
-        let mounted = self.0.clone();
-        let serializer = mounted.choose(params.param("vsn")).ok_or_else(|| empty(StatusCode::FORBIDDEN))?;
-        mounted.admit(request).map_err(|refusal| plain_response(&refusal))?;
-        let mut request = request.clone();
-        let auth_token = take_header_token(&mut request.head.headers, &mounted.options);
-        let info = mounted.connect_info(request, &params, auth_token);
-        match mounted.connect::<S>(Transport::LongPoll, &params, serializer, &info).await {
-            Some(Ok(multiplexer)) => {
-                let options = mounted.polled_options.clone();
-                let handler = Box::new(multiplexer);
-                let (send_positions, has_ended) = (Multiplexer::<S>::send_positions, Multiplexer::<S>::has_ended);
-                let serializer = Some(mounted.serializers.get(serializer).clone());
-                Ok(Opened { handler, options, hooks: Some(SocketHooks { send_positions, has_ended }), serializer })
+    fn open<'a>(&'a self, request: &'a Request, params: Params) -> Opening<'a> {
+        Box::pin(async move {
+            let mounted = self.0.clone();
+            let serializer = mounted.choose(params.param("vsn")).ok_or_else(|| empty(StatusCode::FORBIDDEN))?;
+            mounted.admit(request).map_err(|refusal| plain_response(&refusal))?;
+            let mut request = request.clone();
+            let auth_token = take_header_token(&mut request.head.headers, &mounted.options);
+            let info = mounted.connect_info(request, &params, auth_token);
+            match mounted.connect::<S>(Transport::LongPoll, &params, serializer, &info).await {
+                Some(Ok(multiplexer)) => {
+                    let options = mounted.polled_options.clone();
+                    let handler = Box::new(multiplexer);
+                    let (send_positions, has_ended) = (Multiplexer::<S>::send_positions, Multiplexer::<S>::has_ended);
+                    let serializer = Some(mounted.serializers.get(serializer).clone());
+                    Ok(Opened { handler, options, hooks: Some(SocketHooks { send_positions, has_ended }), serializer })
+                }
+                // As in Phoenix, the error handler is only for WebSockets.
+                Some(Err(refusal)) => Err(plain_response(&refusal)),
+                None => Err(empty(StatusCode::INTERNAL_SERVER_ERROR)),
             }
-            // As in Phoenix, the error handler is only for WebSockets.
-            Some(Err(refusal)) => Err(plain_response(&refusal)),
-            None => Err(empty(StatusCode::INTERNAL_SERVER_ERROR)),
-        }
+        })
     }
 }
 
