@@ -9,7 +9,7 @@ use wingbeat_phoenix::{IntoPayload, Payload, RawEvent, Topic, events};
 use wingbeat_transport::SendError;
 
 use crate::channel::{Channel, Context, Reply};
-pub use crate::cluster::{Bridge, Extension, SharedChanges, SharedPresence, SharedPresences};
+pub use crate::cluster::{AdapterWrapper, Bridge, Extension, SharedChanges, SharedPresence, SharedPresences};
 use crate::cluster::{Inbound, Subsystem};
 pub use crate::delivery::Recipient;
 use crate::delivery::deliver_change;

@@ -11,6 +11,7 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+mod adapter;
 mod backoff;
 mod interest;
 mod link;
@@ -28,6 +29,8 @@ mod urls;
 
 use std::fmt;
 
+#[doc(hidden)]
+pub use adapter::{Broker, BrokerAdapter, Settings};
 pub use link::{Calls, Link};
 pub use names::{Cluster, InvalidName, random_node_name};
 pub use outbox::QueueLimits;

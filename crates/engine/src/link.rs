@@ -83,10 +83,10 @@ impl<E: Engine> Link<E> {
     /// without them, and the link tries again.
     ///
     /// # Errors
-    /// The link was started before, or the thread cannot be created.
+    /// The link was started or closed before, or the thread cannot be created.
     pub fn start(&self, inbound: Inbound, patience: Duration) -> Result<(), AdapterError> {
         let receiver = self.receiver.lock().take();
-        let receiver = receiver.ok_or(AdapterError::Closed)?;
+        let receiver = receiver.filter(|_| self.shared.outbox.state() != State::Closed).ok_or(AdapterError::Closed)?;
         let driver = Driver { shared: self.shared.clone(), receiver, inbound, outage: Outage::default() };
         let (attempted, first) = mpsc::sync_channel(1);
         let attempted = move || {
@@ -121,9 +121,7 @@ impl<E: Engine> Link<E> {
     }
 
     /// Implements `Adapter::is_topic_down`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_topic_down(&self, topic: &str) -> bool {
+    pub(crate) fn is_topic_down(&self, topic: &str) -> bool {
         self.route(topic).is_some_and(|key| self.shared.is_down(key))
     }
 
@@ -253,14 +251,14 @@ impl<T> Drop for AbortOnDrop<T> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::task::{Context, Poll, Waker};
 
     use super::*;
     use crate::{ConnectError, Packet, Session};
 
     #[derive(Debug)]
-    struct NoEngine;
+    pub(crate) struct NoEngine;
 
     impl Engine for NoEngine {
         const NAME: &'static str = "test";

@@ -30,17 +30,15 @@ mod urls;
 
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_nats::ConnectOptions;
-use bytes::Bytes;
 use parking_lot::Mutex;
-use wingbeat_channels::pubsub::{
-    Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, Leases, LogLimits, SharedLog,
-};
+use wingbeat_channels::hooks::AdapterWrapper;
+use wingbeat_channels::pubsub::{Adapter, DEFAULT_MAX_ENVELOPE_BYTES, Leases, LogLimits, SharedLog};
 pub use wingbeat_engine::Routing;
-use wingbeat_engine::{Cluster, Fault, Link, Outgoing, QueueLimits, UnusableLog, random_node_name};
+use wingbeat_engine::{Broker, BrokerAdapter, Calls, Cluster, Fault, QueueLimits, Settings};
 
 use crate::leases::JetStreamLeases;
 use crate::log::JetStreamLog;
@@ -56,7 +54,7 @@ pub(crate) const OVERHEAD_BYTES: usize = 4 << 10;
 /// The default limit for an envelope. By default, NATS accepts messages of 1 MiB.
 const MAX_ENVELOPE_BYTES: usize = DEFAULT_MAX_ENVELOPE_BYTES - OVERHEAD_BYTES;
 
-/// An adapter that connects nodes through NATS.
+/// An [`Adapter`] that connects nodes through NATS.
 ///
 /// ```no_run
 /// # use wingbeat_nats::*;
@@ -112,27 +110,20 @@ const MAX_ENVELOPE_BYTES: usize = DEFAULT_MAX_ENVELOPE_BYTES - OVERHEAD_BYTES;
 /// reconnect, and a restart of a server with the stream on disk. With three replicas, they also survive the loss of one
 /// server.
 pub struct Nats {
-    options: Options,
-    link: OnceLock<Link<Servers>>,
+    adapter: BrokerAdapter<Options>,
 }
 
 struct Options {
     servers: String,
     connect: ConnectOptions,
     files: LoginFiles,
-    cluster: String,
-    node: String,
-    routing: Routing,
-    queue: QueueLimits,
-    max_envelope_bytes: usize,
-    connect_timeout: Duration,
     log_replicas: usize,
 }
 
 /// Prints no credentials.
 impl fmt::Debug for Nats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Options { cluster, node, .. } = &self.options;
+        let Settings { cluster, node, .. } = &self.adapter.settings;
         f.debug_struct("Nats").field("cluster", cluster).field("node", node).finish_non_exhaustive()
     }
 }
@@ -150,29 +141,25 @@ impl Nats {
             servers: servers.into(),
             connect: ConnectOptions::new(),
             files: LoginFiles::default(),
-            cluster: "default".into(),
-            node: random_node_name(),
-            routing: Routing::default(),
-            queue: QueueLimits::default(),
-            max_envelope_bytes: MAX_ENVELOPE_BYTES,
-            connect_timeout: Duration::from_secs(5),
             log_replicas: 1,
         };
-        Self { options, link: OnceLock::new() }
+        let mut adapter = BrokerAdapter::new(options);
+        adapter.settings.max_envelope_bytes = MAX_ENVELOPE_BYTES;
+        Self { adapter }
     }
 
     /// Sets the name of the cluster: 1 to 64 ASCII letters, digits, `-` or `_`. Only nodes with the same cluster name
     /// exchange broadcasts. Default: `default`.
     #[must_use]
     pub fn with_cluster(mut self, name: impl Into<String>) -> Self {
-        self.options.cluster = name.into();
+        self.adapter.settings.cluster = name.into();
         self
     }
 
     /// Sets the name of this node. Nodes that run at the same time must have different names. Default: a random name.
     #[must_use]
     pub fn with_node_name(mut self, name: impl Into<String>) -> Self {
-        self.options.node = name.into();
+        self.adapter.settings.node = name.into();
         self
     }
 
@@ -192,21 +179,21 @@ impl Nats {
     #[cfg(feature = "credentials")]
     #[must_use]
     pub fn with_credentials_file(mut self, path: impl Into<PathBuf>) -> Self {
-        self.options.files.credentials = Some(path.into());
+        self.adapter.broker.files.credentials = Some(path.into());
         self
     }
 
     /// Trusts the certificate authorities in this PEM file instead of those of the system. Requires TLS.
     #[must_use]
     pub fn with_root_certificates(mut self, path: impl Into<PathBuf>) -> Self {
-        self.options.files.root_certificates = Some(path.into());
+        self.adapter.broker.files.root_certificates = Some(path.into());
         self
     }
 
     /// Authenticates with this client certificate and its key, both as PEM files. Requires TLS.
     #[must_use]
     pub fn with_client_certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
-        self.options.files.client_certificate = Some((certificate.into(), key.into()));
+        self.adapter.broker.files.client_certificate = Some((certificate.into(), key.into()));
         self
     }
 
@@ -227,7 +214,7 @@ impl Nats {
     /// permission is missing, the node logs an error and reconnects.
     #[must_use]
     pub fn with_routing(mut self, routing: Routing) -> Self {
-        self.options.routing = routing;
+        self.adapter.settings.routing = routing;
         self
     }
 
@@ -235,7 +222,7 @@ impl Nats {
     /// node. Default: 65,536 broadcasts, 64 MiB.
     #[must_use]
     pub fn with_max_queued(mut self, messages: usize, bytes: usize) -> Self {
-        self.options.queue = QueueLimits { max_messages: messages, max_bytes: bytes };
+        self.adapter.settings.queue = QueueLimits { max_messages: messages, max_bytes: bytes };
         self
     }
 
@@ -244,7 +231,7 @@ impl Nats {
     /// Default: 1,020 KiB.
     #[must_use]
     pub fn with_max_envelope_bytes(mut self, bytes: usize) -> Self {
-        self.options.max_envelope_bytes = bytes;
+        self.adapter.settings.max_envelope_bytes = bytes;
         self
     }
 
@@ -252,7 +239,7 @@ impl Nats {
     /// only this node until NATS is connected. Default: 5 s.
     #[must_use]
     pub fn with_connect_timeout(mut self, timeout: Duration) -> Self {
-        self.options.connect_timeout = timeout;
+        self.adapter.settings.connect_timeout = timeout;
         self
     }
 
@@ -262,113 +249,47 @@ impl Nats {
     /// rooms gives it as many replicas. Default: 1.
     #[must_use]
     pub fn with_log_replicas(mut self, servers: usize) -> Self {
-        self.options.log_replicas = servers;
+        self.adapter.broker.log_replicas = servers;
         self
     }
 
     fn change(mut self, change: impl FnOnce(ConnectOptions) -> ConnectOptions) -> Self {
-        self.options.connect = change(self.options.connect);
+        self.adapter.broker.connect = change(self.adapter.broker.connect);
         self
-    }
-
-    /// Returns the link. The first call creates it.
-    fn link(&self) -> Result<&Link<Servers>, Fault> {
-        if let Some(link) = self.link.get() {
-            return Ok(link);
-        }
-        let link = Link::new(self.options.servers()?, self.options.queue);
-        Ok(self.link.get_or_init(|| link))
-    }
-
-    fn send(&self, node: Option<&str>, envelope: Bytes) -> Result<(), AdapterError> {
-        let link = self.link.get().ok_or(AdapterError::Closed)?;
-        link.send(Outgoing { node: node.map(Box::from), envelope })
     }
 }
 
-impl Options {
-    fn servers(&self) -> Result<Servers, Fault> {
-        let cluster = Cluster::parse(&self.cluster)?;
+impl AdapterWrapper for Nats {
+    type Inner = dyn Adapter;
+
+    // Inlined, this would compile the whole adapter again in each application.
+    #[inline(never)]
+    fn inner(&self) -> &dyn Adapter {
+        &self.adapter
+    }
+}
+
+impl Broker for Options {
+    type Engine = Servers;
+
+    fn engine(&self, settings: &Settings) -> Result<Servers, Fault> {
+        let cluster = Cluster::parse(&settings.cluster)?;
         Ok(Servers {
             urls: Urls::parse(&self.servers, self.connect.clone())?,
             files: self.files.clone(),
             subjects: Subjects::new(&cluster),
-            node: self.node.clone(),
-            max_envelope_bytes: self.max_envelope_bytes,
-            routing: self.routing,
+            node: settings.node.clone(),
+            max_envelope_bytes: settings.max_envelope_bytes,
+            routing: settings.routing,
             clients: Mutex::default(),
         })
     }
-}
 
-impl Adapter for Nats {
-    fn node_name(&self) -> &str {
-        &self.options.node
+    fn log(&self, calls: Calls<Servers>, limits: LogLimits) -> Arc<dyn SharedLog> {
+        Arc::new(JetStreamLog::new(calls, limits, self.log_replicas))
     }
 
-    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        self.link().map_err(AdapterError::Engine)?.start(inbound, self.options.connect_timeout)
-    }
-
-    fn broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.send(None, envelope)
-    }
-
-    fn direct_broadcast(&self, node: &str, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.send(Some(node), envelope)
-    }
-
-    fn topic_broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.link.get().ok_or(AdapterError::Closed)?.send_to_topic(topic, envelope)
-    }
-
-    fn routes_by_topic(&self) -> bool {
-        self.options.routing == Routing::ByTopic
-    }
-
-    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
-        // If the link cannot be created, `start` reports the error.
-        self.link().ok()?.subscribe(topic)
-    }
-
-    fn unsubscribe(&self, topic: &str) {
-        if let Some(link) = self.link.get() {
-            link.unsubscribe(topic);
-        }
-    }
-
-    fn shutdown(&self) {
-        if let Some(link) = self.link.get() {
-            link.close();
-        }
-    }
-
-    fn max_envelope_bytes(&self) -> usize {
-        self.options.max_envelope_bytes
-    }
-
-    fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
-        Some(match self.link() {
-            Ok(link) => Arc::new(JetStreamLog::new(link.calls(), limits, self.options.log_replicas)),
-            Err(error) => Arc::new(UnusableLog::new(&error)),
-        })
-    }
-
-    fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
-        Some(match self.link() {
-            Ok(link) => Arc::new(JetStreamLeases::new(link.calls(), duration, self.options.log_replicas)),
-            Err(error) => Arc::new(UnusableLog::new(&error)),
-        })
-    }
-
-    fn is_connected(&self) -> bool {
-        self.link.get().is_some_and(Link::is_connected)
-    }
-
-    fn flush(&self) -> BoxFuture<'_, ()> {
-        match self.link.get() {
-            Some(link) => link.flush(),
-            None => Box::pin(std::future::ready(())),
-        }
+    fn leases(&self, calls: Calls<Servers>, duration: Duration) -> Arc<dyn Leases> {
+        Arc::new(JetStreamLeases::new(calls, duration, self.log_replicas))
     }
 }

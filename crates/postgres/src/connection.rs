@@ -18,7 +18,7 @@ use crate::dial::{Dialer, describe};
 use crate::schema::Schema;
 
 /// How long the server may take to answer. After that the node connects again.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What each request of a session names, for `check_request` in `schema/session.sql`.
 #[derive(Debug)]

@@ -30,13 +30,13 @@ mod schema;
 mod server;
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
-use wingbeat_channels::pubsub::{Adapter, AdapterError, BoxFuture, Inbound, Leases, LogLimits, SharedLog};
-use wingbeat_engine::{Fault, Link, Outgoing, QueueLimits, UnusableLog, random_node_name};
+use wingbeat_channels::hooks::AdapterWrapper;
+use wingbeat_channels::pubsub::{Adapter, AdapterError, Leases, LogLimits, SharedLog};
+use wingbeat_engine::{Broker, BrokerAdapter, Calls, Fault, Settings};
 
 use crate::dial::Dialer;
 use crate::leases::PostgresLeases;
@@ -44,7 +44,7 @@ use crate::log::PostgresLog;
 use crate::schema::Schema;
 use crate::server::Database;
 
-/// An adapter that connects nodes through PostgreSQL 13 or later, directly or through a pooler such as PgBouncer.
+/// An [`Adapter`] that connects nodes through PostgreSQL 13 or later, directly or through a pooler such as PgBouncer.
 ///
 /// ```no_run
 /// # use wingbeat_postgres::*;
@@ -61,13 +61,14 @@ use crate::server::Database;
 /// A node has two connections, and a third one if it has rooms. It creates its [schema](Self::schema) if that is
 /// missing, and removes old rows. It needs no extension, no superuser and no logical replication.
 pub struct Postgres {
-    connection_string: String,
-    cluster: String,
-    node: String,
-    link: OnceLock<Result<Link<Database>, Fault>>,
+    adapter: BrokerAdapter<Options>,
 }
 
 wingbeat_base::unwind_safe!(Postgres);
+
+struct Options {
+    connection_string: String,
+}
 
 impl Postgres {
     /// Creates an adapter that connects when the endpoint starts. It takes a connection string in either form of
@@ -80,22 +81,23 @@ impl Postgres {
     /// malformed, the endpoint does not start.
     #[must_use]
     pub fn connect(connection_string: impl Into<String>) -> Self {
-        let connection_string = connection_string.into();
-        Self { connection_string, cluster: "default".into(), node: random_node_name(), link: OnceLock::new() }
+        Self { adapter: BrokerAdapter::new(Options { connection_string: connection_string.into() }) }
     }
 
     /// Sets the name of the cluster: 1 to 54 ASCII letters, digits, `-` or `_`. Only nodes with the same cluster name
     /// exchange broadcasts. Default: `default`, which has the schema `wingbeat`. Each other cluster has a schema of its
     /// own: applications reach the cluster `shop` with `wingbeat_shop.broadcast`.
     #[must_use]
-    pub fn with_cluster(self, name: impl Into<String>) -> Self {
-        Self { cluster: name.into(), ..self }
+    pub fn with_cluster(mut self, name: impl Into<String>) -> Self {
+        self.adapter.settings.cluster = name.into();
+        self
     }
 
     /// Sets the name of this node. Nodes that run at the same time must have different names. Default: a random name.
     #[must_use]
-    pub fn with_node_name(self, name: impl Into<String>) -> Self {
-        Self { node: name.into(), ..self }
+    pub fn with_node_name(mut self, name: impl Into<String>) -> Self {
+        self.adapter.settings.node = name.into();
+        self
     }
 
     /// The SQL that creates the schema of this cluster, for your own migrations. `wingbeat postgres schema` prints the
@@ -111,77 +113,43 @@ impl Postgres {
     /// # Errors
     /// The name of the cluster is not valid.
     pub fn schema(&self) -> Result<String, AdapterError> {
-        Ok(Schema::of(&self.cluster).map_err(AdapterError::Engine)?.sql())
-    }
-
-    /// Returns the link. The first call creates it.
-    fn link(&self) -> Result<&Link<Database>, &Fault> {
-        let create = || {
-            let (dialer, schema) = (Dialer::parse(&self.connection_string)?, Schema::of(&self.cluster)?);
-            Ok(Link::new(Database::new(dialer, schema, &self.node), QueueLimits::default()))
-        };
-        self.link.get_or_init(create).as_ref()
-    }
-
-    fn send(&self, node: Option<&str>, envelope: Bytes) -> Result<(), AdapterError> {
-        self.link().map_err(|_| AdapterError::Closed)?.send(Outgoing { node: node.map(Box::from), envelope })
+        Ok(Schema::of(&self.adapter.settings.cluster).map_err(AdapterError::Engine)?.sql())
     }
 }
 
 /// Prints no credentials.
 impl fmt::Debug for Postgres {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Postgres").field("cluster", &self.cluster).field("node", &self.node).finish_non_exhaustive()
+        let Settings { cluster, node, .. } = &self.adapter.settings;
+        f.debug_struct("Postgres").field("cluster", cluster).field("node", node).finish_non_exhaustive()
     }
 }
 
-impl Adapter for Postgres {
-    fn node_name(&self) -> &str {
-        &self.node
+impl AdapterWrapper for Postgres {
+    type Inner = dyn Adapter;
+
+    // Inlined, this would compile the whole adapter again in each application.
+    #[inline(never)]
+    fn inner(&self) -> &dyn Adapter {
+        &self.adapter
+    }
+}
+
+impl Broker for Options {
+    type Engine = Database;
+
+    const HAS_MESSAGES_IN_LOG: bool = true;
+
+    fn engine(&self, settings: &Settings) -> Result<Database, Fault> {
+        Ok(Database::new(Dialer::parse(&self.connection_string)?, Schema::of(&settings.cluster)?, &settings.node))
     }
 
-    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        self.link().map_err(|error| AdapterError::Engine(error.to_string().into()))?.start(inbound, connection::TIMEOUT)
+    fn log(&self, calls: Calls<Database>, limits: LogLimits) -> Arc<dyn SharedLog> {
+        Arc::new(PostgresLog::new(calls, limits))
     }
 
-    fn broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.send(None, envelope)
-    }
-
-    fn direct_broadcast(&self, node: &str, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.send(Some(node), envelope)
-    }
-
-    fn shutdown(&self) {
-        self.link().into_iter().for_each(Link::close);
-    }
-
-    fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
-        Some(match self.link() {
-            Ok(link) => Arc::new(PostgresLog::new(link.calls(), limits)),
-            Err(error) => Arc::new(UnusableLog::new(error)),
-        })
-    }
-
-    fn has_messages_in_log(&self) -> bool {
-        true
-    }
-
-    fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
-        Some(match self.link().map(Link::calls) {
-            Ok(calls) => {
-                calls.engine().has_rooms.store(true, Ordering::Relaxed);
-                Arc::new(PostgresLeases { calls, duration })
-            }
-            Err(error) => Arc::new(UnusableLog::new(error)),
-        })
-    }
-
-    fn is_connected(&self) -> bool {
-        self.link().is_ok_and(Link::is_connected)
-    }
-
-    fn flush(&self) -> BoxFuture<'_, ()> {
-        self.link().map_or_else(|_| Box::pin(std::future::ready(())) as _, Link::flush)
+    fn leases(&self, calls: Calls<Database>, duration: Duration) -> Arc<dyn Leases> {
+        calls.engine().has_rooms.store(true, Ordering::Relaxed);
+        Arc::new(PostgresLeases { calls, duration })
     }
 }

@@ -26,20 +26,15 @@ mod slots;
 
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 use redis::{ClientTlsConfig, ConnectionInfo, IntoConnectionInfo as _, ProtocolVersion, TlsCertificates};
-use wingbeat_channels::hooks::{Bridge, SharedPresences};
-use wingbeat_channels::pubsub::{
-    Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, Leases, LogLimits, SharedLog,
-};
+use wingbeat_channels::hooks::{AdapterWrapper, Bridge, SharedPresences};
+use wingbeat_channels::pubsub::{Adapter, AdapterError, Leases, LogLimits, SharedLog};
 pub use wingbeat_engine::Routing;
-use wingbeat_engine::{
-    Cluster, Fault, Link, Outgoing, PemFile, QueueLimits, UnusableLog, parse_urls, random_node_name,
-};
+use wingbeat_engine::{Broker, BrokerAdapter, Calls, Cluster, Fault, Link, PemFile, QueueLimits, Settings, parse_urls};
 use wingbeat_phoenix::PayloadRef;
 
 use crate::leases::RedisLeases;
@@ -51,7 +46,7 @@ use crate::primary::Directory;
 use crate::server::Servers;
 use crate::settings::Warnings;
 
-/// An adapter that connects nodes through Redis 6.2 or later, or Valkey.
+/// An [`Adapter`] that connects nodes through Redis 6.2 or later, or Valkey.
 ///
 /// ```no_run
 /// # use wingbeat_redis::*;
@@ -94,8 +89,7 @@ use crate::settings::Warnings;
 /// A network partition can give a room two owners. The old primary still renews the leases of the nodes on its side,
 /// while the new primary gives their rooms to other nodes.
 pub struct Redis {
-    options: Options,
-    link: OnceLock<Arc<Link<Servers>>>,
+    adapter: BrokerAdapter<Options>,
 }
 
 wingbeat_base::unwind_safe!(Redis);
@@ -105,19 +99,13 @@ struct Options {
     user: Option<(String, String)>,
     root_certificates: Option<PathBuf>,
     client_certificate: Option<(PathBuf, PathBuf)>,
-    cluster: String,
-    node: String,
-    routing: Routing,
     phoenix: Option<Phoenix>,
-    queue: QueueLimits,
-    max_envelope_bytes: usize,
-    connect_timeout: Duration,
 }
 
 /// Prints no credentials.
 impl fmt::Debug for Redis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Options { cluster, node, .. } = &self.options;
+        let Settings { cluster, node, .. } = &self.adapter.settings;
         f.debug_struct("Redis").field("cluster", cluster).field("node", node).finish_non_exhaustive()
     }
 }
@@ -137,36 +125,30 @@ impl Redis {
             user: None,
             root_certificates: None,
             client_certificate: None,
-            cluster: "default".into(),
-            node: random_node_name(),
-            routing: Routing::default(),
             phoenix: None,
-            queue: QueueLimits::default(),
-            max_envelope_bytes: DEFAULT_MAX_ENVELOPE_BYTES,
-            connect_timeout: Duration::from_secs(5),
         };
-        Self { options, link: OnceLock::new() }
+        Self { adapter: BrokerAdapter::new(options) }
     }
 
     /// Sets the name of the cluster: 1 to 64 ASCII letters, digits, `-` or `_`. Only nodes with the same cluster name
     /// exchange broadcasts. Default: `default`.
     #[must_use]
     pub fn with_cluster(mut self, name: impl Into<String>) -> Self {
-        self.options.cluster = name.into();
+        self.adapter.settings.cluster = name.into();
         self
     }
 
     /// Sets the name of this node. Nodes that run at the same time must have different names. Default: a random name.
     #[must_use]
     pub fn with_node_name(mut self, name: impl Into<String>) -> Self {
-        self.options.node = name.into();
+        self.adapter.settings.node = name.into();
         self
     }
 
     /// Logs in as this user of Redis's access control list. Default: the user in the URL, or else the user `default`.
     #[must_use]
     pub fn with_user(mut self, name: impl Into<String>, password: impl Into<String>) -> Self {
-        self.options.user = Some((name.into(), password.into()));
+        self.adapter.broker.user = Some((name.into(), password.into()));
         self
     }
 
@@ -174,14 +156,14 @@ impl Redis {
     /// `rediss://`.
     #[must_use]
     pub fn with_root_certificates(mut self, path: impl Into<PathBuf>) -> Self {
-        self.options.root_certificates = Some(path.into());
+        self.adapter.broker.root_certificates = Some(path.into());
         self
     }
 
     /// Authenticates with this client certificate and its key, both as PEM files. URLs must begin with `rediss://`.
     #[must_use]
     pub fn with_client_certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
-        self.options.client_certificate = Some((certificate.into(), key.into()));
+        self.adapter.broker.client_certificate = Some((certificate.into(), key.into()));
         self
     }
 
@@ -206,14 +188,14 @@ impl Redis {
     /// otherwise Redis itself stops all shards while one has no primary.
     #[must_use]
     pub fn with_routing(mut self, routing: Routing) -> Self {
-        self.options.routing = routing;
+        self.adapter.settings.routing = routing;
         self
     }
 
     /// Also exchanges broadcasts and `disconnect` with the nodes of a [`Phoenix`] application on the same Redis.
     #[must_use]
     pub fn with_phoenix(mut self, phoenix: Phoenix) -> Self {
-        self.options.phoenix = Some(phoenix);
+        self.adapter.broker.phoenix = Some(phoenix);
         self
     }
 
@@ -221,7 +203,7 @@ impl Redis {
     /// node. Default: 65,536 broadcasts, 64 MiB.
     #[must_use]
     pub fn with_max_queued(mut self, messages: usize, bytes: usize) -> Self {
-        self.options.queue = QueueLimits { max_messages: messages, max_bytes: bytes };
+        self.adapter.settings.queue = QueueLimits { max_messages: messages, max_bytes: bytes };
         self
     }
 
@@ -229,7 +211,7 @@ impl Redis {
     /// nobody. The limit must be the same on all nodes. Default: 1 MiB.
     #[must_use]
     pub fn with_max_envelope_bytes(mut self, bytes: usize) -> Self {
-        self.options.max_envelope_bytes = bytes;
+        self.adapter.settings.max_envelope_bytes = bytes;
         self
     }
 
@@ -237,46 +219,60 @@ impl Redis {
     /// only this node until Redis is connected. Default: 5 s.
     #[must_use]
     pub fn with_connect_timeout(mut self, timeout: Duration) -> Self {
-        self.options.connect_timeout = timeout;
+        self.adapter.settings.connect_timeout = timeout;
         self
-    }
-
-    /// Returns the link. The first call creates it.
-    fn link(&self) -> Result<&Arc<Link<Servers>>, Fault> {
-        if let Some(link) = self.link.get() {
-            return Ok(link);
-        }
-        let link = Link::new(self.options.servers()?, self.options.queue);
-        Ok(self.link.get_or_init(|| Arc::new(link)))
-    }
-
-    fn send(&self, node: Option<&str>, envelope: Bytes) -> Result<(), AdapterError> {
-        let link = self.link.get().ok_or(AdapterError::Closed)?;
-        link.send(Outgoing { node: node.map(Box::from), envelope })
     }
 }
 
-impl Options {
-    fn servers(&self) -> Result<Servers, Fault> {
-        let (cluster, tls) = (Cluster::parse(&self.cluster)?, self.certificates()?);
+impl AdapterWrapper for Redis {
+    type Inner = dyn Adapter;
+
+    // Inlined, this would compile the whole adapter again in each application.
+    #[inline(never)]
+    fn inner(&self) -> &dyn Adapter {
+        &self.adapter
+    }
+}
+
+impl Broker for Options {
+    type Engine = Servers;
+
+    fn engine(&self, settings: &Settings) -> Result<Servers, Fault> {
+        let Settings { node, max_envelope_bytes, .. } = settings;
+        let (cluster, tls) = (Cluster::parse(&settings.cluster)?, self.certificates()?);
         let addresses = parse_urls(&self.servers, "redis://10.0.0.5:6379", |url| Ok(self.address(url, tls.clone())?))?;
         let sentinel = self.servers.split(',').find_map(|url| {
             let url = redis::parse_redis_url(url.trim())?;
             url.query_pairs().find(|(key, _)| key == "sentinel").map(|(_, name)| name.into_owned())
         });
         let directory = Directory { addresses, sentinel, certificates: tls, learnt: Mutex::default() };
-        let bridge = |phoenix| PhoenixBridge::new(phoenix, &cluster, &self.node, self.max_envelope_bytes).map(Arc::new);
+        let bridge = |phoenix| PhoenixBridge::new(phoenix, &cluster, node, *max_envelope_bytes).map(Arc::new);
         Ok(Servers {
             phoenix: self.phoenix.clone().map(bridge).transpose()?,
             directory,
             names: Names::new(&cluster),
-            node: self.node.clone(),
-            routing: self.routing,
+            node: node.clone(),
+            routing: settings.routing,
             warnings: Warnings::default(),
             has_connected: false.into(),
         })
     }
 
+    fn log(&self, calls: Calls<Servers>, limits: LogLimits) -> Arc<dyn SharedLog> {
+        Arc::new(RedisLog::new(calls, limits))
+    }
+
+    fn leases(&self, calls: Calls<Servers>, duration: Duration) -> Arc<dyn Leases> {
+        Arc::new(RedisLeases::new(calls, duration))
+    }
+
+    fn bridge(link: &Arc<Link<Servers>>) -> Option<Box<dyn Bridge>> {
+        let phoenix = link.calls().engine().phoenix.clone()?;
+        Some(Box::new(LinkedBridge { phoenix, link: link.clone() }))
+    }
+}
+
+impl Options {
     fn address(&self, url: &str, tls: Option<TlsCertificates>) -> Result<ConnectionInfo, redis::RedisError> {
         let info = match tls {
             Some(tls) => redis::Client::build_with_tls(url, tls)?.get_connection_info().clone(),
@@ -306,97 +302,19 @@ impl Options {
     }
 }
 
-impl Adapter for Redis {
-    fn node_name(&self) -> &str {
-        &self.options.node
-    }
-
-    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        self.link().map_err(AdapterError::Engine)?.start(inbound, self.options.connect_timeout)
-    }
-
-    fn broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.send(None, envelope)
-    }
-
-    fn direct_broadcast(&self, node: &str, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.send(Some(node), envelope)
-    }
-
-    fn topic_broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        self.link.get().ok_or(AdapterError::Closed)?.send_to_topic(topic, envelope)
-    }
-
-    fn routes_by_topic(&self) -> bool {
-        self.options.routing == Routing::ByTopic
-    }
-
-    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
-        // If the link cannot be created, `start` reports the error.
-        self.link().ok()?.subscribe(topic)
-    }
-
-    fn unsubscribe(&self, topic: &str) {
-        if let Some(link) = self.link.get() {
-            link.unsubscribe(topic);
-        }
-    }
-
-    fn is_topic_down(&self, topic: &str) -> bool {
-        self.link.get().is_some_and(|link| link.is_topic_down(topic))
-    }
-
-    fn shutdown(&self) {
-        if let Some(link) = self.link.get() {
-            link.close();
-        }
-    }
-
-    fn max_envelope_bytes(&self) -> usize {
-        self.options.max_envelope_bytes
-    }
-
-    fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
-        Some(match self.link() {
-            Ok(link) => Arc::new(RedisLog::new(link.calls(), limits)),
-            Err(error) => Arc::new(UnusableLog::new(&error)),
-        })
-    }
-
-    fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
-        Some(match self.link() {
-            Ok(link) => Arc::new(RedisLeases::new(link.calls(), duration)),
-            Err(error) => Arc::new(UnusableLog::new(&error)),
-        })
-    }
-
-    fn is_connected(&self) -> bool {
-        self.link.get().is_some_and(|link| link.is_connected())
-    }
-
-    fn flush(&self) -> BoxFuture<'_, ()> {
-        match self.link.get() {
-            Some(link) => link.flush(),
-            None => Box::pin(std::future::ready(())),
-        }
-    }
-
-    fn bridge(&self) -> Option<&dyn Bridge> {
-        self.options.phoenix.is_some().then_some(self)
-    }
+/// The bridge to Phoenix, with the link that sends its packets.
+struct LinkedBridge {
+    phoenix: Arc<PhoenixBridge>,
+    link: Arc<Link<Servers>>,
 }
 
-#[doc(hidden)]
-impl Bridge for Redis {
+impl Bridge for LinkedBridge {
     fn forward(&self, topic: &str, event: &str, payload: PayloadRef<'_>) -> Result<bool, AdapterError> {
-        let link = self.link.get().ok_or(AdapterError::Closed)?;
-        let calls = link.calls();
-        let packet = calls.engine().phoenix.as_ref().and_then(|phoenix| phoenix.packet(topic, event, payload));
-        packet.map_or(Ok(false), |packet| link.send_foreign(packet).map(|()| true))
+        let packet = self.phoenix.packet(topic, event, payload);
+        packet.map_or(Ok(false), |packet| self.link.send_foreign(packet).map(|()| true))
     }
 
     fn share_presences(&self, presences: Box<dyn SharedPresences>) -> Option<Box<dyn Send>> {
-        let link = self.link.get()?;
-        link.calls().engine().phoenix.as_ref()?.share_presences(presences, link)
+        self.phoenix.share_presences(presences, &self.link)
     }
 }

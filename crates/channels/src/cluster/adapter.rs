@@ -25,6 +25,8 @@ pub const DEFAULT_MAX_ENVELOPE_BYTES: usize = 1 << 20;
 /// No method may block, because workers call them. If the broker is slow or unreachable, the adapter keeps broadcasts
 /// in a bounded queue, and returns an error once the queue is full. It must never return `Ok` for a broadcast that it
 /// drops. `wingbeat_channels::testing::adapter_suite` tests all of this.
+///
+/// An `Arc` of an adapter is an adapter, too, so an application can keep a reference to its adapter.
 pub trait Adapter: Send + Sync + 'static {
     /// The name of this node: unique among the nodes, the same for as long as the adapter lives. At most 255 bytes.
     fn node_name(&self) -> &str;
@@ -144,75 +146,94 @@ pub trait Adapter: Send + Sync + 'static {
     }
 }
 
-/// An adapter that the application keeps a reference to. This must forward every method, also those with a default, or
-/// the adapter's own method would not be called.
-impl<T: Adapter + ?Sized> Adapter for Arc<T> {
+/// A type that is an [`Adapter`] because it contains one. The orphan rule lets only this crate implement `Adapter` for
+/// the types of several other crates at once.
+pub trait AdapterWrapper: Send + Sync + 'static {
+    /// The type of the adapter.
+    type Inner: Adapter + ?Sized;
+
+    /// The adapter that gets all calls.
+    fn inner(&self) -> &Self::Inner;
+}
+
+impl<T: Adapter + ?Sized> AdapterWrapper for Arc<T> {
+    type Inner = T;
+
+    fn inner(&self) -> &T {
+        self
+    }
+}
+
+/// The adapters for NATS, Redis and PostgreSQL, and an `Arc` of any adapter.
+// This must forward every method, also those with a default, or the inner adapter's own method would not be called.
+#[diagnostic::do_not_recommend]
+impl<T: AdapterWrapper> Adapter for T {
     fn node_name(&self) -> &str {
-        (**self).node_name()
+        self.inner().node_name()
     }
 
     fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
-        (**self).start(inbound)
+        self.inner().start(inbound)
     }
 
     fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        (**self).broadcast(topic, envelope)
+        self.inner().broadcast(topic, envelope)
     }
 
     fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        (**self).direct_broadcast(node, topic, envelope)
+        self.inner().direct_broadcast(node, topic, envelope)
     }
 
     fn shutdown(&self) {
-        (**self).shutdown();
+        self.inner().shutdown();
     }
 
     fn max_envelope_bytes(&self) -> usize {
-        (**self).max_envelope_bytes()
+        self.inner().max_envelope_bytes()
     }
 
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
-        (**self).log(limits)
+        self.inner().log(limits)
     }
 
     fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
-        (**self).leases(duration)
+        self.inner().leases(duration)
     }
 
     fn is_connected(&self) -> bool {
-        (**self).is_connected()
+        self.inner().is_connected()
     }
 
     fn flush(&self) -> BoxFuture<'_, ()> {
-        (**self).flush()
+        self.inner().flush()
     }
 
     fn topic_broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        (**self).topic_broadcast(topic, envelope)
+        self.inner().topic_broadcast(topic, envelope)
     }
 
     fn routes_by_topic(&self) -> bool {
-        (**self).routes_by_topic()
+        self.inner().routes_by_topic()
     }
 
     fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
-        (**self).subscribe(topic)
+        self.inner().subscribe(topic)
     }
 
     fn unsubscribe(&self, topic: &str) {
-        (**self).unsubscribe(topic);
+        self.inner().unsubscribe(topic);
     }
 
     fn is_topic_down(&self, topic: &str) -> bool {
-        (**self).is_topic_down(topic)
+        self.inner().is_topic_down(topic)
     }
 
     fn has_messages_in_log(&self) -> bool {
-        (**self).has_messages_in_log()
+        self.inner().has_messages_in_log()
     }
 
     fn bridge(&self) -> Option<&dyn Bridge> {
-        (**self).bridge()
+        self.inner().bridge()
     }
 }
 

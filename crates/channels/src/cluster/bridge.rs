@@ -13,7 +13,7 @@ use super::inbound::Inbound;
 use crate::delivery::{Local, WorkerSet};
 
 /// The part of an [adapter](super::Adapter::bridge) that talks to Phoenix nodes.
-pub trait Bridge {
+pub trait Bridge: Send + Sync {
     /// Queues a broadcast that this node has made. Must not block. Returns `false` if Phoenix could not take it, and
     /// has then logged why.
     fn forward(&self, topic: &str, event: &str, payload: PayloadRef<'_>) -> Result<bool, AdapterError>;

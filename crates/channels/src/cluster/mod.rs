@@ -22,7 +22,7 @@ mod shared_log;
 mod subsystem;
 mod survey;
 
-pub use adapter::{Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES};
+pub use adapter::{Adapter, AdapterError, AdapterWrapper, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES};
 pub use bridge::{Bridge, SharedChanges, SharedPresence, SharedPresences};
 pub(crate) use bundle::BatchMessage;
 pub use envelope::{Envelope, EnvelopeError, TooLarge};

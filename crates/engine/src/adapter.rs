@@ -1,0 +1,241 @@
+//! The [`Adapter`] of NATS, Redis and PostgreSQL. It keeps the settings until the endpoint needs the broker, then creates
+//! a [`Link`], and forwards each call to that link.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use wingbeat_channels::hooks::Bridge;
+use wingbeat_channels::pubsub::{
+    Adapter, AdapterError, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES, Inbound, Leases, LogLimits, SharedLog,
+};
+
+use crate::{Calls, Engine, Fault, Link, Outgoing, QueueLimits, Routing, UnusableLog, random_node_name};
+
+/// The settings that only one kind of broker has, such as its addresses. They create the broker's parts of an adapter.
+pub trait Broker: Send + Sync + 'static {
+    /// The code that talks to the broker.
+    type Engine: Engine;
+
+    /// See [`Adapter::has_messages_in_log`].
+    const HAS_MESSAGES_IN_LOG: bool = false;
+
+    /// Checks the settings and creates the engine, without connecting.
+    fn engine(&self, settings: &Settings) -> Result<Self::Engine, Fault>;
+
+    /// See [`Adapter::log`].
+    fn log(&self, calls: Calls<Self::Engine>, limits: LogLimits) -> Arc<dyn SharedLog>;
+
+    /// See [`Adapter::leases`].
+    fn leases(&self, calls: Calls<Self::Engine>, duration: Duration) -> Arc<dyn Leases>;
+
+    /// See [`Adapter::bridge`].
+    fn bridge(_: &Arc<Link<Self::Engine>>) -> Option<Box<dyn Bridge>> {
+        None
+    }
+}
+
+/// The settings that every kind of broker has.
+#[derive(Debug)]
+pub struct Settings {
+    /// The name of the cluster, not yet checked.
+    pub cluster: String,
+    /// The name of this node.
+    pub node: String,
+    /// Which nodes receive the broadcasts of a topic.
+    pub routing: Routing,
+    /// The limits of the queue to the broker.
+    pub queue: QueueLimits,
+    /// See [`Adapter::max_envelope_bytes`].
+    pub max_envelope_bytes: usize,
+    /// How long [`Adapter::start`] waits for the first connection.
+    pub connect_timeout: Duration,
+}
+
+/// An adapter for the broker `B`.
+pub struct BrokerAdapter<B: Broker> {
+    /// Changes have no effect once the link exists.
+    pub settings: Settings,
+    /// Changes have no effect once the link exists.
+    pub broker: B,
+    linked: OnceLock<Linked<B::Engine>>,
+}
+
+/// The parts of an adapter that are created from its settings.
+struct Linked<E: Engine> {
+    link: Arc<Link<E>>,
+    bridge: Option<Box<dyn Bridge>>,
+}
+
+impl<B: Broker> BrokerAdapter<B> {
+    /// Creates an adapter with the default settings.
+    pub fn new(broker: B) -> Self {
+        let settings = Settings {
+            cluster: "default".into(),
+            node: random_node_name(),
+            routing: Routing::default(),
+            queue: QueueLimits::default(),
+            max_envelope_bytes: DEFAULT_MAX_ENVELOPE_BYTES,
+            connect_timeout: Duration::from_secs(5),
+        };
+        Self { settings, broker, linked: OnceLock::new() }
+    }
+
+    /// Creates the link at the first call. If the settings are wrong, [`Adapter::start`] reports this error.
+    fn linked(&self) -> Result<&Linked<B::Engine>, Fault> {
+        if let Some(linked) = self.linked.get() {
+            return Ok(linked);
+        }
+        let link = Arc::new(Link::new(self.broker.engine(&self.settings)?, self.settings.queue));
+        Ok(self.linked.get_or_init(|| Linked { bridge: B::bridge(&link), link }))
+    }
+
+    /// The link, for calls that it must remember. An adapter with wrong settings counts as closed.
+    fn link(&self) -> Result<&Link<B::Engine>, AdapterError> {
+        self.linked().map(|linked| &*linked.link).map_err(|_| AdapterError::Closed)
+    }
+
+    /// The link if it exists. A mere question must not create the link, because that would freeze the settings.
+    fn existing_link(&self) -> Option<&Link<B::Engine>> {
+        self.linked.get().map(|linked| &*linked.link)
+    }
+}
+
+impl<B: Broker> Adapter for BrokerAdapter<B> {
+    fn node_name(&self) -> &str {
+        &self.settings.node
+    }
+
+    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
+        self.linked().map_err(AdapterError::Engine)?.link.start(inbound, self.settings.connect_timeout)
+    }
+
+    fn broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        self.link()?.send(Outgoing { node: None, envelope })
+    }
+
+    fn direct_broadcast(&self, node: &str, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        self.link()?.send(Outgoing { node: Some(node.into()), envelope })
+    }
+
+    fn shutdown(&self) {
+        self.link().into_iter().for_each(Link::close);
+    }
+
+    fn max_envelope_bytes(&self) -> usize {
+        self.settings.max_envelope_bytes
+    }
+
+    fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
+        Some(match self.linked() {
+            Ok(linked) => self.broker.log(linked.link.calls(), limits),
+            Err(error) => Arc::new(UnusableLog::new(&error)),
+        })
+    }
+
+    fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
+        Some(match self.linked() {
+            Ok(linked) => self.broker.leases(linked.link.calls(), duration),
+            Err(error) => Arc::new(UnusableLog::new(&error)),
+        })
+    }
+
+    fn is_connected(&self) -> bool {
+        self.existing_link().is_some_and(Link::is_connected)
+    }
+
+    fn flush(&self) -> BoxFuture<'_, ()> {
+        match self.existing_link() {
+            Some(link) => link.flush(),
+            None => Box::pin(std::future::ready(())),
+        }
+    }
+
+    fn topic_broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        self.link()?.send_to_topic(topic, envelope)
+    }
+
+    fn routes_by_topic(&self) -> bool {
+        self.settings.routing == Routing::ByTopic
+    }
+
+    fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
+        self.link().ok()?.subscribe(topic)
+    }
+
+    fn unsubscribe(&self, topic: &str) {
+        if let Some(link) = self.existing_link() {
+            link.unsubscribe(topic);
+        }
+    }
+
+    fn is_topic_down(&self, topic: &str) -> bool {
+        self.existing_link().is_some_and(|link| link.is_topic_down(topic))
+    }
+
+    fn has_messages_in_log(&self) -> bool {
+        B::HAS_MESSAGES_IN_LOG
+    }
+
+    fn bridge(&self) -> Option<&dyn Bridge> {
+        self.linked().ok()?.bridge.as_deref()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wingbeat_channels::{Config, Endpoint, not_found};
+
+    use super::*;
+    use crate::Cluster;
+    use crate::link::tests::NoEngine;
+
+    struct NoBroker;
+
+    impl Broker for NoBroker {
+        type Engine = NoEngine;
+
+        fn engine(&self, settings: &Settings) -> Result<NoEngine, Fault> {
+            Ok(Cluster::parse(&settings.cluster).map(|_| NoEngine)?)
+        }
+
+        fn log(&self, _: Calls<NoEngine>, _: LogLimits) -> Arc<dyn SharedLog> {
+            unreachable!("the tests have no histories")
+        }
+
+        fn leases(&self, _: Calls<NoEngine>, _: Duration) -> Arc<dyn Leases> {
+            unreachable!("the tests have no rooms")
+        }
+    }
+
+    fn start(adapter: impl Adapter) -> Result<(), String> {
+        let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
+        Endpoint::new(config).with_adapter(adapter).start(not_found()).map(drop).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn an_adapter_is_not_closed_before_its_start() {
+        let adapter = BrokerAdapter::new(NoBroker);
+        assert!(matches!(adapter.broadcast("t", Bytes::new()), Err(AdapterError::Engine(_))));
+        assert_eq!(start(adapter), Ok(()));
+    }
+
+    #[test]
+    fn an_adapter_that_was_shut_down_does_not_start() {
+        let adapter = BrokerAdapter::new(NoBroker);
+        adapter.shutdown();
+        assert!(matches!(adapter.broadcast("t", Bytes::new()), Err(AdapterError::Closed)));
+        let error = start(adapter).unwrap_err();
+        assert!(error.contains("the adapter is closed"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_question_does_not_freeze_the_settings() {
+        let mut adapter = BrokerAdapter::new(NoBroker);
+        assert!(!adapter.is_connected());
+        adapter.flush().await;
+        adapter.settings.cluster = "a b".into();
+        let error = start(adapter).unwrap_err();
+        assert!(error.contains("expected a cluster name"), "{error}");
+    }
+}
