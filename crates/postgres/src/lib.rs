@@ -36,7 +36,7 @@ use std::time::Duration;
 
 use wingbeat_channels::hooks::AdapterWrapper;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, Leases, LogLimits, SharedLog};
-use wingbeat_engine::{Broker, BrokerAdapter, Calls, Fault, Settings};
+use wingbeat_engine::{Broker, BrokerAdapter, Calls, Fault, QueueLimits, Settings};
 
 use crate::dial::Dialer;
 use crate::leases::PostgresLeases;
@@ -97,6 +97,36 @@ impl Postgres {
     #[must_use]
     pub fn with_node_name(mut self, name: impl Into<String>) -> Self {
         self.adapter.settings.node = name.into();
+        self
+    }
+
+    /// Limits the queue of broadcasts to PostgreSQL. Beyond either limit, a broadcast returns an error and reaches only
+    /// this node. Default: 65,536 broadcasts, 64 MiB.
+    #[must_use]
+    pub fn with_max_queued(mut self, messages: usize, bytes: usize) -> Self {
+        self.adapter.settings.queue = QueueLimits { max_messages: messages, max_bytes: bytes };
+        self
+    }
+
+    /// Sets the maximum size of a broadcast, including its topic and event. A larger one returns an error and reaches
+    /// nobody. The limit must be the same on all nodes. Default: 1 MiB.
+    ///
+    /// The SQL function `wingbeat.broadcast` keeps its own limit of 1 MiB. A node reconnects if PostgreSQL takes more
+    /// than 5 s to store or return a broadcast.
+    #[must_use]
+    pub fn with_max_envelope_bytes(mut self, bytes: usize) -> Self {
+        self.adapter.settings.max_envelope_bytes = bytes;
+        self
+    }
+
+    /// Sets how long the endpoint waits for PostgreSQL when it starts. After that it serves without PostgreSQL:
+    /// broadcasts reach only this node until PostgreSQL is connected. Default: 5 s.
+    ///
+    /// The endpoint also stops waiting when the first attempt to connect fails. The parameter `connect_timeout` of the
+    /// connection string limits each attempt.
+    #[must_use]
+    pub fn with_connect_timeout(mut self, timeout: Duration) -> Self {
+        self.adapter.settings.connect_timeout = timeout;
         self
     }
 

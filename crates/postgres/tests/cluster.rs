@@ -1,11 +1,12 @@
 //! The tests that all adapters share, directly and through PgBouncer, and what a node does about a lost connection.
 
+use std::net::TcpListener;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use serde_json::json;
-use wingbeat_channels::pubsub::{Adapter, AdapterError, Claim, Inbound, LogLimits, SharedLog};
+use wingbeat_channels::pubsub::{Adapter, AdapterError, BroadcastError, Claim, Inbound, LogLimits, SharedLog};
 use wingbeat_channels::testing::{adapter_suite, epoch_suite};
 use wingbeat_engine::testing::{
     Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
@@ -118,6 +119,30 @@ async fn a_node_that_reconnects_gets_the_broadcasts_that_it_has_missed() {
     sender.handle.flush().await;
     sql.run("ALTER USER away LOGIN").await;
     expect(&mut heard, [1]).await;
+}
+
+#[tokio::test]
+async fn the_limits_of_a_broadcast_and_of_the_queue_can_be_changed() {
+    const MIB: usize = 1 << 20;
+    let Some(server) = Server::postgres("") else { return };
+    let connect = || Postgres::connect(server.url()).with_max_envelope_bytes(4 * MIB).with_max_queued(100, 3 * MIB);
+    let [sender, receiver] = [(); 2].map(|()| Node::start(connect()));
+    let (_, mut heard) = (sender.subscribe("t").await, receiver.subscribe("t").await);
+    let send = |n| sender.handle.broadcast("t", "said", json!({ "n": n, "text": "x".repeat(n * MIB) }));
+    assert!(matches!(send(4), Err(BroadcastError::TooLarge(_))));
+    assert!(matches!(send(3), Err(BroadcastError::Adapter(AdapterError::Full))));
+    send(2).unwrap();
+    expect(&mut heard, [2]).await;
+}
+
+#[test]
+fn an_endpoint_waits_for_a_silent_server_only_for_its_connect_timeout_in_real_time() {
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("postgres://postgres@{}/postgres?connect_timeout=60", silent.local_addr().unwrap());
+    let began = Instant::now();
+    let node = Node::start(Postgres::connect(url).with_connect_timeout(Duration::ZERO));
+    assert!(began.elapsed() < Duration::from_secs(5), "the endpoint has waited for the default timeout");
+    assert!(!node.adapter.is_connected());
 }
 
 #[tokio::test]
