@@ -23,6 +23,7 @@ mod quick;
 mod release;
 mod report;
 mod scripts;
+mod semver;
 mod server;
 mod spec;
 mod specs;

@@ -1,9 +1,7 @@
-//! Checks that the crates can be released: their documentation, their packages, and their API against earlier releases.
+//! Checks that the crates can be released: their documentation and their packages. Also unpacks earlier releases.
 
 use std::fs;
 use std::path::Path;
-
-use cargo_metadata::{Package, Target};
 
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
@@ -56,28 +54,6 @@ pub(crate) fn packages(workspace: &Workspace) -> Result<Tally, Failure> {
     workspace.run(&mut package).map(|_| Tally::PASSED)
 }
 
-/// Compares the API of each library with each release that had it. A comparison counts as one test.
-pub(crate) fn api(workspace: &Workspace) -> Result<Tally, Failure> {
-    let libraries: Vec<_> = RELEASES.iter().map(|release| libraries(workspace, release)).collect::<Result<_, _>>()?;
-    if !workspace.try_run(&mut workspace.cargo(["semver-checks", "--version"]))?.0 {
-        workspace.run(&mut workspace.cargo(["install", "--locked", "cargo-semver-checks"]))?;
-    }
-    let (mut passed, mut failures) = (0, Vec::new());
-    for (release, names) in RELEASES.iter().zip(libraries) {
-        for name in names {
-            let mut check = workspace.cargo(["semver-checks", "--all-features", "--release-type", "minor"]);
-            match workspace.run(check.args(["--baseline-rev", release, "--package", &name])) {
-                Ok(_) => passed += 1,
-                Err(Failure(output)) => failures.push(output),
-            }
-        }
-    }
-    if failures.is_empty() {
-        return Ok(Tally::passed(passed));
-    }
-    Err(Failure(format!("{}\n{passed} passed, {} failed", failures.join("\n"), failures.len())))
-}
-
 /// The paths of all files of `release`, one per line.
 pub(crate) fn files(workspace: &Workspace, release: &str) -> Result<String, Failure> {
     let files = workspace.run(workspace.command("git").args(["ls-tree", "-r", "--name-only", release]));
@@ -97,30 +73,13 @@ pub(crate) fn unpack(workspace: &Workspace, release: &str, folder: &Path) -> Res
     Ok(fs::remove_file(archive)?)
 }
 
-/// The names of the published libraries that `release` already had.
-fn libraries(workspace: &Workspace, release: &str) -> Result<Vec<String>, Failure> {
-    let files = files(workspace, release)?;
-    let is_library = |package: &Package| package.targets.iter().any(Target::is_lib);
-    let existed = |package: &Package| files.lines().any(|file| package.manifest_path == workspace.root.join(file));
-    let packages = workspace.published_packages()?.into_iter();
-    Ok(packages.filter(is_library).filter(existed).map(|package| package.name.to_string()).collect())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn only_published_libraries_are_compared() {
-        let names = libraries(&Workspace::find().unwrap(), "HEAD").unwrap();
-        for (name, is_compared) in [("wingbeat-phoenix", true), ("wingbeat-cli", false), ("wingbeat-bench", false)] {
-            assert_eq!(names.iter().any(|known| known == name), is_compared, "{name}");
-        }
-    }
-
-    #[test]
     fn a_missing_release_is_named() {
-        let Failure(text) = libraries(&Workspace::find().unwrap(), "v0.0.0-none").unwrap_err();
+        let Failure(text) = files(&Workspace::find().unwrap(), "v0.0.0-none").unwrap_err();
         assert!(text.contains("expected the release v0.0.0-none") && text.contains("--unshallow"), "{text}");
     }
 }

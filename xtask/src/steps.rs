@@ -7,7 +7,7 @@ use crate::unit_tests::{self, Group};
 use crate::workspace::{Failure, Workspace};
 use crate::{
     autobahn, book, brokers, conformance, dependencies, documents, fuzz, guard, mistakes, old_nodes, old_programs,
-    projects, release, scripts, spec,
+    projects, release, scripts, semver, spec,
 };
 
 /// A step: one check with its own result.
@@ -189,7 +189,7 @@ pub(crate) const STEPS: &[Step] = &[
 
     Step::new("oldest", Computes, compiled::oldest,
         "the oldest supported compiler").long(),
-    Step::new("semver", Computes, release::api,
+    Step::new("semver", Computes, semver::check,
         "no library breaks the API of a release").long(),
     Step::new("old-programs", Computes, old_programs::check,
         "the examples and guides of each release compile with the current crates").long(),

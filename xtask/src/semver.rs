@@ -1,0 +1,173 @@
+//! Checks that no library breaks the API of a release. `cargo-semver-checks` compares the JSON of rustdoc. By itself, it
+//! would compile all dependencies for each library and each release. So this module builds the JSON, once for each
+//! release, and keeps it in `target/semver`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use cargo_metadata::Package;
+
+use crate::release::{self, RELEASES};
+use crate::tally::Tally;
+use crate::workspace::{Failure, Workspace};
+
+/// The flags with which `cargo-semver-checks` runs rustdoc.
+const RUSTDOC_FLAGS: &str =
+    "-Z unstable-options --document-private-items --document-hidden-items --output-format=json --cap-lints=allow";
+
+/// The features of a package, each with the entries that it enables.
+type Features = BTreeMap<String, Vec<String>>;
+
+/// A published library, in a release or in the checkout.
+struct Library {
+    package: String,
+    features: Features,
+    /// The JSON of rustdoc.
+    json: PathBuf,
+}
+
+/// Compares each library of each release with the current one. A comparison counts as one test.
+pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
+    let releases: Vec<_> = RELEASES.iter().map(|release| released(workspace, release)).collect::<Result<_, _>>()?;
+    let current = libraries(workspace, &workspace.target.join("semver/current"))?;
+    build(workspace, &current)?;
+    if !workspace.try_run(&mut workspace.cargo(["semver-checks", "--version"]))?.0 {
+        workspace.run(&mut workspace.cargo(["install", "--locked", "cargo-semver-checks"]))?;
+    }
+    let (mut passed, mut failures) = (0, Vec::new());
+    for (release, libraries) in RELEASES.iter().zip(releases) {
+        for old in libraries {
+            match compare(workspace, &old, &current) {
+                Ok(()) => passed += 1,
+                Err(Failure(output)) => {
+                    failures.push(format!("{} breaks the release {release}: {output}", old.package))
+                }
+            }
+        }
+    }
+    if failures.is_empty() {
+        return Ok(Tally::passed(passed));
+    }
+    Err(Failure(format!("{}\n{passed} passed, {} failed", failures.join("\n"), failures.len())))
+}
+
+fn compare(workspace: &Workspace, old: &Library, current: &[Library]) -> Result<(), Failure> {
+    let new = current.iter().find(|new| new.package == old.package);
+    let new = new.ok_or_else(|| Failure("expected a published library of this name".into()))?;
+    compare_features(&old.features, &new.features)?;
+    let mut check = workspace.cargo(["semver-checks", "--release-type", "minor", "--package", &old.package]);
+    workspace.run(check.arg("--baseline-rustdoc").arg(&old.json).arg("--current-rustdoc").arg(&new.json)).map(drop)
+}
+
+/// Each old feature must exist, and still enable the features that it enabled. The JSON has no features, so
+/// `cargo-semver-checks` cannot check this.
+fn compare_features(old: &Features, new: &Features) -> Result<(), Failure> {
+    for feature in old.keys() {
+        let kept = enabled_by(feature, new);
+        // A package without the feature `default` behaves as if that feature were empty.
+        match enabled_by(feature, old).into_iter().find(|name| *name != "default" && !kept.contains(name)) {
+            Some(lost) if lost == feature => return Err(Failure(format!("expected the feature {feature}"))),
+            Some(lost) => return Err(Failure(format!("expected the feature {feature} to enable {lost}"))),
+            None => {}
+        }
+    }
+    Ok(())
+}
+
+/// The features of one package that `feature` enables, directly or not, and `feature` itself if it exists.
+fn enabled_by<'a>(feature: &'a str, features: &'a Features) -> BTreeSet<&'a str> {
+    let (mut enabled, mut left) = (BTreeSet::new(), vec![feature]);
+    while let Some(name) = left.pop() {
+        if let Some(entries) = features.get(name)
+            && enabled.insert(name)
+        {
+            // The entry `a/b` also enables the feature `a`, if there is one.
+            left.extend(entries.iter().filter_map(|entry| entry.split('/').next()));
+        }
+    }
+    enabled
+}
+
+/// The libraries of `release`. Their JSON is built again only for another version of rustdoc, whose format may differ.
+fn released(workspace: &Workspace, release: &str) -> Result<Vec<Library>, Failure> {
+    release::files(workspace, release)?;
+    let folder = workspace.target.join("semver").join(release);
+    let (stamp, version) = (folder.join("rustdoc-version"), workspace.output(workspace.command("rustdoc").arg("-V"))?);
+    let mut old = workspace.clone();
+    old.root = folder.join("source");
+    if fs::read(&stamp).is_ok_and(|built_with| built_with == version) {
+        return libraries(&old, &folder);
+    }
+    release::unpack(workspace, release, &old.root)?;
+    let libraries = libraries(&old, &folder)?;
+    build(&old, &libraries)?;
+    fs::write(stamp, version)?;
+    Ok(libraries)
+}
+
+/// The published libraries of `workspace`, whose JSON belongs in `folder`.
+fn libraries(workspace: &Workspace, folder: &Path) -> Result<Vec<Library>, Failure> {
+    let library = |package: Package| {
+        let name = &package.targets.iter().find(|target| target.is_lib())?.name;
+        let json = folder.join(format!("{name}.json"));
+        Some(Library { package: package.name.to_string(), features: package.features, json })
+    };
+    Ok(workspace.published_packages()?.into_iter().filter_map(library).collect())
+}
+
+/// Writes the JSON of `libraries`. All releases and the checkout share one build folder, and so the dependencies.
+fn build(workspace: &Workspace, libraries: &[Library]) -> Result<(), Failure> {
+    let target = workspace.target.join("semver/build");
+    let cargo = |arguments: &[&str]| {
+        let mut cargo = workspace.cargo(arguments);
+        cargo.args(libraries.iter().flat_map(|library| ["--package", &library.package]));
+        // The JSON is an unstable feature of rustdoc. In the usual folder, allowing it would rebuild some dependencies.
+        cargo.env("CARGO_TARGET_DIR", &target).env("RUSTC_BOOTSTRAP", "1").env("RUSTDOCFLAGS", RUSTDOC_FLAGS);
+        cargo
+    };
+    // Cargo gives a crate the same files in each release, and compares only their times. It would take the build of a
+    // release for that of the checkout, and no comparison could fail.
+    let (stamp, root) = (target.join("last-root"), workspace.root.as_os_str().as_encoded_bytes());
+    if !fs::read(&stamp).is_ok_and(|last| last == root) {
+        workspace.run(&mut cargo(&["clean", "--locked"]))?;
+        workspace.run(workspace.cargo(["clean", "--doc"]).env("CARGO_TARGET_DIR", &target))?;
+        fs::create_dir_all(&target)?;
+        fs::write(stamp, root)?;
+    }
+    workspace.run(&mut cargo(&["doc", "--lib", "--no-deps", "--all-features", "--locked"]))?;
+    for Library { json, .. } in libraries {
+        fs::create_dir_all(json.parent().expect("a folder"))?;
+        fs::copy(target.join("doc").join(json.file_name().expect("a file")), json)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_published_libraries_are_compared() {
+        let workspace = Workspace::find().unwrap();
+        let libraries = libraries(&workspace, &workspace.target).unwrap();
+        for (name, is_compared) in [("wingbeat-phoenix", true), ("wingbeat-cli", false), ("wingbeat-bench", false)] {
+            assert_eq!(libraries.iter().any(|library| library.package == name), is_compared, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_feature_must_stay_and_enable_what_it_enabled() {
+        let features = |text: &str| toml::from_str::<Features>(&text.replace("; ", "\n")).unwrap();
+        for (old, new, expected) in [
+            ("a = ['dep:x']; default = []", "a = []; b = ['a']", None),
+            ("a = []; b = ['a']", "a = []; b = ['c']; c = ['a/d']", None),
+            ("a = []", "b = []", Some("expected the feature a")),
+            ("a = []; b = ['a']", "a = []; b = ['a?/d']", Some("expected the feature b to enable a")),
+            ("a = []; default = ['a']", "a = []", Some("expected the feature default to enable a")),
+        ] {
+            let failure = compare_features(&features(old), &features(new)).err();
+            assert_eq!(failure.as_ref().map(|Failure(text)| text.as_str()), expected, "{old} -> {new}");
+        }
+    }
+}
