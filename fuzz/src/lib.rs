@@ -46,7 +46,7 @@ mod proxy_protocol;
 mod api_request;
 #[rustfmt::skip]
 #[allow(dead_code, unreachable_pub)]
-#[path = "../../crates/channels/src/cluster/envelope.rs"]
+#[path = "../../crates/channels/src/envelope.rs"]
 mod pubsub_envelope;
 #[rustfmt::skip]
 #[allow(dead_code, unused_imports, unreachable_pub)]

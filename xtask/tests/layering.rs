@@ -125,6 +125,7 @@ const PURE_FILES: &[&str] = &[
     "crates/channels-client/src/presence/state.rs",
     "crates/channels-client/src/session",
     "crates/channels/src/api/request.rs",
+    "crates/channels/src/cluster/outage.rs",
     "crates/channels/src/delivery/position.rs",
     "crates/channels/src/history/authors.rs",
     "crates/channels/src/history/cursor.rs",
@@ -133,7 +134,6 @@ const PURE_FILES: &[&str] = &[
     "crates/channels/src/history/marks.rs",
     "crates/channels/src/history/memory.rs",
     "crates/channels/src/history/options.rs",
-    "crates/channels/src/history/outage.rs",
     "crates/channels/src/history/outbox.rs",
     "crates/channels/src/history/progress.rs",
     "crates/channels/src/history/queue.rs",
@@ -185,11 +185,12 @@ const TRANSPORT_LAYERS: &[&[&str]] = &[
 
 /// The same for the channels crate.
 const CHANNELS_LAYERS: &[&[&str]] = &[
-    &["callback.rs", "limits", "params.rs", "payload.rs", "reason.rs", "serializers.rs"],
+    &["callback.rs", "envelope.rs", "limits", "params.rs", "payload.rs", "reason.rs", "serializers.rs"],
     &["etf", "long_poll", "refusal.rs", "telemetry", "token"],
     &["delivery"],
-    &["cluster"],
     &["history"],
+    &["worker"],
+    &["cluster"],
     &["pubsub"],
     &["presence"],
     &["handle"],

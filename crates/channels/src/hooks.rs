@@ -11,8 +11,6 @@ use wingbeat_transport::SendError;
 use crate::channel::{Channel, Context, Reply};
 pub use crate::cluster::{AdapterWrapper, Bridge, Extension, SharedChanges, SharedPresence, SharedPresences};
 use crate::cluster::{Inbound, Subsystem};
-pub use crate::delivery::Recipient;
-use crate::delivery::deliver_change;
 use crate::endpoint::Endpoint;
 pub use crate::endpoint::assets::MODULES as CLIENT_MODULES;
 use crate::error::Error;
@@ -21,6 +19,8 @@ pub use crate::history::log_entry;
 use crate::payload::event_or_panic;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
+pub use crate::worker::Recipient;
+use crate::worker::deliver_change;
 
 /// The event of the envelopes of an [`Extension`].
 pub const EXTENSION_EVENT: &str = Subsystem::Rooms.event();

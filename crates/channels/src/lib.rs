@@ -46,6 +46,7 @@ mod cluster;
 mod config;
 mod delivery;
 mod endpoint;
+mod envelope;
 mod error;
 #[doc(hidden)]
 pub mod etf;
@@ -71,6 +72,7 @@ pub mod testing;
 pub mod token;
 #[cfg(feature = "typescript")]
 pub mod typescript;
+mod worker;
 
 pub use api::ApiOptions;
 pub use channel::{

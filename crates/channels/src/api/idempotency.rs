@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 use super::failure::Failure;
 use super::request::Invalid;
 use crate::cluster::BatchMessage;
-use crate::history::Confirmed;
+use crate::cluster::Confirmed;
 use crate::pubsub::{Attempt, BatchError};
 
 pub(super) const HEADER: &str = "Idempotency-Key";

@@ -14,7 +14,7 @@ use super::alarm::{Alarm, AlarmKind, Alarms};
 use super::handle::{ChannelHandle, SocketRef};
 use super::outcome::Outcome;
 use super::task::is_dismissed;
-use crate::delivery::{Author, ChannelSubscriptions, Delivery, Intercepted, MemberId, SubscribeError, SubscriberId};
+use crate::delivery::{Author, Delivery, Intercepted, MemberId, SubscriberId};
 use crate::handle::EndpointHandle;
 use crate::payload::{object_or_panic, payload_or_panic};
 use crate::presence::Tracked;
@@ -24,6 +24,7 @@ use crate::serializers::encode;
 use crate::socket::Socket;
 use crate::socket::client::TypedClient;
 use crate::telemetry::{Histogram, RouteHistograms, Stopwatch, Watched};
+use crate::worker::{ChannelSubscriptions, SubscribeError};
 
 /// The context of one join: its socket and topic, and the methods to push, broadcast, subscribe and track presences.
 ///

@@ -12,8 +12,9 @@ use wingbeat_transport::{ConnectionHandle, SendError, Turn, Workers};
 use super::command::ChannelCommand;
 use super::info::Info;
 use super::outcome::Reply;
-use crate::delivery::{Author, Dismissals, MemberId, SubscriberId};
+use crate::delivery::{Author, MemberId, SubscriberId};
 use crate::serializers::encode;
+use crate::worker::Dismissals;
 
 /// How long [`ChannelHandle::call`] waits for an answer, as Elixir's `GenServer.call` does.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);

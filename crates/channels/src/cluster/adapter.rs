@@ -8,10 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::bridge::Bridge;
-use super::envelope::TooLarge;
 use super::inbound::Inbound;
 use super::leases::Leases;
 use super::shared_log::{LogLimits, SharedLog};
+use crate::envelope::TooLarge;
 
 /// The largest envelope of an adapter without a limit of its own, in bytes.
 pub const DEFAULT_MAX_ENVELOPE_BYTES: usize = 1 << 20;

@@ -10,7 +10,8 @@ use wingbeat_phoenix::{PayloadRef, Topic, events};
 
 use super::adapter::AdapterError;
 use super::inbound::Inbound;
-use crate::delivery::{Local, WorkerSet};
+use crate::delivery::WorkerSet;
+use crate::worker::Local;
 
 /// The part of an [adapter](super::Adapter::bridge) that talks to Phoenix nodes.
 pub trait Bridge: Send + Sync {

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use wingbeat_phoenix::{Payload, PayloadRef, Topic};
 
-use super::envelope::{Envelope, EnvelopeError, TooLarge};
 use super::outbound::Cluster;
 use super::subsystem::Subsystem;
+use crate::envelope::{Envelope, EnvelopeError, TooLarge};
 
 /// The topic of a bundle.
 const TOPIC: &str = "phx_bundle";
@@ -73,7 +73,8 @@ mod tests {
 
     use super::*;
     use crate::cluster::Hub;
-    use crate::delivery::{BroadcastContext, Local};
+    use crate::delivery::BroadcastContext;
+    use crate::worker::Local;
 
     fn cluster() -> Cluster {
         Cluster::new(Arc::new(Hub::new().node("one")), Arc::new(Local::new(BroadcastContext::default())))

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use wingbeat_transport::Workers;
 
 use super::adapter::Adapter;
-use super::envelope::Envelope;
+use crate::envelope::Envelope;
 
 /// Code that starts with the endpoint, and exchanges its own messages with other nodes.
 pub trait Extension: Any + Send + Sync {

@@ -10,9 +10,10 @@ use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::SendError;
 
 use super::bundle;
-use super::envelope::{Envelope, EnvelopeError};
 use super::subsystem::{Inboxes, Subsystem};
-use crate::delivery::{Broadcast, Local};
+use crate::delivery::Broadcast;
+use crate::envelope::{Envelope, EnvelopeError};
+use crate::worker::Local;
 
 /// Receives the envelopes of other nodes from an adapter. Clones are cheap.
 #[derive(Clone)]

@@ -7,10 +7,11 @@ use wingbeat_phoenix::PayloadRef;
 
 use super::adapter::{Adapter, AdapterError};
 use super::bridge;
-use super::envelope::{Envelope, TooLarge};
 use super::inbound::{Inbound, IsKept};
 use super::subsystem::{Inboxes, Subsystem};
-use crate::delivery::{Broker, Confirmation, Local};
+use crate::delivery::{Broker, Confirmation};
+use crate::envelope::{Envelope, TooLarge};
+use crate::worker::Local;
 
 /// The other nodes, as this node reaches them. Only an endpoint with an adapter has one.
 pub(crate) struct Cluster {

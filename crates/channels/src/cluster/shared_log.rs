@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::adapter::{AdapterError, BoxFuture};
+use crate::history::{LogBounds, LogEntry};
 
 /// A log in a broker: every node reads what any node appends, in the same order. It carries the messages of topics with
 /// [history](crate::Endpoint::with_history).
@@ -65,22 +66,4 @@ impl LogLimits {
     pub const fn new(max_age: Duration, max_bytes: usize) -> Self {
         Self { max_age, max_bytes }
     }
-}
-
-/// The offsets of the entries in a log. They start at 1 and have no gaps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LogBounds {
-    /// The oldest entry in the log. If it is empty, the offset of the next entry.
-    pub first: u64,
-    /// The newest entry that was ever appended, or 0.
-    pub last: u64,
-}
-
-/// An entry of a log.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LogEntry {
-    /// The position in the log.
-    pub offset: u64,
-    /// The bytes that were appended.
-    pub entry: Bytes,
 }

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 use wingbeat_phoenix::events;
 
-use super::envelope::Envelope;
+use crate::envelope::Envelope;
 
 /// See the [module](self).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

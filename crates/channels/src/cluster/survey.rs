@@ -13,10 +13,10 @@ use wingbeat_base::{random_bytes, warn_throttled};
 use wingbeat_phoenix::Payload;
 
 use super::adapter::AdapterError;
-use super::envelope::Envelope;
 use super::outbound::Cluster;
 use super::subsystem::Subsystem;
-use crate::delivery::{Local, TopicCount, add_up, count_topics};
+use crate::envelope::Envelope;
+use crate::worker::{Local, TopicCount, add_up, count_topics};
 
 /// How long a node waits for answers. It always waits this long, because it does not know how many nodes there are.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);

@@ -32,7 +32,7 @@ pub(crate) enum SocketCommand {
 }
 
 /// Sends `broadcast` to the members of one worker.
-pub(super) fn deliver(broadcast: &Broadcast, turn: &mut Turn) {
+pub(crate) fn deliver(broadcast: &Broadcast, turn: &mut Turn) {
     if *broadcast.event() == *events::KICK {
         return kick(broadcast, turn);
     }
@@ -127,7 +127,7 @@ fn send(broadcast: &Broadcast, members: &Members, is_fast: impl Fn(&Member) -> b
     }
 }
 
-pub(super) fn send_to<I>(broadcast: &Broadcast, serializer: SerializerId, ids: impl Fn() -> I, turn: &mut Turn)
+pub(crate) fn send_to<I>(broadcast: &Broadcast, serializer: SerializerId, ids: impl Fn() -> I, turn: &mut Turn)
 where
     I: Iterator<Item = ConnectionId>,
 {

@@ -154,7 +154,7 @@ impl KeptInterests {
 }
 
 /// Frees memory after a peak.
-pub(super) fn shrink<K: Eq + std::hash::Hash, V, S: std::hash::BuildHasher>(table: &mut HashMap<K, V, S>) {
+pub(crate) fn shrink<K: Eq + std::hash::Hash, V, S: std::hash::BuildHasher>(table: &mut HashMap<K, V, S>) {
     if table.capacity() > 4 * table.len() + 64 {
         table.shrink_to_fit();
     }

@@ -170,7 +170,7 @@ impl Registry {
     }
 
     /// As [`mute`](Self::mute), for the member with this index, if that is still `id`.
-    pub(super) fn mute_one(&self, topic: &Topic, index: MemberIndex, id: MemberId) {
+    pub(crate) fn mute_one(&self, topic: &Topic, index: MemberIndex, id: MemberId) {
         match self.topics.borrow_mut().get_mut(topic) {
             Some(Members::One(member)) if member.id == id => member.lane = Lane::MUTED,
             Some(Members::Many(many)) => {

@@ -12,12 +12,13 @@ use tasks::Tasks;
 use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
 use wingbeat_transport::{ConnectionId, Workers};
 
-use crate::delivery::{Broadcast, SubscriberId, Subscription, TopicCount};
+use crate::delivery::{Broadcast, SubscriberId, Subscription};
 use crate::limits::RateLimits;
 use crate::presence::Service;
 use crate::pubsub::{BroadcastError, PubSub};
 use crate::telemetry::{ChannelStats, Telemetry};
 use crate::token::Tokens;
+use crate::worker::TopicCount;
 
 /// What all connections of an endpoint share.
 pub(crate) struct EndpointState<A> {

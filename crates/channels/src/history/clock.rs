@@ -7,6 +7,6 @@ use tokio::time::Instant;
 use super::feed::Moment;
 
 /// The time now. Tests can pause it.
-pub(super) fn now() -> Moment {
+pub(crate) fn now() -> Moment {
     Moment { instant: Instant::now().into_std(), wall: SystemTime::now() }
 }

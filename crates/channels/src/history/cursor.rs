@@ -5,7 +5,7 @@
 use std::cmp::Ordering;
 
 use super::entry::{Entry, EntryError};
-use crate::cluster::{LogBounds, LogEntry};
+use super::log::{LogBounds, LogEntry};
 
 /// The position up to which a node has read the log.
 ///

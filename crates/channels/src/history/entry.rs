@@ -17,8 +17,8 @@ use serde_json::value::RawValue;
 use wingbeat_phoenix::PayloadRef;
 
 use super::marks::{NO_MARK, to_mark};
-use crate::cluster::Envelope;
 use crate::delivery::Author;
+use crate::envelope::Envelope;
 
 /// The version of the format. Entries of other versions cannot be read.
 const VERSION: u8 = 1;

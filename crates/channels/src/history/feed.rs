@@ -17,8 +17,8 @@ use super::marks::Marks;
 use super::queue::{Item, Queues};
 use super::state::{HistoryId, LogState, Patterns};
 use super::unkept::Unkept;
-use crate::cluster::{Envelope, EnvelopeError};
 use crate::delivery::{Broadcast, BroadcastContext, InHistory, Place, Position, SubscriberId, WorkerSet};
+use crate::envelope::{Envelope, EnvelopeError};
 
 /// See the [module](self).
 pub(crate) struct Feed {
@@ -77,7 +77,7 @@ impl Feed {
     }
 
     /// Delivers the [unkept](super::unkept) messages from `start` on, also while the node reads old entries.
-    pub(super) fn with_unkept_since(self, start: Option<SystemTime>) -> Self {
+    pub(crate) fn with_unkept_since(self, start: Option<SystemTime>) -> Self {
         Self { unkept: start.map(|start| Unkept::since(start).into()), ..self }
     }
 

@@ -49,7 +49,7 @@ mod tests {
     use super::super::queue::Item;
     use super::super::reader::{ReadStep, Reader};
     use super::super::state::Patterns;
-    use crate::cluster::{LogBounds, LogEntry};
+    use crate::history::{LogBounds, LogEntry};
 
     fn node() -> (Reader, Feed) {
         let patterns = Patterns::new(vec![(TopicPattern::parse("log:*").expect("a pattern"), History::new())]);

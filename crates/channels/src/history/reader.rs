@@ -22,9 +22,9 @@ use parking_lot::Mutex;
 use super::cursor::{Cursor, Taken};
 use super::feed::{Feed, Moment, Unreadable};
 use super::former::FormerLog;
+use super::log::{LogBounds, LogEntry};
 use super::outbox::{Outbox, RETRY_DELAY};
 use super::unread::Unread;
-use crate::cluster::{LogBounds, LogEntry};
 use crate::delivery::Broadcast;
 
 /// How often the reader checks whether a worker with a full queue has caught up.

@@ -11,9 +11,10 @@ use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Activity, Busy, Ending, JoinRef, Stage, Subscribing};
 use crate::callback::poll_once;
 use crate::channel::{Activation, Actor, Done, TimeLimit};
-use crate::delivery::{Dismissals, MemberId};
+use crate::delivery::MemberId;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
+use crate::worker::Dismissals;
 
 impl OpenSocket<'_> {
     /// Handles a leave: the reply comes first, then the close, then what `terminate` pushes (protocol.md, "Leaving,

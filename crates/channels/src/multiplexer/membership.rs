@@ -6,8 +6,9 @@ use wingbeat_transport as transport;
 use super::open_socket::OpenSocket;
 use super::recovery::Positioned;
 use super::slots::{ActiveJoin, Joining};
-use crate::delivery::{Broker as _, Interest, Joiners, Member, MemberId, Registry};
+use crate::delivery::{Broker as _, Interest, Member, MemberId, Registry};
 use crate::history::Progress;
+use crate::worker::Joiners;
 
 impl OpenSocket<'_> {
     /// Call this before `join`, so that a broadcast made meanwhile waits for this worker and reaches the new member.

@@ -18,12 +18,13 @@ use super::expiry::Expiry;
 use super::joining::{TOO_LONG, is_too_long};
 use super::mailbox::{Mailbox, MailboxItem};
 use super::slots::{Activity, Slots, Stage};
-use crate::delivery::{Dismissals, Lane, Member, MemberId, MemberIndex, Registry, SOCKET};
+use crate::delivery::{Lane, Member, MemberId, MemberIndex, Registry, SOCKET};
 use crate::limits::{Buckets, CountedConnection};
 use crate::pubsub::PubSub;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::{Client, Transport};
+use crate::worker::Dismissals;
 
 /// The state of a client's open connection.
 pub(super) struct SocketState {

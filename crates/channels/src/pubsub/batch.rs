@@ -13,9 +13,9 @@ use std::time::SystemTime;
 use wingbeat_phoenix::{Payload, PayloadRef};
 use wingbeat_transport::SendError;
 
-use super::PubSub;
-use crate::cluster::{AdapterError, BatchMessage, Cluster, TooLarge, bundle};
-use crate::history::{Confirmed, Driver, Histories, Kept, Message};
+use super::{Histories, PubSub};
+use crate::cluster::{AdapterError, BatchMessage, Cluster, Confirmed, Driver, TooLarge, bundle};
+use crate::history::{Kept, Message};
 
 /// A batch was not sent, or the node does not know whether it was.
 #[derive(Debug, thiserror::Error)]

@@ -11,6 +11,8 @@
 
 mod batch;
 mod error;
+mod histories;
+mod job;
 mod readiness;
 mod sending;
 
@@ -22,21 +24,20 @@ use wingbeat_transport::{WorkerId, Workers};
 
 pub(crate) use self::batch::{Attempt, BatchError};
 pub use self::error::BroadcastError;
+pub(crate) use self::histories::{Histories, NoSharedLog};
 pub(crate) use self::sending::sendable;
 pub use crate::cluster::{
     Adapter, AdapterError, BoxFuture, Claim, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, EnvelopeError, Hub, HubNode,
     Inbound, InboundError, Leases, LogBounds, LogEntry, LogLimits, SharedLog, TooLarge,
 };
 use crate::cluster::{Cluster, Extension, Subsystem, Surveys};
-pub use crate::delivery::{
-    Broadcast, Delivery, Intercepted, Lagged, SubscribeError, SubscriberId, Subscription, TopicCount, View,
-};
-use crate::delivery::{
-    BroadcastContext, Broker, ChannelSubscriptions, Interest, Local, MemberId, Metadata, count_topics,
-};
-use crate::history::{Histories, History, NoSharedLog};
+pub use crate::delivery::{Broadcast, Delivery, Intercepted, Lagged, SubscriberId, Subscription, View};
+use crate::delivery::{BroadcastContext, Broker, Interest, MemberId, Metadata};
+use crate::history::History;
 use crate::serializers::Serializers;
 use crate::telemetry::Telemetry;
+use crate::worker::{ChannelSubscriptions, Local, count_topics};
+pub use crate::worker::{SubscribeError, TopicCount};
 
 /// The broadcasts of one endpoint.
 pub(crate) struct PubSub {

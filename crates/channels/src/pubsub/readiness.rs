@@ -2,7 +2,7 @@
 //! all broadcasts.
 
 use super::PubSub;
-use crate::history::Driver;
+use crate::cluster::Driver;
 
 impl PubSub {
     /// Whether the node has read the shared log once, has had a lease for its rooms, and is not draining.

@@ -2,7 +2,7 @@
 //!
 //! | | without an adapter | with an adapter |
 //! |---|---|---|
-//! | no history keeps it | [`Local`](crate::delivery::Local) | the same, and an envelope to the other nodes |
+//! | no history keeps it | [`Local`](crate::worker::Local) | the same, and an envelope to the other nodes |
 //! | a history keeps it | [`Histories::append`] | the shared log, from which every node reads it, also this one |
 
 use std::any::Any;
@@ -10,11 +10,11 @@ use std::sync::Arc;
 
 use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, Topic, events};
 
-use super::PubSub;
 use super::error::BroadcastError;
-use crate::cluster::{AdapterError, Subsystem};
+use super::{Histories, PubSub};
+use crate::cluster::{AdapterError, Confirmed, Subsystem, Unconfirmed};
 use crate::delivery::SubscriberId;
-use crate::history::{Confirmed, Histories, HistoryId, Kept, Unconfirmed};
+use crate::history::{HistoryId, Kept};
 
 /// Events that have a meaning for clients, so applications must not broadcast them. Neither may they broadcast those of
 /// a [`Subsystem`].

@@ -7,7 +7,8 @@ use std::collections::HashSet;
 use bytes::Bytes;
 
 use super::*;
-use crate::cluster::{Envelope, LogBounds, LogEntry};
+use crate::envelope::Envelope;
+use crate::history::{LogBounds, LogEntry};
 
 #[derive(Default)]
 pub(super) struct Broker {

@@ -2,8 +2,8 @@
 //! and sockets.
 
 use super::*;
-use crate::cluster::{Envelope, LogEntry};
 use crate::delivery::Interests;
+use crate::envelope::Envelope;
 
 /// How long a read waits for an entry.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);

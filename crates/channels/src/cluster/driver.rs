@@ -10,14 +10,11 @@ use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{sleep_until, timeout, timeout_at};
 use wingbeat_base::{LogThrottle, random_bytes};
 
-use super::clock::now;
-use super::entry::Message;
-use super::feed::Feed;
+use super::adapter::{Adapter, AdapterError};
 use super::outage::{Call, Outage};
-use super::outbox::{Outbox, SendStep};
-use super::reader::{ReadStep, Reader};
-use crate::cluster::{Adapter, AdapterError, SharedLog};
+use super::shared_log::SharedLog;
 use crate::delivery::Broadcast;
+use crate::history::{Feed, Message, Outbox, ReadStep, Reader, SendStep, now};
 use crate::telemetry::Telemetry;
 
 /// How long a flush waits for the next confirmation. The program is about to end, and its supervisor waits, too.
@@ -37,7 +34,7 @@ pub(crate) type Confirmed = oneshot::Receiver<Result<(), Unconfirmed>>;
 pub(crate) struct Unconfirmed;
 
 /// Where the messages of the shared log go.
-pub(super) trait Destination: Send + 'static {
+pub(crate) trait Destination: Send + 'static {
     fn feed(&self) -> &Feed;
 
     /// Called for each message, in the order of the feed.
@@ -66,7 +63,7 @@ pub(crate) struct Driver {
 
 impl Driver {
     /// `max_age` is how long the log keeps its entries.
-    pub(super) fn new(
+    pub(crate) fn new(
         log: Arc<dyn SharedLog>,
         max_age: Duration,
         adapter: &Arc<dyn Adapter>,
@@ -88,7 +85,7 @@ impl Driver {
 
     /// Starts a thread that appends and reads until the adapter is closed. The workers cannot do this, because the last
     /// broadcasts must still be sent after they have ended.
-    pub(super) fn start(self: Arc<Self>, destination: impl Destination) {
+    pub(crate) fn start(self: Arc<Self>, destination: impl Destination) {
         let drive = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(async {

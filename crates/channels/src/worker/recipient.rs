@@ -14,12 +14,8 @@ use parking_lot::Mutex;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::{SendError, Turn};
 
-use super::broadcast::{Broadcast, SubscriberId};
-use super::fastlane::{self, SocketCommand};
-use super::interests::shrink;
 use super::local::Local;
-use super::member::MemberId;
-use super::registry::{MemberIndex, Registry};
+use crate::delivery::{Broadcast, MemberId, MemberIndex, Registry, SocketCommand, SubscriberId, fastlane, shrink};
 use crate::reason::Reason;
 
 /// The most broadcasts in a backlog, and their size in bytes. Beyond it the channel fails right after its reply.

@@ -6,11 +6,8 @@ use std::sync::{Arc, OnceLock};
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::{SendError, Turn, WorkerId, Workers};
 
-use super::broadcast::{Broadcast, BroadcastContext, SubscriberId};
-use super::fastlane;
-use super::interests::WorkerSet;
 use super::logouts::Disconnects;
-use super::subscription::Subscribers;
+use crate::delivery::{Broadcast, BroadcastContext, SubscriberId, Subscribers, WorkerSet, fastlane};
 
 /// The subscribers and workers of this node.
 pub(crate) struct Local {

@@ -15,20 +15,15 @@ use wingbeat_base::random_bytes;
 use wingbeat_phoenix::{PayloadRef, Topic, TopicPattern};
 use wingbeat_transport::{SendError, Turn, WorkerId, Workers};
 
-use super::clock::now;
-use super::driver::{Destination, Driver};
-use super::entry::Message;
-use super::feed::{Feed, Kept};
 use super::job::{Batch, Job, Jobs};
-use super::options::{History, limits};
-use super::progress::{Excluded, Members, Progress};
-use super::request::{HistoryRequest, gap};
-use super::state::{HistoryId, Patterns};
-use crate::cluster::{Cluster, LogLimits};
+use crate::cluster::{Cluster, Destination, Driver, LogLimits};
 use crate::delivery::{
-    Broadcast, BroadcastContext, Local, Member, Place, Position, Registry, SubscriberId, WorkerSet, check_running,
-    fastlane,
+    Broadcast, BroadcastContext, Member, Place, Position, Registry, SubscriberId, WorkerSet, fastlane,
 };
+use crate::history::{
+    Excluded, Feed, History, HistoryId, HistoryRequest, Kept, Members, Message, Patterns, Progress, gap, limits, now,
+};
+use crate::worker::{Local, check_running};
 
 /// The recent messages of all topics with history, and the workers that deliver them.
 pub(crate) struct Histories {

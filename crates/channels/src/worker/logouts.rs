@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use wingbeat_phoenix::{Topic, events};
 use wingbeat_transport::ConnectionId;
 
-use super::member::MemberId;
+use crate::delivery::MemberId;
 
 /// How long, and for how many ids, a `disconnect` is remembered. By default, `connect` may take 10 s.
 const KEEP_FOR: Duration = Duration::from_secs(60);

@@ -6,7 +6,7 @@ use tokio::sync::mpsc;
 use wingbeat_phoenix::Topic;
 
 use super::local::Local;
-use super::registry::Registry;
+use crate::delivery::Registry;
 
 /// The number of members and subscriptions of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

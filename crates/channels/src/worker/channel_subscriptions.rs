@@ -6,10 +6,7 @@ use std::sync::Arc;
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::{SendError, Workers};
 
-use super::broker_subscription::{Broker, BrokerSubscription};
-use super::interests::{Interest, Interests};
-use super::member::MemberId;
-use super::registry::Registry;
+use crate::delivery::{Broker, BrokerSubscription, Interest, Interests, MemberId, Registry};
 
 /// A channel cannot subscribe to one more topic.
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
