@@ -199,6 +199,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
     &["config.rs", "error.rs", "mount"],
     &["endpoint"],
     &["hooks.rs", "testing"],
+    &["simulation"],
 ];
 
 const IMPURE: &[&str] = &["tokio", "mio::", "std::net", "std::thread", "std::fs", "Instant::now", "SystemTime::now"];
@@ -370,6 +371,46 @@ fn the_ways_in_the_architecture_pass_each_file_once() {
         }
         assert!(passed.len() > 5, "{heading} names only {passed:?}");
     }
+}
+
+/// The methods of the transport that hand work to a worker. Each chooses an order, and what a full inbox does.
+const POSTS: &[&str] = &[
+    "run_in_order",
+    "run_always",
+    "run_later",
+    "run_everywhere",
+    "info_always",
+    "send_shed",
+    // These names are common, so they count only with their receiver or their first argument.
+    "Workers::run",
+    "workers.run(",
+    "workers().run(",
+    ".run(worker",
+    "ConnectionHandle::",
+    "connection.info(",
+    "connection.reply(",
+    "connection.send",
+    "connection.close(",
+];
+
+/// The order of delivery is decided in one file.
+#[test]
+fn only_one_file_chooses_how_to_post_to_a_worker() {
+    let files = ["channels", "rooms", "supabase", "engine"].map(|name| root().join("crates").join(name).join("src"));
+    let mut posting = BTreeSet::new();
+    for file in files.iter().flat_map(|folder| rust_files(folder)) {
+        let source = fs::read_to_string(&file).unwrap();
+        // Without white space, a call over several lines counts, too.
+        let code: String = source
+            .lines()
+            .filter(|line| !line.trim_start().starts_with("//"))
+            .flat_map(str::split_whitespace)
+            .collect();
+        if POSTS.iter().any(|call| code.contains(call)) {
+            posting.insert(file.strip_prefix(root()).unwrap().to_owned());
+        }
+    }
+    assert_eq!(posting, BTreeSet::from([PathBuf::from("crates/channels/src/worker/post.rs")]));
 }
 
 fn imports(folder: &str) -> Imports {

@@ -21,6 +21,7 @@ use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
 pub use crate::worker::Recipient;
 use crate::worker::deliver_change;
+pub use crate::worker::post::job as post_job;
 
 /// The event of the envelopes of an [`Extension`].
 pub const EXTENSION_EVENT: &str = Subsystem::Rooms.event();

@@ -30,9 +30,10 @@
 //! socket, channel       what an application implements; the two depend on each other
 //! handle                the endpoint, for use in any task
 //! presence              who is in a topic
-//! pubsub                chooses the way of a broadcast through the next three
-//! history               broadcasts for clients that were away
+//! pubsub                chooses the way of a broadcast through the next four
 //! cluster               the other nodes, through an adapter
+//! worker                the order in which a worker delivers
+//! history               broadcasts for clients that were away
 //! delivery              the members of topics on this node
 //! long_poll, telemetry, limits, serializers, token
 //! ```
@@ -65,6 +66,8 @@ pub mod pubsub;
 mod reason;
 mod refusal;
 mod serializers;
+#[cfg(all(test, feature = "testing"))]
+mod simulation;
 mod socket;
 mod telemetry;
 #[cfg(feature = "testing")]

@@ -75,7 +75,7 @@ impl Extension for Node {
         for worker in workers.ids() {
             let (node, guard) = (self.clone(), workers.task_guard(worker));
             // An error only means that the worker has ended.
-            let _ = workers.run_always(worker, move |turn| {
+            let _ = hooks::post_job(workers, worker, move |turn| {
                 let (mut tasks, ringing) = (JoinSet::new(), node.clone());
                 tasks.spawn(async move { ringing.alarms(worker).run(Slot::wake_here).await });
                 let mut renewals = None;

@@ -141,7 +141,7 @@ impl Node {
         let release = cluster.keeper.clone().release(slot.topic.clone(), tenure.generation, tenure.lease.clone());
         let guard = guard.clone();
         // If the worker has ended, the room is free when the lease ends.
-        let _ = workers.run_always(slot.worker, move |_| guard.spawn(release));
+        let _ = hooks::post_job(workers, slot.worker, move |_| guard.spawn(release));
     }
 
     /// Unloads the rooms of `kind` that have no members, because the node has as many as it may. A client that joins and

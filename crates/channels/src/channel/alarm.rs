@@ -6,12 +6,10 @@ use std::time::Duration;
 
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
-use wingbeat_transport::{ConnectionHandle, SendError, timeout};
+use wingbeat_transport::{ConnectionHandle, timeout};
 
 use super::command::ChannelCommand;
-
-/// How long to wait before trying again if the worker's inbox is full.
-const RETRY: Duration = Duration::from_millis(100);
+use crate::worker::post;
 
 /// The alarms of one join. Most have none.
 #[derive(Default)]
@@ -38,7 +36,6 @@ pub(crate) enum AlarmKind {
 }
 
 /// An alarm that went off, on its way to the multiplexer.
-#[derive(Clone)]
 pub(crate) struct FiredAlarm {
     pub(crate) instance: u32,
     pub(crate) kind: AlarmKind,
@@ -56,9 +53,7 @@ impl Alarm {
                 AlarmKind::Silence => drop(timeout(after, std::future::pending::<()>()).await),
                 AlarmKind::Expiry => sleep(after).await,
             }
-            while let Err(SendError::Busy) = connection.info(ChannelCommand::HandleAlarm(fired.clone())) {
-                sleep(RETRY).await;
-            }
+            post::report(&connection, ChannelCommand::HandleAlarm(fired));
         });
         Self { task: task.abort_handle(), due }
     }

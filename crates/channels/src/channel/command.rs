@@ -1,9 +1,14 @@
 //! Commands to the handler of a connection, for one of its channels. They come from other code of the application, from
 //! timers, and from callbacks that ran as tasks.
 
+use std::time::SystemTime;
+
+use wingbeat_phoenix::RefBuf;
+
 use super::alarm::FiredAlarm;
 use super::info::Info;
 use super::task::Finished;
+use crate::refusal::Refusal;
 
 /// A command to the handler of a connection, for one of its channels.
 pub(crate) enum ChannelCommand {
@@ -13,4 +18,12 @@ pub(crate) enum ChannelCommand {
     HandleAlarm(FiredAlarm),
     /// Returns a channel whose callback ran as a task.
     Finish(Box<Finished>),
+    /// Returns the result of a task that has checked new credentials of the socket.
+    Checked(Box<Checked>),
+}
+
+/// The answer to the `reauth` with this ref.
+pub(crate) struct Checked {
+    pub(crate) message_ref: RefBuf,
+    pub(crate) expires_at: Result<Option<SystemTime>, Refusal>,
 }

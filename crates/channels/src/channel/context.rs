@@ -24,7 +24,7 @@ use crate::serializers::encode;
 use crate::socket::Socket;
 use crate::socket::client::TypedClient;
 use crate::telemetry::{Histogram, RouteHistograms, Stopwatch, Watched};
-use crate::worker::{ChannelSubscriptions, SubscribeError};
+use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 
 /// The context of one join: its socket and topic, and the methods to push, broadcast, subscribe and track presences.
 ///
@@ -248,7 +248,7 @@ impl<C: Channel> Context<C> {
             panic!("socket_ref is for handle_in: there is no message to answer here")
         };
         SocketRef {
-            workers: self.endpoint().pubsub().workers().expect("a channel runs on a worker").clone(),
+            local: self.endpoint().pubsub().local().clone(),
             channel: self.member(),
             serializer: self.client.mounted.serializers.get(self.client.serializer).clone(),
             topic: self.topic.clone(),
@@ -309,7 +309,7 @@ impl<C: Channel> Context<C> {
         if is_dismissed() {
             return Ok(());
         }
-        match self.client.connection.reply(message) {
+        match post::push(&self.client.connection, message) {
             Err(SendError::Busy) => Err(SendError::Busy),
             _ => Ok(()),
         }
@@ -328,7 +328,8 @@ impl<C: Channel> Context<C> {
     #[track_caller]
     fn send_droppable(&self, message: EncodedMessage, shedding: Shedding) {
         if !is_dismissed()
-            && let Err(error @ SendError::Busy) = self.client.connection.send_shed(message, self.instance, shedding)
+            && let Err(error @ SendError::Busy) =
+                post::droppable_push(&self.client.connection, message, self.instance, shedding)
         {
             panic!("a broadcast cannot be sent: {error}");
         }
@@ -473,13 +474,7 @@ impl<C: Channel> Context<C> {
         let max = self.client.mounted.options.max_subscriptions;
         let pubsub = self.client.endpoint().handle.pubsub();
         let subscriptions = &mut self.rare.get_or_insert_default().subscriptions;
-        if subscriptions.is_none() {
-            *subscriptions = pubsub.channel_subscriptions(me).map(Box::new);
-        }
-        match subscriptions {
-            Some(subscriptions) => subscriptions.subscribe(topic.into(), max),
-            None => Err(SendError::Closed.into()),
-        }
+        subscriptions.get_or_insert_with(|| Box::new(pubsub.channel_subscriptions(me))).subscribe(topic.into(), max)
     }
 
     /// Ends all subscriptions of this channel to `topic`. Earlier broadcasts may still arrive.

@@ -7,14 +7,14 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use wingbeat_phoenix::{EncodeError, Name, Outgoing, RefBuf, Serializer, Topic};
 use wingbeat_transport::timeout;
-use wingbeat_transport::{ConnectionHandle, SendError, Turn, Workers};
+use wingbeat_transport::{ConnectionHandle, SendError};
 
 use super::command::ChannelCommand;
 use super::info::Info;
 use super::outcome::Reply;
 use crate::delivery::{Author, MemberId, SubscriberId};
 use crate::serializers::encode;
-use crate::worker::Dismissals;
+use crate::worker::{Local, post};
 
 /// How long [`ChannelHandle::call`] waits for an answer, as Elixir's `GenServer.call` does.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -52,7 +52,7 @@ impl ChannelHandle {
     /// # Errors
     /// The worker has stopped, or its inbox is full.
     pub fn info(&self, info: impl std::any::Any + Send) -> Result<(), SendError> {
-        self.connection.info(ChannelCommand::HandleInfo(self.instance, Info::new(info)))
+        post::info(&self.connection, ChannelCommand::HandleInfo(self.instance, Info::new(info)))
     }
 
     /// Sends the channel a question and waits for the answer, for up to 5 s. `question` creates the value that arrives
@@ -191,7 +191,7 @@ wingbeat_base::debug_as_sentence!(CallError);
 /// ```
 #[derive(Clone, Debug)]
 pub struct SocketRef {
-    pub(super) workers: Workers,
+    pub(super) local: Arc<Local>,
     pub(super) channel: MemberId,
     pub(super) serializer: Arc<dyn Serializer>,
     pub(super) topic: Topic,
@@ -216,14 +216,7 @@ impl SocketRef {
             status: &reply.status,
             payload: reply.payload.as_ref(),
         };
-        let (channel, message) = (self.channel, encode(&*self.serializer, &outgoing)?);
-        let send = move |turn: &mut Turn| {
-            if !turn.local::<Dismissals>().contains(channel) {
-                // A worker accepts all commands from its own jobs.
-                let _ = turn.workers().handle(channel.connection).reply(message);
-            }
-        };
-        Ok(self.workers.run(channel.connection.worker(), send)?)
+        Ok(self.local.reply_late(self.channel, encode(&*self.serializer, &outgoing)?)?)
     }
 }
 

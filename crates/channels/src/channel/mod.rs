@@ -18,7 +18,7 @@ mod tracking;
 
 pub(crate) use actor::{Activation, Actor, Done};
 pub(crate) use alarm::{Alarm, AlarmKind, FiredAlarm};
-pub(crate) use command::ChannelCommand;
+pub(crate) use command::{ChannelCommand, Checked};
 pub use context::{Context, PushError};
 pub use fallible::TryChannel;
 pub(crate) use grace::{Grace, QueuedWork};

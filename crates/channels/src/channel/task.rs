@@ -20,6 +20,7 @@ use super::command::ChannelCommand;
 use super::grace::{Grace, QueuedWork};
 use crate::callback::{discard, poll_once};
 use crate::reason::Reason;
+use crate::worker::post;
 
 tokio::task_local! {
     static IS_DISMISSED: Arc<AtomicBool>;
@@ -96,9 +97,8 @@ impl Drop for Report {
 impl Report {
     fn send(&mut self) {
         if let Some(finished) = self.finished.take() {
-            // Sent even if the worker's inbox is full: there is only one report per activation. If the worker has
-            // stopped, the report is dropped, which ends the channel.
-            let _ = self.connection.info_always(ChannelCommand::Finish(finished));
+            // If the worker has stopped, the report is dropped, which ends the channel.
+            post::report(&self.connection, ChannelCommand::Finish(finished));
         }
     }
 }

@@ -11,7 +11,7 @@ use wingbeat_phoenix::{PayloadRef, Topic, events};
 use super::adapter::AdapterError;
 use super::inbound::Inbound;
 use crate::delivery::WorkerSet;
-use crate::worker::Local;
+use crate::worker::{Local, post};
 
 /// The part of an [adapter](super::Adapter::bridge) that talks to Phoenix nodes.
 pub trait Bridge: Send + Sync {
@@ -88,10 +88,5 @@ impl Inbound {
 /// Counts a packet to or from a Phoenix node that was dropped.
 pub(super) fn count_dropped(local: &Local) {
     local.context.telemetry.shared_tally().phoenix_dropped.increment();
-    // The first worker publishes the shared counters, but not while it is idle.
-    if let Some(workers) = local.workers.get()
-        && let Some(first) = workers.ids().next()
-    {
-        let _ = workers.run(first, |_| {});
-    }
+    local.workers().into_iter().for_each(post::wake_for_metrics);
 }

@@ -40,7 +40,7 @@ pub(crate) trait Destination: Send + 'static {
     /// Called for each message, in the order of the feed.
     fn deliver_to_tasks(&self, broadcast: &Broadcast);
 
-    /// Makes the workers deliver their whole queues.
+    /// Makes the workers deliver the messages so far.
     fn wake_workers(&self);
 }
 

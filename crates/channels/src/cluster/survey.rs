@@ -16,7 +16,7 @@ use super::adapter::AdapterError;
 use super::outbound::Cluster;
 use super::subsystem::Subsystem;
 use crate::envelope::Envelope;
-use crate::worker::{Local, TopicCount, add_up, count_topics};
+use crate::worker::{Local, TopicCount, add_up, count_topics, post};
 
 /// How long a node waits for answers. It always waits this long, because it does not know how many nodes there are.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
@@ -103,11 +103,7 @@ impl Surveys {
 
     /// Answers in a task, because it has to wait for the workers.
     fn send_answer(self: Arc<Self>, node: String, question: String) {
-        let local = self.local.clone();
-        let Some((workers, worker)) = local.workers.get().and_then(|workers| Some((workers, workers.ids().next()?)))
-        else {
-            return;
-        };
+        let Some(workers) = self.local.workers().cloned() else { return };
         let answer = async move {
             let mut counts = count_topics(&self.local).await;
             counts.sort_by_key(|count| std::cmp::Reverse(count.members));
@@ -118,7 +114,7 @@ impl Surveys {
                 warn_throttled!(node, %error, "cannot tell another node its topics");
             }
         };
-        let _ = workers.run_always(worker, move |_| drop(tokio::spawn(answer)));
+        let _ = post::job(&workers, post::first(&workers), move |_| drop(tokio::spawn(answer)));
     }
 
     fn send(&self, to: Option<&str>, question: &str, message: &Message) -> Result<(), AdapterError> {

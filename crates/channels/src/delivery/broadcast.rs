@@ -45,8 +45,7 @@ struct Inner {
     event: Box<str>,
     payload: Payload,
     except: Option<SubscriberId>,
-    /// Set if the topic has a history.
-    in_history: Option<InHistory>,
+    stamp: Option<Stamp>,
     frames: Frames,
 }
 
@@ -59,8 +58,8 @@ pub(crate) struct BroadcastContext {
 }
 
 impl BroadcastContext {
-    /// Encodes a `phx_history` message about `topic` for clients of `serializer`.
-    pub(crate) fn history_message(
+    /// Encodes a message that tells clients of `serializer` about their position in `topic`.
+    pub(crate) fn position_notice(
         &self,
         topic: &str,
         serializer: SerializerId,
@@ -72,9 +71,9 @@ impl BroadcastContext {
     }
 }
 
-/// What a history knows about a message.
+/// Where a broadcast stands in the order of all nodes, and who sent it when. This folder only encodes the position.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct InHistory {
+pub(crate) struct Stamp {
     pub(crate) position: Position,
     /// The client that sent it and must not get it.
     pub(crate) author: Option<Author>,
@@ -93,19 +92,19 @@ impl Broadcast {
         Self::with(context, topic, event, payload, except, None)
     }
 
-    /// Like [`new`](Self::new), for a topic with history.
-    pub(crate) fn of_history(
+    /// Like [`new`](Self::new), with a stamp.
+    pub(crate) fn stamped(
         context: Arc<BroadcastContext>,
         topic: Topic,
         event: &str,
         payload: Payload,
         except: Option<SubscriberId>,
-        in_history: InHistory,
+        stamp: Stamp,
     ) -> Self {
-        Self::with(context, topic, event, payload, except, Some(in_history))
+        Self::with(context, topic, event, payload, except, Some(stamp))
     }
 
-    /// A copy of a message from the shared log, as if it had come the way of topics without history.
+    /// A copy without the stamp.
     pub(crate) fn without_position(&self) -> Self {
         let Inner { context, topic, event, payload, except, .. } = &*self.0;
         Self::new(context.clone(), topic.clone(), event, payload.clone(), *except)
@@ -117,10 +116,10 @@ impl Broadcast {
         event: &str,
         payload: Payload,
         except: Option<SubscriberId>,
-        in_history: Option<InHistory>,
+        stamp: Option<Stamp>,
     ) -> Self {
         let frames = Frames::default();
-        Self(Arc::new(Inner { context, topic, event: event.into(), payload, except, in_history, frames }))
+        Self(Arc::new(Inner { context, topic, event: event.into(), payload, except, stamp, frames }))
     }
 
     /// The topic that it was sent to.
@@ -140,12 +139,11 @@ impl Broadcast {
 
     /// When it was sent; `None` if no [history](crate::Endpoint::with_history) has kept it.
     pub fn sent_at(&self) -> Option<SystemTime> {
-        self.0.in_history.map(|in_history| in_history.sent_at)
+        self.0.stamp.map(|stamp| stamp.sent_at)
     }
 
-    /// What its history knows about it; `None` if the topic has no history.
-    pub(crate) fn in_history(&self) -> Option<InHistory> {
-        self.0.in_history
+    pub(crate) fn stamp(&self) -> Option<Stamp> {
+        self.0.stamp
     }
 
     /// Whether `subscriber` is the one that must not get the broadcast.
@@ -173,13 +171,13 @@ impl Broadcast {
 
     /// The frame for clients of this serializer; `None` if it cannot encode the message.
     pub(crate) fn encoded(&self, serializer: SerializerId) -> Option<&EncodedMessage> {
-        let Inner { context, topic, event, payload, in_history, .. } = &*self.0;
+        let Inner { context, topic, event, payload, stamp, .. } = &*self.0;
         let encode = || {
             let outgoing = Outgoing::Broadcast { topic, event, payload };
-            let position = in_history.filter(|_| context.serializers.sends_positions(serializer));
+            let position = stamp.filter(|_| context.serializers.sends_positions(serializer));
             let writer = &**context.serializers.get(serializer);
             let encoded = match position {
-                Some(InHistory { position, .. }) => encode_at(writer, &outgoing, position),
+                Some(Stamp { position, .. }) => encode_at(writer, &outgoing, position),
                 None => encode(writer, &outgoing),
             };
             encoded
@@ -194,7 +192,7 @@ impl Broadcast {
     /// A separate message with the position, for clients whose serializer cannot put it into the broadcast itself.
     #[inline]
     pub(crate) fn position_message(&self, id: SerializerId) -> Option<EncodedMessage> {
-        let InHistory { position, .. } = self.0.in_history?;
+        let Stamp { position, .. } = self.0.stamp?;
         self.encode_position(id, position)
     }
 
@@ -207,7 +205,7 @@ impl Broadcast {
         if serializer.carries_position(&Outgoing::Broadcast { topic, event, payload }) {
             return None;
         }
-        context.history_message(topic, id, &serde_json::json!({ "at": position.to_string() }))
+        context.position_notice(topic, id, &serde_json::json!({ "at": position.to_string() }))
     }
 
     /// The serializers of the endpoint.

@@ -12,7 +12,7 @@ use wingbeat_websocket::CloseCode;
 
 use super::broadcast::Broadcast;
 use super::intercept::Intercepted;
-use super::member::{Member, MemberId, SOCKET};
+use super::member::{Member, SOCKET};
 use super::registry::{DeliveryPath, Members, Registry};
 use crate::reason::Reason;
 use crate::serializers::SerializerId;
@@ -23,7 +23,7 @@ pub(crate) enum SocketCommand {
     HandleInfo(u32, Broadcast),
     /// Passes it to `handle_out` of the channel of this instance.
     HandleOut(u32, Arc<Intercepted>),
-    /// Ends the channel of this instance for its room, after the work that waits for it.
+    /// Ends the channel of this instance, after the work that waits for it.
     End(u32, &'static Reason),
     /// Ends the client's channel in this topic.
     Kick(Topic),
@@ -31,41 +31,43 @@ pub(crate) enum SocketCommand {
     Disconnect,
 }
 
-/// Sends `broadcast` to the members of one worker.
-pub(crate) fn deliver(broadcast: &Broadcast, turn: &mut Turn) {
+/// Sends `broadcast` to the members of one worker, each on the path of its lane.
+pub(crate) fn deliver(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
     if *broadcast.event() == *events::KICK {
-        return kick(broadcast, turn);
+        return kick(broadcast, registry, turn);
     }
-    deliver_to(broadcast, None, turn);
+    registry.visit(broadcast.topic(), |members| match members.any_special() {
+        true => send_along(|member| registry.path(member.lane, broadcast.event()), broadcast, members, registry, turn),
+        false => send_to_all(broadcast, members, turn),
+    });
+    notify(broadcast, registry, turn);
 }
 
-/// Like [`deliver`], but not to the members for which `excludes` is true. Returns the members that must get a message
-/// of a history later, because they are congested.
-pub(crate) fn deliver_to(
+/// Sends `broadcast` directly to each of `members`.
+pub(crate) fn send_to_all(broadcast: &Broadcast, members: &Members, turn: &mut Turn) {
+    send(broadcast, members, |_| true, turn);
+}
+
+/// Sends `broadcast` to each of `members` on its `path`. A path is that of the member's lane, direct, or none.
+pub(crate) fn send_along(
+    path: impl Fn(&Member) -> DeliveryPath,
     broadcast: &Broadcast,
-    excludes: Option<&dyn Fn(MemberId) -> bool>,
+    members: &Members,
+    registry: &Registry,
     turn: &mut Turn,
-) -> Vec<Member> {
-    let mut congested = Vec::new();
-    let registry = turn.local::<Registry>();
-    let is_excluded = |member: &Member| excludes.is_some_and(|excludes| excludes(member.id));
-    registry.visit(broadcast.topic(), |members| {
-        if members.any_special() {
-            let path = |member: &Member| match is_excluded(member) {
-                true => DeliveryPath::Nowhere,
-                false => registry.path(member.lane, broadcast.event()),
-            };
-            send(broadcast, members, |member| path(member) == DeliveryPath::Direct, turn);
-            congested = send_droppable(broadcast, members, &registry, is_excluded, turn);
-            intercept(broadcast, members, |member| path(member) == DeliveryPath::ThroughChannel, turn);
-        } else if excludes.is_some() {
-            send(broadcast, members, |member| !is_excluded(member), turn);
-        } else {
-            send(broadcast, members, |_| true, turn);
-        }
-    });
+) {
+    send(broadcast, members, |member| path(member) == DeliveryPath::Direct, turn);
+    if members.any_special() {
+        send_droppable(broadcast, members, registry, |member| path(member) == DeliveryPath::Droppable, turn);
+        intercept(broadcast, members, |member| path(member) == DeliveryPath::ThroughChannel, turn);
+    }
+}
+
+/// Finishes a broadcast that the members have got: closes the sockets of a logout, and tells the channels that have
+/// subscribed from other topics.
+pub(crate) fn notify(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
     if *broadcast.event() == *events::DISCONNECT {
-        disconnect(broadcast.topic(), turn);
+        disconnect(broadcast.topic(), registry, turn);
     }
     registry.listeners(broadcast.topic(), |listener| {
         if !broadcast.is_not_for(listener.into()) {
@@ -73,35 +75,34 @@ pub(crate) fn deliver_to(
             turn.info(listener.connection, Box::new(command));
         }
     });
-    congested
 }
 
 /// Closes the sockets with this id.
 #[cold]
-fn disconnect(id: &Topic, turn: &mut Turn) {
-    for connection in sockets(id, turn) {
+fn disconnect(id: &Topic, registry: &Registry, turn: &mut Turn) {
+    for connection in sockets(id, registry) {
         // Further broadcasts may be delivered before the command, so close the connection here.
         turn.close(connection, CloseCode::GOING_AWAY, "");
         turn.info(connection, Box::new(SocketCommand::Disconnect));
     }
 }
 
-fn sockets(id: &Topic, turn: &mut Turn) -> HashSet<ConnectionId> {
+fn sockets(id: &Topic, registry: &Registry) -> HashSet<ConnectionId> {
     let of = |members: &Members| {
         members.iter().filter(|member| member.id.instance == SOCKET).map(|socket| socket.id.connection).collect()
     };
-    turn.local::<Registry>().visit(id, of).unwrap_or_default()
+    registry.visit(id, of).unwrap_or_default()
 }
 
 /// Sends a kick to the sockets with this id.
-fn kick(broadcast: &Broadcast, turn: &mut Turn) {
+fn kick(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
     let Ok(KickPayload { topic }) = broadcast.payload().parse() else { return };
-    let (kicked, topic) = (sockets(broadcast.topic(), turn), Topic::from(topic));
+    let (kicked, topic) = (sockets(broadcast.topic(), registry), Topic::from(topic));
     if kicked.is_empty() {
         return;
     }
     // Further broadcasts may be delivered before the commands.
-    turn.local::<Registry>().mute(&topic, |member| member.instance != SOCKET && kicked.contains(&member.connection));
+    registry.mute(&topic, |member| member.instance != SOCKET && kicked.contains(&member.connection));
     for connection in kicked {
         turn.info(connection, Box::new(SocketCommand::Kick(topic.clone())));
     }
@@ -144,17 +145,14 @@ where
 
 /// Sends to the members that may miss the broadcast if they are slow. Goes through all members once for each of their
 /// lanes.
-///
-/// A message of a history is never dropped for a client that gets positions: a later position would hide the loss.
-/// Returns those of these members that are congested, and did not get it.
 fn send_droppable(
     broadcast: &Broadcast,
     members: &Members,
     registry: &Registry,
-    is_excluded: impl Fn(&Member) -> bool,
+    is_droppable: impl Fn(&Member) -> bool,
     turn: &mut Turn,
-) -> Vec<Member> {
-    let (except, mut congested) = (broadcast.except(), Vec::new());
+) {
+    let except = broadcast.except();
     for (lane, slow) in registry.dropping(members, broadcast.event()) {
         // The key of the broadcast is computed at most once, and only if a client is slow.
         let shedding = OnceCell::new();
@@ -163,15 +161,8 @@ fn send_droppable(
                 member.lane == lane
                     && member.serializer == serializer
                     && Some(member.id) != except
-                    && !is_excluded(member)
+                    && is_droppable(member)
             };
-            if broadcast.in_history().is_some() && broadcast.serializers().sends_positions(serializer) {
-                let (slow, fast): (Vec<Member>, _) =
-                    members.iter().filter(wants).partition(|member| turn.is_congested(member.id.connection));
-                send_to(broadcast, serializer, || fast.iter().map(|member| member.id.connection), turn);
-                congested.extend(slow);
-                continue;
-            }
             let to = members.iter().filter(wants).map(|member| (member.id.connection, member.id.instance));
             let mut to = to.peekable();
             if to.peek().is_some()
@@ -183,7 +174,6 @@ fn send_droppable(
             }
         }
     }
-    congested
 }
 
 /// Passes the broadcast to the channels that intercept it.

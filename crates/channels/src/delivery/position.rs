@@ -1,4 +1,4 @@
-//! Where a message is in the order of all histories, and who sent it. Clients keep both as text and send it back when
+//! Where a message is in the order of all nodes, and who sent it. Clients keep both as text and send it back when
 //! they join again, perhaps to a newer release. A release that cannot read an old position tells the client of a gap.
 
 use std::fmt;

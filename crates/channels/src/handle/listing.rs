@@ -8,6 +8,8 @@ use tokio::sync::mpsc;
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::{ConnectionId, Turn, Workers};
 
+use crate::worker::post;
+
 /// A client that is connected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -71,13 +73,13 @@ impl Listing {
         let lists: Arc<[_]> = self.0.lock().iter().map(|(_, list)| *list).collect();
         let (sender, mut listed) = mpsc::unbounded_channel();
         // A worker that has stopped drops its sender, so this channel always ends.
-        let _ = workers.run_everywhere(move |turn| {
+        for worker in workers.ids() {
             let (lists, sender) = (lists.clone(), sender.clone());
-            // After the current callback, because the connection that runs it is not listed.
-            turn.run_later(move |turn| {
+            let _ = post::job_between_callbacks(workers, worker, move |turn| {
                 let _ = sender.send(lists.iter().flat_map(|list| list(turn, only)).collect::<Vec<_>>());
             });
-        });
+        }
+        drop(sender);
         let mut all = Vec::new();
         while let Some(listed) = listed.recv().await {
             all.extend(listed);

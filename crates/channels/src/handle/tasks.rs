@@ -8,6 +8,7 @@ use wingbeat_transport::Workers;
 
 use crate::cluster::BoxFuture;
 use crate::pubsub::PubSub;
+use crate::worker::post;
 
 /// The tasks that wait for the start of the endpoint, because only workers can count them.
 #[derive(Default)]
@@ -36,11 +37,11 @@ impl Tasks {
 }
 
 fn spawn(task: impl Future<Output = ()> + Send + 'static, workers: &Workers) {
-    let worker = workers.ids().next().expect("there is at least one worker");
+    let worker = post::first(workers);
     let guard = workers.task_guard(worker);
     if Handle::try_current().is_ok() {
         guard.spawn(task);
-    } else if workers.run_always(worker, move |_| guard.spawn(task)).is_err() {
+    } else if post::job(workers, worker, move |_| guard.spawn(task)).is_err() {
         tracing::warn!("a task cannot start: the server has ended");
     }
 }

@@ -14,10 +14,10 @@ use wingbeat_phoenix::{Payload, Topic};
 use super::authors::Authors;
 use super::entry::{Entry, EntryError, Message};
 use super::marks::Marks;
-use super::queue::{Item, Queues};
+use super::queue::{Item, Queues, Serial};
 use super::state::{HistoryId, LogState, Patterns};
 use super::unkept::Unkept;
-use crate::delivery::{Broadcast, BroadcastContext, InHistory, Place, Position, SubscriberId, WorkerSet};
+use crate::delivery::{Broadcast, BroadcastContext, Place, Position, Stamp, SubscriberId, WorkerSet};
 use crate::envelope::{Envelope, EnvelopeError};
 
 /// See the [module](self).
@@ -87,6 +87,10 @@ impl Feed {
         self.started.get_or_init(|| Started { start: state.last(), queues: Mutex::new(Queues::new(workers)) });
     }
 
+    pub(crate) fn context(&self) -> &BroadcastContext {
+        &self.context
+    }
+
     /// Which topics have a history.
     pub(crate) fn patterns(&self) -> &Patterns {
         &self.patterns
@@ -106,24 +110,25 @@ impl Feed {
         Message { author, sent_at: now.wall, envelope }
     }
 
-    /// Adds a message to the log of a single node. `publish` gets it in the order of the log. Returns its place.
+    /// Adds a message to the log of a single node. `publish` gets it in the order of the log.
     pub(crate) fn append(
         &self,
         message: Kept<'_>,
         except: Option<SubscriberId>,
         now: Moment,
         publish: impl FnOnce(&Broadcast),
-    ) -> Result<Place, Full> {
+    ) -> Result<(), Full> {
         let state = self.state();
         if self.is_full() {
             return Err(Full);
         }
-        Ok(self.add(state, message, except, now, publish))
+        self.add(state, message, except, now, publish);
+        Ok(())
     }
 
     /// As [`append`](Self::append), but also if a queue [is full](Self::is_full).
-    pub(crate) fn append_always(&self, message: Kept<'_>, now: Moment, publish: impl FnOnce(&Broadcast)) -> Place {
-        self.add(self.state(), message, None, now, publish)
+    pub(crate) fn append_always(&self, message: Kept<'_>, now: Moment, publish: impl FnOnce(&Broadcast)) {
+        self.add(self.state(), message, None, now, publish);
     }
 
     fn add(
@@ -133,20 +138,19 @@ impl Feed {
         except: Option<SubscriberId>,
         now: Moment,
         publish: impl FnOnce(&Broadcast),
-    ) -> Place {
+    ) {
         let position = state.begin_entry(0);
-        let in_history = InHistory { position, author: except.map(SubscriberId::author), sent_at: now.wall };
-        let broadcast = Broadcast::of_history(self.context.clone(), topic.clone(), event, payload, except, in_history);
+        let stamp = Stamp { position, author: except.map(SubscriberId::author), sent_at: now.wall };
+        let broadcast = Broadcast::stamped(self.context.clone(), topic.clone(), event, payload, except, stamp);
         state.add(Some(history), broadcast.clone(), Duration::ZERO, position.place, now.instant);
         self.note_bytes(&state);
         publish(&broadcast);
         self.post(&Item::Message(broadcast));
-        position.place
     }
 
     /// Drops what waits for a worker that has ended.
     pub(crate) fn discard(&self, worker: usize) {
-        self.take_items(worker, None);
+        self.take_items(worker, Serial::MAX);
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, LogState> {
@@ -158,7 +162,7 @@ impl Feed {
         (!self.is_shared).then(|| self.started.get().map_or_else(|| self.state().last(), |started| started.start))
     }
 
-    pub(super) fn take_items(&self, worker: usize, last: Option<Place>) -> VecDeque<Item> {
+    pub(super) fn take_items(&self, worker: usize, last: Serial) -> VecDeque<(Serial, Item)> {
         self.queues().map(|mut queues| queues.take_items(worker, last)).unwrap_or_default()
     }
 
@@ -167,9 +171,9 @@ impl Feed {
         self.queues()?.passed(worker)
     }
 
-    /// The workers that have something to deliver.
-    pub(crate) fn busy_workers(&self) -> WorkerSet {
-        self.queues().map_or(WorkerSet::NONE, |queues| queues.busy())
+    /// The workers that have something to deliver, and the number of the newest item.
+    pub(crate) fn waiting(&self) -> (WorkerSet, Serial) {
+        self.queues().map(|queues| queues.waiting()).unwrap_or_default()
     }
 
     /// Whether the queue of a worker is full.
@@ -262,9 +266,9 @@ impl Feed {
         let Message { author, sent_at, envelope } = message;
         let envelope = Envelope::decode(envelope, usize::MAX)?;
         let except = author.and_then(|author| self.senders.lock().get(author));
-        let in_history = InHistory { position, author: *author, sent_at: *sent_at };
+        let stamp = Stamp { position, author: *author, sent_at: *sent_at };
         let (context, topic) = (self.context.clone(), Topic::from(envelope.topic()));
-        Ok(Broadcast::of_history(context, topic, envelope.event(), envelope.payload().clone(), except, in_history))
+        Ok(Broadcast::stamped(context, topic, envelope.event(), envelope.payload().clone(), except, stamp))
     }
 
     fn queues(&self) -> Option<MutexGuard<'_, Queues>> {

@@ -46,7 +46,7 @@ mod tests {
     use super::super::feed::{Feed, Moment};
     use super::super::options::History;
     use super::super::outbox::{Outbox, SendStep};
-    use super::super::queue::Item;
+    use super::super::queue::{Item, Serial};
     use super::super::reader::{ReadStep, Reader};
     use super::super::state::Patterns;
     use crate::history::{LogBounds, LogEntry};
@@ -125,10 +125,10 @@ mod tests {
         let (behind, mut entries) = (&mut node(), log(1, &[1]));
         behind.1.start(1);
         read(behind, &entries);
-        behind.1.take_items(0, None);
+        behind.1.discard(0);
         entries.push(LogEntry { offset: 2, entry });
         read(behind, &entries);
-        assert!(matches!(behind.1.take_items(0, None).pop_back(), Some(Item::Gap(_))));
+        assert!(matches!(behind.1.take_items(0, Serial::MAX).pop_back(), Some((_, Item::Gap(_)))));
         assert!(behind.0.take_losses().is_empty(), "a notice is no message of another release");
     }
 }

@@ -16,8 +16,8 @@
 //! lost, duplicated or out of order, and the server needs no buffer for the client.
 //!
 //! These parts make all decisions, including when to retry and when to give up. They do no IO, and get the time as an
-//! argument, so that a simulation can run them with thousands of random schedules. [`Histories`] connects them to the
-//! workers, the [`Driver`] to the broker, and `multiplexer/recovery.rs` to clients.
+//! argument, so that a simulation can run them with thousands of random schedules. `worker/deliveries.rs` connects them
+//! to the workers, `cluster/driver.rs` to the broker, and `multiplexer/recovery.rs` to clients.
 
 mod authors;
 mod clock;
@@ -50,6 +50,7 @@ pub use options::History;
 pub(crate) use options::limits;
 pub(crate) use outbox::{Outbox, SendStep};
 pub(crate) use progress::{Excluded, Members, Progress};
+pub(crate) use queue::Serial;
 pub(crate) use reader::{ReadStep, Reader};
 pub(crate) use replay::{Answer, Client, Replay};
 pub(crate) use request::{HistoryRequest, RecoveryState, gap};

@@ -13,8 +13,8 @@ use wingbeat_phoenix::Topic;
 use super::authors::Authors;
 use super::feed::Feed;
 use super::marks::Check;
-use super::queue::Item;
-use crate::delivery::{Author, Broadcast, InHistory, Member, MemberId, Place, Position};
+use super::queue::{Item, Serial};
+use crate::delivery::{Author, Broadcast, Member, MemberId, Place, Position, Stamp};
 
 /// How long a client may be ahead of this node, which then has not read messages that the client got elsewhere. After
 /// that the client is told of a gap, because the log may have lost those messages.
@@ -84,9 +84,9 @@ impl Progress {
         self.out_of_step.borrow().is_empty()
     }
 
-    /// Delivers the queue of the worker with this index. Messages after `last` stay there.
-    pub(crate) fn deliver(&self, feed: &Feed, worker: usize, last: Option<Place>, members: &mut impl Members) {
-        for item in feed.take_items(worker, last) {
+    /// Delivers the queue of the worker with this index. Items after `last` stay there.
+    pub(crate) fn deliver(&self, feed: &Feed, worker: usize, last: Serial, members: &mut impl Members) {
+        for (_, item) in feed.take_items(worker, last) {
             match item {
                 Item::Message(broadcast) => self.deliver_message(&broadcast, feed, members),
                 Item::Passed(position) => self.move_to(position, feed, members),
@@ -193,7 +193,7 @@ impl Progress {
     }
 
     fn deliver_message(&self, broadcast: &Broadcast, feed: &Feed, members: &mut impl Members) {
-        let Some(InHistory { position, author, .. }) = broadcast.in_history() else {
+        let Some(Stamp { position, author, .. }) = broadcast.stamp() else {
             return drop(members.send(broadcast, None));
         };
         self.pass(position, feed, members);

@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use crate::delivery::{Broadcast, Place, Position, WorkerSet};
+use crate::delivery::{Broadcast, Position, WorkerSet};
 
 /// The number of items that may wait for one worker, and the size of their messages in bytes. Beyond it, a node stops
 /// reading the shared log. Without one, a broadcast is refused, and no client gets it.
@@ -22,11 +22,21 @@ pub(super) struct Queues {
     busy: Vec<usize>,
     /// The position after the newest item; `None` before the first one and after a pause.
     last: Option<Position>,
+    newest: Serial,
+}
+
+/// The number of an item among all items of a node. Unlike a position, it also grows when the log is replaced.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Serial(u64);
+
+impl Serial {
+    /// A number after all items.
+    pub(super) const MAX: Self = Self(u64::MAX);
 }
 
 #[derive(Debug, Default)]
 struct Queue {
-    items: VecDeque<Item>,
+    items: VecDeque<(Serial, Item)>,
     bytes: usize,
 }
 
@@ -45,33 +55,35 @@ pub(super) enum Item {
 
 impl Queues {
     pub(super) fn new(workers: usize) -> Self {
-        Self { by_worker: (0..workers).map(|_| Queue::default()).collect(), busy: Vec::new(), last: None }
+        let by_worker = (0..workers).map(|_| Queue::default()).collect();
+        Self { by_worker, busy: Vec::new(), last: None, newest: Serial::default() }
     }
 
     /// Adds `item` to the queues of the workers in `to`, and to all that are not empty.
     pub(super) fn push(&mut self, item: &Item, to: WorkerSet) {
+        self.newest.0 += 1;
         for worker in (0..self.by_worker.len()).filter(|worker| to.contains(*worker)) {
             let queue = &mut self.by_worker[worker];
             if queue.items.is_empty() {
-                queue.items.extend(self.last.map(Item::Passed));
+                queue.items.extend(self.last.map(|last| (self.newest, Item::Passed(last))));
                 self.busy.push(worker);
             }
         }
-        self.busy.iter().for_each(|worker| self.by_worker[*worker].push(item.clone()));
+        self.busy.iter().for_each(|worker| self.by_worker[*worker].push(self.newest, item.clone()));
         self.last = item.position();
     }
 
-    /// The workers that have items.
-    pub(super) fn busy(&self) -> WorkerSet {
-        self.busy.iter().fold(WorkerSet::NONE, |all, worker| all | WorkerSet::of(*worker))
+    /// The workers that have items, and the number of the newest item.
+    pub(super) fn waiting(&self) -> (WorkerSet, Serial) {
+        (self.busy.iter().fold(WorkerSet::NONE, |all, worker| all | WorkerSet::of(*worker)), self.newest)
     }
 
     pub(super) fn is_full(&self) -> bool {
         self.busy.iter().any(|worker| self.by_worker[*worker].is_full())
     }
 
-    /// Removes the items of `worker` before the first message that comes after `last`; all if `last` is `None`.
-    pub(super) fn take_items(&mut self, worker: usize, last: Option<Place>) -> VecDeque<Item> {
+    /// Removes the items of `worker` up to `last`.
+    pub(super) fn take_items(&mut self, worker: usize, last: Serial) -> VecDeque<(Serial, Item)> {
         let queue = &mut self.by_worker[worker];
         let items = queue.take_items(last);
         if queue.items.is_empty() {
@@ -84,36 +96,34 @@ impl Queues {
     pub(super) fn passed(&self, worker: usize) -> Option<Position> {
         match self.by_worker[worker].items.front() {
             None => self.last,
-            Some(Item::Passed(position)) => Some(*position),
+            Some((_, Item::Passed(position))) => Some(*position),
             Some(_) => None,
         }
     }
 }
 
 impl Queue {
-    fn push(&mut self, item: Item) {
+    fn push(&mut self, serial: Serial, item: Item) {
         match (self.items.back_mut(), &item) {
             // Gaps without a message in between become one, because each is told to all members.
-            (Some(Item::Gap(last)), Item::Gap(upto)) => return *last = *upto,
+            (Some((_, Item::Gap(last))), Item::Gap(upto)) => return *last = *upto,
             (_, Item::Message(broadcast)) => self.bytes += broadcast.len(),
             _ => {}
         }
-        self.items.push_back(item);
+        self.items.push_back((serial, item));
     }
 
     fn is_full(&self) -> bool {
         self.items.len() >= MAX_ITEMS || self.bytes >= MAX_BYTES
     }
 
-    fn take_items(&mut self, last: Option<Place>) -> VecDeque<Item> {
-        let is_later = |item: &Item, last| {
-            item.message().and_then(Broadcast::in_history).is_some_and(|in_history| in_history.position.place > last)
-        };
-        let Some(count) = last.and_then(|last| self.items.iter().position(|item| is_later(item, last))) else {
+    fn take_items(&mut self, last: Serial) -> VecDeque<(Serial, Item)> {
+        let count = self.items.partition_point(|(serial, _)| *serial <= last);
+        if count == self.items.len() {
             return std::mem::take(self).items;
-        };
+        }
         let taken: VecDeque<_> = self.items.drain(..count).collect();
-        self.bytes -= taken.iter().filter_map(Item::message).map(Broadcast::len).sum::<usize>();
+        self.bytes -= taken.iter().filter_map(|(_, item)| item.message()).map(Broadcast::len).sum::<usize>();
         taken
     }
 }
@@ -122,7 +132,7 @@ impl Item {
     /// The position of a worker that has delivered this item.
     fn position(&self) -> Option<Position> {
         match self {
-            Self::Message(broadcast) => Some(broadcast.in_history()?.position),
+            Self::Message(broadcast) => Some(broadcast.stamp()?.position),
             Self::Passed(position) | Self::Gap(position) | Self::Resume(position) => Some(*position),
             Self::Pause => None,
         }
@@ -146,10 +156,10 @@ mod tests {
         let payload = Payload::Binary(vec![0; 1 << 20].into());
         let large = Item::Message(Broadcast::new(Arc::default(), "t".into(), "e", payload, None));
         let mut queue = Queue::default();
-        (0..255).for_each(|_| queue.push(large.clone()));
+        (0..255).for_each(|_| queue.push(Serial(1), large.clone()));
         assert!(!queue.is_full());
-        queue.push(large);
+        queue.push(Serial(1), large);
         assert!(queue.is_full());
-        assert_eq!((queue.take_items(None).len(), queue.is_full()), (256, false));
+        assert_eq!((queue.take_items(Serial::MAX).len(), queue.is_full()), (256, false));
     }
 }

@@ -104,7 +104,7 @@ impl Replay<'_> {
                         if client.is_congested() {
                             break 'replay Some(Standing::Behind { heard, author });
                         }
-                        heard = broadcast.in_history().map_or(delivered, |in_history| in_history.position);
+                        heard = broadcast.stamp().map_or(delivered, |stamp| stamp.position);
                         if self.may_get(broadcast, author) && !client.send(broadcast) {
                             break 'replay Some(Standing::Paused);
                         }
@@ -122,7 +122,7 @@ impl Replay<'_> {
 
     /// Whether the client gets `broadcast`: it did not send it, and its channel does not exclude the event.
     fn may_get(&self, broadcast: &Broadcast, own: Option<Author>) -> bool {
-        let author = broadcast.in_history().and_then(|in_history| in_history.author);
+        let author = broadcast.stamp().and_then(|stamp| stamp.author);
         let is_own = (author.is_some() && author == own)
             || [broadcast.except(), self.progress.find_author(author)].contains(&Some(self.member.id));
         !is_own && self.registry.hears(self.member.lane, broadcast.event())

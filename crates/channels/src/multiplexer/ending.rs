@@ -14,7 +14,7 @@ use crate::channel::{Activation, Actor, Done, TimeLimit};
 use crate::delivery::MemberId;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
-use crate::worker::Dismissals;
+use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {
     /// Handles a leave: the reply comes first, then the close, then what `terminate` pushes (protocol.md, "Leaving,
@@ -126,7 +126,7 @@ impl OpenSocket<'_> {
     /// Call this for a channel that ends. If its client was kicked or has expired, late replies are dropped.
     pub(super) fn note_end(&self, instance: u32, reason: &Reason, cx: &mut transport::Context<'_>) {
         if reason.is_dismissal() {
-            cx.turn().local::<Dismissals>().note(MemberId { connection: self.client.connection.id(), instance });
+            Deliveries::of(cx.turn()).dismiss(MemberId { connection: self.client.connection.id(), instance });
         }
     }
 

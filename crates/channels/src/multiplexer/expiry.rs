@@ -5,18 +5,19 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::json;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use wingbeat_base::bucket::{Bucket, nanos};
-use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, RefBuf, Topic, events};
-use wingbeat_transport::{self as transport, ConnectionHandle, SendError};
+use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, events};
+use wingbeat_transport::{self as transport, ConnectionHandle};
 
 use super::open_socket::OpenSocket;
-use crate::channel::{Alarm, AlarmKind, FiredAlarm};
+use crate::channel::{Alarm, AlarmKind, ChannelCommand, Checked, FiredAlarm};
 use crate::delivery::SOCKET;
 use crate::limits::Rate;
 use crate::refusal::{Refusal, to_millis};
 use crate::socket::KeptRequest;
 use crate::telemetry::{enabled, log_at};
+use crate::worker::post;
 
 /// How long before its expiry a socket is first asked to renew, if it lives at least twice as long.
 const LEAD: Duration = Duration::from_secs(150);
@@ -30,9 +31,6 @@ const MAX_LIFETIME: Duration = Duration::from_secs(30 * 365 * 86_400);
 /// How often one socket may run `connect` again.
 const RENEWALS: Rate = Rate::per_second(1).with_burst(10);
 
-/// How long to wait before trying again if the worker's inbox is full.
-const RETRY: Duration = Duration::from_millis(100);
-
 /// The state of a socket that expires.
 pub(super) struct Expiry {
     deadline: Instant,
@@ -44,13 +42,6 @@ pub(super) struct Expiry {
     renewals: Bucket,
     /// The task that checks credentials.
     check: Option<AbortHandle>,
-}
-
-/// The result of a check, on its way to the multiplexer.
-#[derive(Clone)]
-pub(super) struct Checked {
-    message_ref: RefBuf,
-    expires_at: Result<Option<SystemTime>, Refusal>,
 }
 
 impl Expiry {
@@ -121,9 +112,7 @@ impl OpenSocket<'_> {
         let (connection, message_ref) = (self.client.connection.clone(), message.message_ref.to_buf());
         let task = tokio::spawn(async move {
             let checked = Checked { message_ref, expires_at: check.await };
-            while let Err(SendError::Busy) = connection.info(checked.clone()) {
-                sleep(RETRY).await;
-            }
+            post::report(&connection, ChannelCommand::Checked(Box::new(checked)));
         });
         expiry.check = Some(task.abort_handle());
     }

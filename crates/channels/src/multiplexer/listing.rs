@@ -1,5 +1,5 @@
-//! Lists the clients on one worker and their channels, to inspect a running server. This must run between callbacks,
-//! through [`Turn::run_later`]: a connection whose callback is running would be missing.
+//! Lists the clients on one worker and their channels, to inspect a running server. This must run between callbacks:
+//! a connection whose callback is running would be missing.
 
 use std::any::type_name;
 

@@ -6,9 +6,8 @@ use wingbeat_transport as transport;
 use super::open_socket::OpenSocket;
 use super::recovery::Positioned;
 use super::slots::{ActiveJoin, Joining};
-use crate::delivery::{Broker as _, Interest, Member, MemberId, Registry};
-use crate::history::Progress;
-use crate::worker::Joiners;
+use crate::delivery::{Broker as _, Interest, Member, MemberId};
+use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {
     /// Call this before `join`, so that a broadcast made meanwhile waits for this worker and reaches the new member.
@@ -27,15 +26,15 @@ impl OpenSocket<'_> {
         cx: &mut transport::Context<'_>,
     ) -> ActiveJoin {
         let id = MemberId { connection: self.client.connection.id(), instance };
-        let registry = cx.turn().local::<Registry>();
-        let lane = registry.lane(intercepts, deaf_to, self.client.mounted.routes.slow(self.socket.unscope(topic)));
+        let deliveries = Deliveries::of(cx.turn());
+        let lane = deliveries.lane(intercepts, deaf_to, self.client.mounted.routes.slow(self.socket.unscope(topic)));
         let member = Member { id, serializer: self.client.serializer, lane };
         let index = match history {
             Some(history) => self.recover(Positioned { topic, join_ref: &join_ref, member }, &history, interest, cx),
-            None => registry.subscribe(topic, member, interest),
+            None => deliveries.add_member(topic, member, interest),
         };
         at_broker.keep();
-        Joiners::settle(topic, id, index, cx.turn());
+        deliveries.send_backlog(topic, id, index, cx.turn());
         ActiveJoin { join_ref, instance, member_index: Some(index) }
     }
 
@@ -46,14 +45,10 @@ impl OpenSocket<'_> {
     /// Removes the channel from the members of its topic.
     pub(super) fn leave_topic(&self, topic: &Topic, join: &ActiveJoin, cx: &mut transport::Context<'_>) {
         let Some(member_index) = join.member_index else { return };
-        let turn = cx.turn();
-        turn.local::<Registry>().unsubscribe(topic, member_index);
+        let id = MemberId { connection: self.client.connection.id(), instance: join.instance };
+        Deliveries::of(cx.turn()).remove_member(topic, id, member_index);
         if let Some(cluster) = self.pubsub().cluster() {
             cluster.unsubscribe(topic);
-        }
-        if self.pubsub().histories().is_some() {
-            let (connection, instance) = (self.client.connection.id(), join.instance);
-            turn.local::<Progress>().forget(topic, MemberId { connection, instance });
         }
     }
 }

@@ -41,7 +41,6 @@ use std::sync::atomic::Ordering;
 use std::time::{Instant, SystemTime};
 
 use admission::Admission;
-use expiry::Checked;
 use mailbox::Notification;
 use open_socket::{OpenSocket, Queued, SocketState};
 use wingbeat_phoenix::{DecodeError, UncheckedMessage};
@@ -253,6 +252,7 @@ impl OpenSocket<'_> {
                     },
                     ChannelCommand::HandleAlarm(alarm) => self.notify(alarm.instance, Notification::Alarm(alarm), cx),
                     ChannelCommand::Finish(finished) => self.handle_finished(finished, cx),
+                    ChannelCommand::Checked(checked) => self.handle_checked(*checked, cx),
                 };
             }
             Err(info) => info,
@@ -266,12 +266,7 @@ impl OpenSocket<'_> {
                 self.client.logged_out.store(true, Ordering::Relaxed);
                 return self.disconnect(CloseCode::GOING_AWAY, "", cx);
             }
-            Err(info) => {
-                if let Ok(checked) = info.downcast::<Checked>() {
-                    self.handle_checked(*checked, cx);
-                }
-                return;
-            }
+            Err(_) => return,
         };
         self.notify(instance, notification, cx);
     }

@@ -18,13 +18,13 @@ use super::expiry::Expiry;
 use super::joining::{TOO_LONG, is_too_long};
 use super::mailbox::{Mailbox, MailboxItem};
 use super::slots::{Activity, Slots, Stage};
-use crate::delivery::{Lane, Member, MemberId, MemberIndex, Registry, SOCKET};
+use crate::delivery::{Lane, Member, MemberId, MemberIndex, SOCKET};
 use crate::limits::{Buckets, CountedConnection};
 use crate::pubsub::PubSub;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::{Client, Transport};
-use crate::worker::Dismissals;
+use crate::worker::Deliveries;
 
 /// The state of a client's open connection.
 pub(super) struct SocketState {
@@ -89,7 +89,7 @@ impl SocketState {
             let id_of_socket = MemberId { connection: connection.id(), instance: SOCKET };
             let member = Member { id: id_of_socket, serializer, lane: Lane::FAST };
             let interest = mounted.endpoint.pubsub().add_interest(id, connection.id().worker());
-            cx.turn().local::<Registry>().subscribe(&Topic::from(id), member, interest)
+            Deliveries::of(cx.turn()).add_member(&Topic::from(id), member, interest)
         });
         let expiry = expiry.map(|expiry| Box::new(Expiry::new(expiry.0, expiry.1, &connection)));
         let (id, logged_out) = (id.map(Into::into), false.into());
@@ -233,11 +233,11 @@ impl OpenSocket<'_> {
     /// Ends every channel, because the connection is closed or about to be.
     pub(super) fn end(&mut self, reason: &Reason, queued: Queued, cx: &mut transport::Context<'_>) {
         self.has_ended = true;
-        let registry = cx.turn().local::<Registry>();
-        cx.turn().local::<Dismissals>().forget(self.client.connection.id());
+        let (deliveries, connection) = (Deliveries::of(cx.turn()), self.client.connection.id());
+        deliveries.forget_dismissals(connection);
         let id = self.client.id.as_deref().map(Topic::from);
         if let (Some(id), Some(member_index)) = (id, self.member_index.take()) {
-            registry.unsubscribe(&id, member_index);
+            deliveries.remove_member(&id, MemberId { connection, instance: SOCKET }, member_index);
         }
         let units = self.take_units().filter(|_| queued == Queued::Handle);
         for slot in self.slots.drain() {

@@ -11,9 +11,10 @@ use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, JoinRef, Stage};
 use crate::callback::discard;
 use crate::channel::{Info, Panicked, Raw, RawJoin};
-use crate::delivery::{BrokerSubscription, Member, MemberId, Registry};
+use crate::delivery::{BrokerSubscription, Member, MemberId};
 use crate::reason::Reason;
 use crate::socket::JoinRaw;
+use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {
     pub(super) fn join_raw(
@@ -29,10 +30,10 @@ impl OpenSocket<'_> {
         match join(self.socket, request, message, &mut |outgoing| self.send(outgoing, cx)) {
             Ok(Some(raw)) => {
                 let id = MemberId { connection: self.client.connection.id(), instance };
-                let registry = cx.turn().local::<Registry>();
-                let lane = registry.lane(&[], &[], self.client.mounted.routes.slow(&topic));
+                let deliveries = Deliveries::of(cx.turn());
+                let lane = deliveries.lane(&[], &[], self.client.mounted.routes.slow(&topic));
                 let member = Member { id, serializer: self.client.serializer, lane };
-                let member_index = Some(registry.subscribe(&topic, member, interest));
+                let member_index = Some(deliveries.add_member(&topic, member, interest));
                 at_broker.keep();
                 let join_ref = JoinRef::new(&message.join_ref, &message.message_ref);
                 self.slots.push(topic, Stage::Raw(ActiveJoin { join_ref, instance, member_index }, raw));

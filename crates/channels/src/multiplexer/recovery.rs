@@ -1,4 +1,4 @@
-//! Connects a client to the [`Replay`] of its topics with history, and encodes what that sends.
+//! Connects a client to the [`Replay`](crate::history::Replay) of its topics with history, and encodes what that sends.
 
 use serde_json::json;
 use tokio::time::Instant;
@@ -7,8 +7,9 @@ use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
 use super::slots::JoinRef;
-use crate::delivery::{Broadcast, Interest, Member, MemberIndex, Position, Registry};
-use crate::history::{Answer, Client, HistoryId, HistoryRequest, RecoveryState, Replay, gap};
+use crate::delivery::{Broadcast, Interest, Member, MemberIndex, Position};
+use crate::history::{Answer, Client, Feed, HistoryId, HistoryRequest, RecoveryState, gap};
+use crate::worker::Deliveries;
 
 /// A channel whose client gets positions.
 #[derive(Clone, Copy)]
@@ -30,58 +31,58 @@ impl OpenSocket<'_> {
         let (histories, serializers) =
             (self.pubsub().histories().expect("the topic has a history"), &self.client.mounted.serializers);
         member.serializer = serializers.with_positions(member.serializer).unwrap_or(member.serializer);
-        let (progress, registry) = (histories.progress(cx.turn()), cx.turn().local::<Registry>());
-        let replay = Replay { feed: histories.feed(), progress: &progress, registry: &registry, topic, member };
+        let (feed, deliveries) = (histories.feed(), Deliveries::of(cx.turn()));
+        deliveries.catch_up(feed, cx.turn());
+        let replay = deliveries.replay(feed, topic, member);
         let mut client = Connection { socket: self, channel: Positioned { topic, join_ref, member }, cx };
         let index = replay.join(*history, request, interest, &mut client, Instant::now().into_std());
-        histories.start_timer(cx.turn());
+        deliveries.start_timer(feed, cx.turn());
         index
     }
 
     /// Whether clients can recover messages now. In a cluster, the node must have read the old entries of the shared
     /// log first.
     pub(super) fn can_recover(&self, cx: &mut transport::Context<'_>) -> bool {
-        self.pubsub()
-            .histories()
-            .is_none_or(|histories| histories.progress(cx.turn()).delivered(histories.feed()).is_some())
+        let Some(feed) = self.feed() else { return true };
+        Deliveries::of(cx.turn()).catch_up(feed, cx.turn()).delivered(feed).is_some()
     }
 
     /// Continues to send missed messages, because the client has read the earlier ones.
     pub(super) fn continue_recovery(&self, cx: &mut transport::Context<'_>) {
-        let Some(histories) = self.pubsub().histories() else { return };
-        let (progress, registry) = (histories.progress(cx.turn()), cx.turn().local::<Registry>());
-        if progress.is_in_step() {
+        let Some(feed) = self.feed() else { return };
+        let deliveries = Deliveries::of(cx.turn());
+        if deliveries.catch_up(feed, cx.turn()).is_in_step() {
             return;
         }
-        for channel @ Positioned { topic, member, .. } in self.positioned(&registry) {
-            let replay = Replay { feed: histories.feed(), progress: &progress, registry: &registry, topic, member };
-            replay.resume(&mut Connection { socket: self, channel, cx });
+        for channel @ Positioned { topic, member, .. } in self.positioned(&deliveries) {
+            deliveries.replay(feed, topic, member).resume(&mut Connection { socket: self, channel, cx });
         }
     }
 
     /// The payload of the reply to a heartbeat: the position up to which the client has got all messages of its topics
     /// with history. `None` if it has no such topic, or messages are still missing.
     pub(super) fn position(&self, cx: &mut transport::Context<'_>) -> Option<Payload> {
-        let histories = self.pubsub().histories()?;
-        let (progress, registry) = (histories.progress(cx.turn()), cx.turn().local::<Registry>());
-        let at = progress.position(
-            histories.feed(),
-            self.positioned(&registry).map(|channel| (channel.topic.clone(), channel.member.id)),
-        )?;
+        let (feed, deliveries) = (self.feed()?, Deliveries::of(cx.turn()));
+        let members = self.positioned(&deliveries).map(|channel| (channel.topic.clone(), channel.member.id));
+        let at = deliveries.catch_up(feed, cx.turn()).position(feed, members)?;
         Payload::json(&json!({ "at": at.to_string() })).ok()
     }
 
     /// Sends the [position](Self::position) to each topic with history, for clients without heartbeats.
     pub(super) fn send_positions(&self, cx: &mut transport::Context<'_>) {
         let Some(payload) = &self.position(cx) else { return };
-        let registry = cx.turn().local::<Registry>();
-        self.positioned(&registry).for_each(|channel| self.send_history(channel, payload, cx));
+        let deliveries = Deliveries::of(cx.turn());
+        self.positioned(&deliveries).for_each(|channel| self.send_history(channel, payload, cx));
     }
 
-    fn positioned<'a>(&'a self, registry: &'a Registry) -> impl Iterator<Item = Positioned<'a>> {
+    fn feed(&self) -> Option<&Feed> {
+        Some(self.pubsub().histories()?.feed())
+    }
+
+    fn positioned<'a>(&'a self, deliveries: &'a Deliveries) -> impl Iterator<Item = Positioned<'a>> {
         self.slots.iter().filter_map(|slot| {
             let join = slot.join()?;
-            let member = registry.member(&slot.topic, join.member_index?)?;
+            let member = deliveries.member(&slot.topic, join.member_index?)?;
             let gets_positions = self.client.mounted.serializers.sends_positions(member.serializer);
             gets_positions.then_some(Positioned { topic: &slot.topic, join_ref: &join.join_ref, member })
         })

@@ -27,6 +27,7 @@ use super::state::State;
 use super::tracked::Tracked;
 use crate::delivery::MemberId;
 use crate::pubsub::PubSub;
+use crate::worker::post;
 
 /// The default number of shards. Most machines have fewer cores, and the heartbeats of so few shards cost next to
 /// nothing. Nodes with different numbers ignore each other's presences, so a release with another default could not
@@ -159,21 +160,20 @@ impl Service {
 
     /// Publishes the changes of `topic` after the current callback of `worker`.
     fn publish_later(self: &Arc<Self>, index: usize, topic: &Topic, worker: WorkerId) {
-        let later = {
+        let publish = {
             let (service, topic) = (self.clone(), topic.clone());
             let guard = self.pubsub.workers().map(|workers| workers.task_guard(worker));
-            let publish = move |_: &mut Turn| {
+            move |_: &mut Turn| {
                 let begins = service.lock(index).handle_job(&topic, worker.index(), Instant::now());
                 match begins {
                     true => service.publish(index, topic, CallSite::Worker),
                     false => service.ensure_timer(index),
                 }
                 drop(guard);
-            };
-            move |turn: &mut Turn| turn.run_later(publish)
+            }
         };
         // There is one such job for a topic at most, so it need not count towards the limit of the worker's inbox.
-        if self.pubsub.workers().is_none_or(|workers| workers.run_always(worker, later).is_err()) {
+        if self.pubsub.workers().is_none_or(|workers| post::job_between_callbacks(workers, worker, publish).is_err()) {
             self.publish_now(index, topic, CallSite::Elsewhere);
         }
     }
@@ -316,7 +316,7 @@ impl Service {
         let Some(worker) = workers.ids().nth(index % workers.len().max(1)) else { return };
         let guard = workers.task_guard(worker);
         // A worker that has ended drops the task.
-        let _ = workers.run_always(worker, move |_| spawn(task, guard));
+        let _ = post::job(workers, worker, move |_| spawn(task, guard));
     }
 }
 

@@ -16,6 +16,7 @@ use wingbeat_transport::SendError;
 use super::{Histories, PubSub};
 use crate::cluster::{AdapterError, BatchMessage, Cluster, Confirmed, Driver, TooLarge, bundle};
 use crate::history::{Kept, Message};
+use crate::worker::post;
 
 /// A batch was not sent, or the node does not know whether it was.
 #[derive(Debug, thiserror::Error)]
@@ -77,12 +78,12 @@ impl PubSub {
         Ok(None)
     }
 
-    /// Checks that every worker takes jobs, and that `histories` take messages.
+    /// Checks that every worker takes events, and that `histories` take messages.
     fn check_queues(&self, histories: Option<&Arc<Histories>>) -> Result<(), SendError> {
         if histories.is_some_and(|histories| histories.feed().is_full()) {
             return Err(SendError::Busy);
         }
-        self.workers().map_or(Ok(()), |workers| workers.ids().try_for_each(|worker| workers.check(worker)))
+        self.workers().map_or(Ok(()), post::check_inboxes)
     }
 
     /// Delivers a message on this node, even if a queue is full. It fails only for a worker that has ended since the
@@ -95,7 +96,7 @@ impl PubSub {
             Some((histories, history)) => {
                 histories.append_always(Kept { history, topic: &topic, event: &event, payload })
             }
-            None => self.local.deliver_always(&self.local.broadcast(topic, &event, payload, None)),
+            None => self.local.deliver_batch_part(&self.local.broadcast(topic, &event, payload, None)),
         };
     }
 

@@ -7,12 +7,11 @@
 //! without one. Other nodes get a broadcast even if a worker of this one has failed, but nobody gets a broadcast that
 //! is too large for an envelope.
 
-// This folder only puts `delivery`, `cluster` and `history` together, and chooses between them.
+// This folder only puts `worker`, `cluster` and `history` together, and chooses between them.
 
 mod batch;
 mod error;
 mod histories;
-mod job;
 mod readiness;
 mod sending;
 
@@ -36,7 +35,7 @@ use crate::delivery::{BroadcastContext, Broker, Interest, MemberId, Metadata};
 use crate::history::History;
 use crate::serializers::Serializers;
 use crate::telemetry::Telemetry;
-use crate::worker::{ChannelSubscriptions, Local, count_topics};
+use crate::worker::{ChannelSubscriptions, Local, count_topics, post};
 pub use crate::worker::{SubscribeError, TopicCount};
 
 /// The broadcasts of one endpoint.
@@ -112,13 +111,16 @@ impl PubSub {
 
     /// Sets the workers. The first connection may call this before the endpoint does.
     pub(crate) fn start(&self, workers: &Workers) {
-        self.local.workers.get_or_init(|| {
-            if let Some(histories) = self.histories() {
-                histories.start(workers);
+        let histories = self.histories();
+        if self.local.start(workers, histories.map(|histories| &**histories.feed())) {
+            histories.inspect(|histories| histories.start());
+        }
+        if self.telemetry().start(workers) {
+            for (worker, telemetry) in workers.ids().map(|worker| (worker, self.telemetry().clone())) {
+                // An error only means that the worker has ended.
+                let _ = post::job(workers, worker, move |turn| telemetry.watch(turn));
             }
-            workers.clone()
-        });
-        self.telemetry().start(workers);
+        }
     }
 
     pub(crate) fn local(&self) -> &Arc<Local> {
@@ -153,7 +155,7 @@ impl PubSub {
     }
 
     pub(crate) fn workers(&self) -> Option<&Workers> {
-        self.local.workers.get()
+        self.local.workers()
     }
 
     pub(crate) fn serializers(&self) -> &Arc<Serializers> {
@@ -177,10 +179,9 @@ impl PubSub {
         Subscription::new(self.local.subscribers.clone(), topic, metadata)
     }
 
-    /// The additional subscriptions of the channel `me`. `None` before there are workers.
-    pub(crate) fn channel_subscriptions(&self, me: MemberId) -> Option<ChannelSubscriptions> {
-        let (workers, interests) = (self.local.workers.get()?.clone(), self.local.context.interests.clone());
-        Some(ChannelSubscriptions::new(workers, interests, self.broker(), me))
+    /// The additional subscriptions of the channel `me`.
+    pub(crate) fn channel_subscriptions(&self, me: MemberId) -> ChannelSubscriptions {
+        ChannelSubscriptions::new(self.local.clone(), self.broker(), me)
     }
 
     /// All topics with members or subscriptions on this node.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
-use wingbeat_transport::Workers;
+use wingbeat_transport::Turn;
 
 use crate::telemetry::Telemetry;
 use crate::telemetry::tally::ChannelStats;
@@ -34,53 +34,44 @@ const COUNTERS: &[(&str, &str)] = &[
     ("wingbeat_channels_rate_limited_total", "Connects, joins and messages beyond a rate limit, by result"),
 ];
 
-/// Makes each worker publish these metrics together with those of the transport.
-pub(super) fn publish(telemetry: &Arc<Telemetry>, workers: &Workers) {
+pub(super) fn describe() {
     for (name, meaning) in COUNTERS {
         describe_counter!(*name, Unit::Count, *meaning);
     }
     describe_gauge!("wingbeat_channels_joined", Unit::Count, "Channels that are joined now");
     describe_gauge!("wingbeat_channels_history_bytes", Unit::Bytes, "Memory that histories take");
-    for worker in workers.ids() {
-        let telemetry = telemetry.clone();
-        let sent = workers.run(worker, move |turn| {
-            let mut before = ChannelStats::default();
-            turn.at_publish(move || {
-                let mut after = telemetry.tally(worker).read();
-                if worker.index() == 0 {
-                    after.add(&telemetry.shared_tally().read());
-                }
-                record(&before, &after);
-                before = after;
-            });
-        });
-        if let Err(error) = sent {
-            tracing::error!(%error, "cannot record the metrics of a worker");
-        }
-    }
 }
 
-/// Makes the first worker publish whether the broker is unavailable. The endpoints of a process add up.
-pub(crate) fn publish_broker(workers: &Workers, is_unavailable: impl Fn() -> bool + Send + 'static) {
+/// Makes the worker of this turn publish these metrics together with those of the transport.
+pub(super) fn publish(telemetry: Arc<Telemetry>, turn: &mut Turn) {
+    let (worker, mut before) = (turn.worker(), ChannelStats::default());
+    turn.at_publish(move || {
+        let mut after = telemetry.tally(worker).read();
+        if worker.index() == 0 {
+            after.add(&telemetry.shared_tally().read());
+        }
+        record(&before, &after);
+        before = after;
+    });
+}
+
+/// Returns a task that publishes whether the broker is unavailable. The endpoints of a process add up.
+pub(crate) fn watch_broker(is_unavailable: impl Fn() -> bool, wake_worker: impl Fn()) -> impl Future<Output = ()> {
     const NAME: &str = "wingbeat_channels_broker_unavailable";
     describe_gauge!(NAME, Unit::Count, "1 while the broker is away or refuses histories or rooms");
-    let Some(worker) = workers.ids().next() else { return };
-    let inbox = workers.clone();
-    let watch = async move {
+    async move {
         let mut before = false;
         loop {
             let after = is_unavailable();
             gauge!(NAME).increment(f64::from(after) - f64::from(before));
             if before || after {
                 // An idle worker publishes nothing, but broadcasts may have been given up.
-                let _ = inbox.run(worker, |_| {});
+                wake_worker();
             }
             before = after;
             tokio::time::sleep(BROKER_INTERVAL).await;
         }
-    };
-    // An error only means that the worker has ended.
-    let _ = workers.run_always(worker, move |_| drop(tokio::spawn(watch)));
+    }
 }
 
 fn record(before: &ChannelStats, after: &ChannelStats) {

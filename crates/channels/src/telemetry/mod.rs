@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 #[cfg(feature = "metrics")]
-pub(crate) use self::metrics::publish_broker;
+pub(crate) use self::metrics::watch_broker;
 use durations::Recorder;
 pub(crate) use durations::{Histogram, RouteHistograms, Stopwatch};
 pub(crate) use level::{enabled, log_at};
@@ -32,7 +32,7 @@ pub(crate) use tally::Tally;
 pub(crate) use watch::{Connecting, Watch, Watched, note_request};
 use wingbeat_base::LogThrottle;
 use wingbeat_phoenix::{Payload, Topic};
-use wingbeat_transport::{Closed, ConnectionId, Drain, Drainer, Redaction, WorkerId, Workers};
+use wingbeat_transport::{Closed, ConnectionId, Drain, Drainer, Redaction, Turn, WorkerId, Workers};
 
 /// The counters and observers of an endpoint.
 #[derive(Default)]
@@ -73,32 +73,24 @@ impl Telemetry {
         }
     }
 
-    /// Creates the counters of the workers. Further calls do nothing.
-    pub(crate) fn start(self: &Arc<Self>, workers: &Workers) {
-        let mut is_first = false;
-        self.tallies.get_or_init(|| {
-            is_first = true;
-            workers.ids().map(|_| Tally::default()).collect()
-        });
+    /// Creates the counters of the workers. Returns `false` if they exist already.
+    pub(crate) fn start(&self, workers: &Workers) -> bool {
+        let new = || workers.ids().map(|_| Tally::default()).collect();
+        let is_first = self.tallies.get().is_none() && self.tallies.set(new()).is_ok();
+        #[cfg(feature = "metrics")]
         if is_first {
-            self.watch(workers);
-            #[cfg(feature = "metrics")]
-            metrics::publish(self, workers);
+            metrics::describe();
         }
+        is_first
     }
 
-    /// Makes each worker count the messages that it drops, and report its end.
-    fn watch(self: &Arc<Self>, workers: &Workers) {
-        for worker in workers.ids() {
-            let telemetry = self.clone();
-            let sent = workers.run(worker, move |turn| {
-                turn.local::<WorkerEnd>().0.get_or_init(|| telemetry.clone());
-                turn.at_drop(move |count| telemetry.tally(worker).dropped.add(count));
-            });
-            if let Err(error) = sent {
-                tracing::error!(%error, "cannot count the messages that a worker drops, nor notice its end");
-            }
-        }
+    /// Makes the worker of this turn count the messages that it drops, publish its counters, and report its end.
+    pub(crate) fn watch(self: Arc<Self>, turn: &mut Turn) {
+        let worker = turn.worker();
+        turn.local::<WorkerEnd>().0.get_or_init(|| self.clone());
+        #[cfg(feature = "metrics")]
+        metrics::publish(self.clone(), turn);
+        turn.at_drop(move |count| self.tally(worker).dropped.add(count));
     }
 
     /// The server has started to drain, or a worker has ended.

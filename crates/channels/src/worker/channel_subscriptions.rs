@@ -4,9 +4,11 @@
 use std::sync::Arc;
 
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::{SendError, Workers};
+use wingbeat_transport::SendError;
 
-use crate::delivery::{Broker, BrokerSubscription, Interest, Interests, MemberId, Registry};
+use super::event::Event;
+use super::local::Local;
+use crate::delivery::{Broker, BrokerSubscription, Interest, MemberId};
 
 /// A channel cannot subscribe to one more topic.
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -25,8 +27,7 @@ wingbeat_base::debug_as_sentence!(SubscribeError);
 
 /// The subscriptions of one channel. Dropping this ends them.
 pub(crate) struct ChannelSubscriptions {
-    workers: Workers,
-    interests: Arc<Interests>,
+    local: Arc<Local>,
     broker: Option<Arc<dyn Broker>>,
     me: MemberId,
     subscriptions: Vec<SubscribedTopic>,
@@ -37,7 +38,7 @@ struct SubscribedTopic {
     topic: Topic,
     /// How often the channel has subscribed. It gets each broadcast that many times.
     copies: usize,
-    /// The registry delivers as long as this exists, so a subscription ends even if the job that removes it overtakes
+    /// The registry delivers as long as this exists, so a subscription ends even if the event that removes it overtakes
     /// the one that adds it.
     wanted: Arc<()>,
     _interest: Interest,
@@ -45,13 +46,8 @@ struct SubscribedTopic {
 }
 
 impl ChannelSubscriptions {
-    pub(crate) fn new(
-        workers: Workers,
-        interests: Arc<Interests>,
-        broker: Option<Arc<dyn Broker>>,
-        me: MemberId,
-    ) -> Self {
-        Self { workers, interests, broker, me, subscriptions: Vec::new() }
+    pub(crate) fn new(local: Arc<Local>, broker: Option<Arc<dyn Broker>>, me: MemberId) -> Self {
+        Self { local, broker, me, subscriptions: Vec::new() }
     }
 
     /// The subscription is active before the channel's next message is handled.
@@ -62,7 +58,7 @@ impl ChannelSubscriptions {
         let found = self.subscriptions.iter().position(|subscribed| subscribed.topic == topic);
         let index = found.unwrap_or_else(|| {
             self.subscriptions.push(SubscribedTopic {
-                _interest: self.interests.add(&topic, self.me.connection.worker().index()),
+                _interest: self.local.context.interests.add(&topic, self.me.connection.worker().index()),
                 _at_broker: BrokerSubscription::new(self.broker.clone(), &topic).0,
                 topic,
                 copies: 0,
@@ -70,11 +66,9 @@ impl ChannelSubscriptions {
             });
             self.subscriptions.len() - 1
         });
-        let (me, subscribed) = (self.me, &mut self.subscriptions[index]);
-        let (topic, wanted) = (subscribed.topic.clone(), Arc::downgrade(&subscribed.wanted));
-        let listens = self.workers.run(me.connection.worker(), move |turn| {
-            turn.local::<Registry>().listen(&topic, me, &wanted);
-        });
+        let subscribed = &mut self.subscriptions[index];
+        let listen = Event::Listen(subscribed.topic.clone(), self.me, Arc::downgrade(&subscribed.wanted));
+        let listens = self.local.post_for(self.me, listen);
         match listens {
             Ok(()) => subscribed.copies += 1,
             Err(_) if subscribed.copies == 0 => drop(self.subscriptions.swap_remove(index)),
@@ -93,12 +87,8 @@ impl ChannelSubscriptions {
 
     fn forget(&self, subscribed: SubscribedTopic) {
         let SubscribedTopic { topic, wanted, .. } = subscribed;
-        let me = self.me;
-        // Each such job follows one that the worker has accepted. An error only means that the worker has ended.
-        let _ = self.workers.run_always(me.connection.worker(), move |turn| {
-            turn.local::<Registry>().stop_listening(&topic, me);
-            drop(wanted);
-        });
+        // An error only means that the worker has ended.
+        let _ = self.local.post_for(self.me, Event::Unlisten(topic, self.me, wanted));
     }
 }
 

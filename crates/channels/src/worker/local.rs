@@ -1,35 +1,44 @@
 //! Hands a broadcast to the tasks and the workers of this node that have its topic.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use wingbeat_phoenix::{Payload, Topic};
-use wingbeat_transport::{SendError, Turn, WorkerId, Workers};
+use wingbeat_transport::{EncodedMessage, SendError, Workers};
 
+use super::event::Event;
 use super::logouts::Disconnects;
-use crate::delivery::{Broadcast, BroadcastContext, SubscriberId, Subscribers, WorkerSet, fastlane};
+use super::post::Poster;
+use crate::delivery::{Broadcast, BroadcastContext, MemberId, SubscriberId, Subscribers, WorkerSet};
+use crate::history::Feed;
 
 /// The subscribers and workers of this node.
 pub(crate) struct Local {
     /// Set when the endpoint starts; before that nobody can be in a topic.
-    pub(crate) workers: OnceLock<Workers>,
+    poster: OnceLock<Poster>,
     pub(crate) subscribers: Arc<Subscribers>,
     pub(crate) context: Arc<BroadcastContext>,
     pub(crate) disconnects: Disconnects,
-    /// Counts the broadcasts without history, from the first one with history on: those with history must not overtake
-    /// them.
-    pub(crate) plain_broadcasts: OnceLock<AtomicU64>,
 }
 
 impl Local {
     pub(crate) fn new(context: BroadcastContext) -> Self {
-        Self {
-            workers: OnceLock::new(),
-            subscribers: Arc::default(),
-            context: Arc::new(context),
-            disconnects: Disconnects::default(),
-            plain_broadcasts: OnceLock::new(),
-        }
+        let (context, disconnects) = (Arc::new(context), Disconnects::default());
+        Self { poster: OnceLock::new(), subscribers: Arc::default(), context, disconnects }
+    }
+
+    /// Sets the workers, and gives each of them a queue in `feed`. Returns `false` if they were set before.
+    pub(crate) fn start(&self, workers: &Workers, feed: Option<&Feed>) -> bool {
+        let mut is_first = false;
+        self.poster.get_or_init(|| {
+            is_first = true;
+            feed.inspect(|feed| feed.start(workers.len()));
+            Poster::new(workers.clone(), feed.is_some())
+        });
+        is_first
+    }
+
+    pub(crate) fn workers(&self) -> Option<&Workers> {
+        self.poster.get().map(Poster::workers)
     }
 
     pub(crate) fn broadcast(
@@ -48,7 +57,17 @@ impl Local {
         self.deliver_to_workers(broadcast)
     }
 
-    /// Delivers several broadcasts, in this order. Each worker gets its share of them in one job.
+    pub(crate) fn deliver_to_workers(&self, broadcast: &Broadcast) -> Result<(), SendError> {
+        self.post_broadcast(broadcast, Event::Broadcast)
+    }
+
+    /// Delivers a broadcast of a batch, even if an inbox is full.
+    pub(crate) fn deliver_batch_part(&self, broadcast: &Broadcast) -> Result<(), SendError> {
+        self.subscribers.deliver(broadcast);
+        self.post_broadcast(broadcast, Event::BatchPart)
+    }
+
+    /// Delivers broadcasts of other nodes, in this order. Each worker gets its share of them in one event.
     pub(crate) fn deliver_all(&self, broadcasts: Vec<Broadcast>) -> Result<(), SendError> {
         match &broadcasts[..] {
             [] => return Ok(()),
@@ -58,70 +77,38 @@ impl Local {
         let address = |broadcast: Broadcast| (self.context.interests.workers(broadcast.topic()), broadcast);
         let broadcasts: Arc<[_]> = broadcasts.into_iter().map(address).collect();
         let to = broadcasts.iter().fold(WorkerSet::NONE, |all, (to, _)| all | *to);
-        let deliver = move |turn: &mut Turn| {
-            let worker = turn.worker().index();
-            let own = broadcasts.iter().filter(|(to, _)| to.contains(worker));
-            own.for_each(|(_, broadcast)| fastlane::deliver(broadcast, turn));
-        };
-        self.post(to, |workers, worker| workers.run_in_order(worker, deliver.clone()))
+        self.post_to(to, || Event::Inbound(broadcasts.clone()))
     }
 
-    /// As [`deliver`](Self::deliver), but also if an inbox is full.
-    pub(crate) fn deliver_always(&self, broadcast: &Broadcast) -> Result<(), SendError> {
-        self.subscribers.deliver(broadcast);
-        let job = || {
-            let broadcast = broadcast.clone();
-            move |turn: &mut Turn| fastlane::deliver(&broadcast, turn)
-        };
-        self.post(self.context.interests.workers(broadcast.topic()), |workers, worker| {
-            workers.run_in_order(worker, job()).or_else(|_| workers.run_always(worker, job()))
-        })
+    /// Makes the workers deliver the messages that `feed` has queued for them.
+    pub(crate) fn deliver_history(&self, feed: &Arc<Feed>) -> Result<(), SendError> {
+        self.poster.get().map_or(Ok(()), |poster| poster.post_history(feed))
     }
 
-    pub(crate) fn deliver_to_workers(&self, broadcast: &Broadcast) -> Result<(), SendError> {
-        self.deliver_with(broadcast, fastlane::deliver)
+    /// Sends the reply of a task, unless the channel was kicked or has expired by then.
+    pub(crate) fn reply_late(&self, channel: MemberId, reply: EncodedMessage) -> Result<(), SendError> {
+        self.post_for(channel, Event::LateReply(channel, reply))
     }
 
-    /// Runs `deliver` on every worker that needs `broadcast`.
-    pub(super) fn deliver_with(
-        &self,
-        broadcast: &Broadcast,
-        deliver: impl Fn(&Broadcast, &mut Turn) + Copy + Send + 'static,
-    ) -> Result<(), SendError> {
-        self.post(self.context.interests.workers(broadcast.topic()), |workers, worker| {
-            let broadcast = broadcast.clone();
-            workers.run_in_order(worker, move |turn| deliver(&broadcast, turn))
-        })
-    }
-
-    /// Calls `post` for each worker in `to`, to give it broadcasts without history. Tries all of them, and then returns
-    /// the first error.
+    /// Posts `broadcast` to the workers that have its topic, as this kind of event.
     #[inline]
-    fn post(&self, to: WorkerSet, post: impl Fn(&Workers, WorkerId) -> Result<(), SendError>) -> Result<(), SendError> {
-        let Some(workers) = self.workers.get() else { return Ok(()) };
-        if to == WorkerSet::NONE {
-            return check_running(workers);
-        }
-        let to = workers.ids().filter(|worker| to.contains(worker.index()));
-        let posted = to.map(|worker| post(workers, worker)).fold(Ok(()), Result::and);
-        // Only now, so that a job of the histories that has the new count is behind this broadcast.
-        if let Some(count) = self.plain_broadcasts.get() {
-            count.fetch_add(1, Ordering::Relaxed);
-        }
-        posted
+    pub(super) fn post_broadcast(&self, broadcast: &Broadcast, kind: fn(Broadcast) -> Event) -> Result<(), SendError> {
+        self.post_to(self.context.interests.workers(broadcast.topic()), || kind(broadcast.clone()))
     }
-}
 
-/// Fails if the endpoint has ended, for a broadcast that no worker needs. Workers end together, so one can tell.
-pub(crate) fn check_running(workers: &Workers) -> Result<(), SendError> {
-    match workers.ids().next().map(|worker| workers.check(worker)) {
-        Some(Err(SendError::Closed)) => Err(SendError::Closed),
-        _ => Ok(()),
+    #[inline]
+    pub(super) fn post_to(&self, to: WorkerSet, event: impl Fn() -> Event) -> Result<(), SendError> {
+        self.poster.get().map_or(Ok(()), |poster| poster.post_to(to, event))
+    }
+
+    /// Posts `event` to the worker of `channel`.
+    pub(super) fn post_for(&self, channel: MemberId, event: Event) -> Result<(), SendError> {
+        self.poster.get().ok_or(SendError::Closed)?.post(channel.connection.worker(), event)
     }
 }
 
 impl std::fmt::Debug for Local {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Local").field("workers", &self.workers).finish_non_exhaustive()
+        f.debug_struct("Local").field("workers", &self.workers()).finish_non_exhaustive()
     }
 }

@@ -49,10 +49,10 @@ impl Disconnects {
 
 /// The channels of one worker that were kicked or have expired, as instances by connection.
 #[derive(Default)]
-pub(crate) struct Dismissals(RefCell<HashMap<ConnectionId, VecDeque<u32>>>);
+pub(super) struct Dismissals(RefCell<HashMap<ConnectionId, VecDeque<u32>>>);
 
 impl Dismissals {
-    pub(crate) fn note(&self, channel: MemberId) {
+    pub(super) fn note(&self, channel: MemberId) {
         let mut dismissed = self.0.borrow_mut();
         let instances = dismissed.entry(channel.connection).or_default();
         if instances.len() == MAX_DISMISSED {
@@ -61,12 +61,12 @@ impl Dismissals {
         instances.push_back(channel.instance);
     }
 
-    pub(crate) fn contains(&self, channel: MemberId) -> bool {
+    pub(super) fn contains(&self, channel: MemberId) -> bool {
         self.0.borrow().get(&channel.connection).is_some_and(|instances| instances.contains(&channel.instance))
     }
 
     /// The connection has ended.
-    pub(crate) fn forget(&self, connection: ConnectionId) {
+    pub(super) fn forget(&self, connection: ConnectionId) {
         self.0.borrow_mut().remove(&connection);
     }
 }

@@ -1,16 +1,30 @@
-//! The way of a broadcast to the workers of this node.
+//! The way from any thread to the clients of a worker. This folder decides the order in which clients get broadcasts,
+//! messages of histories and changes of rooms.
+//!
+//! ```text
+//! any thread                                      │ the worker's thread
+//! Local, Recipient, … ─► Event ─► post ─► inbox ──┼─► Deliveries::handle ─► fastlane ─► connections
+//! ```
+//!
+//! Each worker has one [`Deliveries`], which owns its members and all that it knows about them. Code that runs on other
+//! threads, or outside a callback, changes that state only by posting an [`Event`](event::Event). The file [`post`] says
+//! for each event where it stands in the worker's order, and what a full inbox does to it.
 
 mod channel_subscriptions;
+mod deliveries;
+mod event;
+mod history_members;
 mod local;
 mod logouts;
+pub(crate) mod post;
 mod recipient;
 mod topic_count;
 
 pub(crate) use channel_subscriptions::ChannelSubscriptions;
 pub use channel_subscriptions::SubscribeError;
-pub(crate) use local::{Local, check_running};
-pub(crate) use logouts::Dismissals;
+pub(crate) use deliveries::Deliveries;
+pub(crate) use local::Local;
 pub use recipient::Recipient;
-pub(crate) use recipient::{Joiners, deliver_change};
+pub(crate) use recipient::deliver_change;
 pub use topic_count::TopicCount;
 pub(crate) use topic_count::{add_up, count_topics};

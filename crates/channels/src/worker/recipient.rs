@@ -1,6 +1,6 @@
 //! Recipients: channels whose client gets a snapshot in the reply to its join, and then each later change of a room.
 //!
-//! The room marks the place of the snapshot among its broadcasts, with a job that goes the same way to the worker.
+//! The room marks the place of the snapshot among its broadcasts, with an event that goes the same way to the worker.
 //! Earlier broadcasts miss the channel, because it is no member yet. Later ones wait in a backlog until the join has its
 //! reply. From then on the channel is a member like any other, and broadcasts take the fastlane.
 
@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::{SendError, Turn};
 
+use super::event::Event;
 use super::local::Local;
 use crate::delivery::{Broadcast, MemberId, MemberIndex, Registry, SocketCommand, SubscriberId, fastlane, shrink};
 use crate::reason::Reason;
@@ -34,7 +35,7 @@ struct Inner {
     topic: Topic,
     id: MemberId,
     stage: Mutex<Stage>,
-    /// The job that ends the channel was sent. It passes a full inbox, so there must be only one.
+    /// The event that ends the channel was posted. It passes a full inbox, so there must be only one.
     is_ending: AtomicBool,
 }
 
@@ -43,14 +44,20 @@ enum Stage {
     /// The join has no reply yet. These broadcasts follow it; the number is their size in bytes.
     Joining(Vec<Broadcast>, usize),
     /// The channel must end once the join has its reply, and these broadcasts have followed it.
-    Ended(&'static Reason, Vec<Broadcast>),
+    Ended(Ending, Vec<Broadcast>),
     Joined(MemberIndex),
 }
 
-/// The recipients of one worker that have a snapshot, but no reply yet.
-#[derive(Default)]
-pub(crate) struct Joiners(RefCell<HashMap<Topic, HashMap<MemberId, Weak<Inner>>>>);
+/// Why a room ends a channel.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Ending {
+    /// The client has got all changes so far.
+    InOrder(&'static Reason),
+    /// The client may have missed a change, and must join again.
+    Failure,
+}
 
+/// What a room does, on any thread.
 impl Recipient {
     pub(crate) fn new(local: Arc<Local>, topic: Topic, id: MemberId) -> Self {
         let (stage, is_ending) = (Mutex::new(Stage::Joining(Vec::new(), 0)), AtomicBool::new(false));
@@ -61,22 +68,13 @@ impl Recipient {
     /// `join` must be a task. Returns `false` if the worker's inbox is full.
     #[must_use]
     pub fn begin(&self) -> bool {
-        let this = self.0.clone();
-        let begun = self.0.run_in_order(move |turn| {
-            // An earlier attempt of the join may have begun, too.
-            if let stage @ Stage::Joining(..) = &mut *this.stage.lock() {
-                *stage = Stage::Joining(Vec::new(), 0);
-            }
-            let joiners = turn.local::<Joiners>();
-            joiners.0.borrow_mut().entry(this.topic.clone()).or_default().insert(this.id, Arc::downgrade(&this));
-        });
-        begun.is_ok()
+        self.0.post(Event::Snapshot(self.clone())).is_ok()
     }
 
     /// Sends `event` to this client only. The payload is an object or bytes.
     pub fn push(&self, event: &str, payload: Payload) {
-        let (this, broadcast) = (self.0.clone(), self.0.local.broadcast(self.0.topic.clone(), event, payload, None));
-        if self.0.run_in_order(move |turn| this.send(&broadcast, turn)).is_err() {
+        let broadcast = self.0.local.broadcast(self.0.topic.clone(), event, payload, None);
+        if self.0.post(Event::Push(self.clone(), broadcast)).is_err() {
             self.fail();
         }
     }
@@ -89,70 +87,77 @@ impl Recipient {
 
     /// [Ends](Self::end) the channel with `phx_error`, so that the client joins again.
     pub fn fail(&self) {
-        self.end(&FAILURE);
+        self.post_end(Ending::Failure);
     }
 
     /// Stops all broadcasts to the client, and ends its channel. Only the first call counts.
     pub fn end(&self, reason: &'static Reason) {
-        if self.0.is_ending.swap(true, Ordering::Relaxed) {
-            return;
-        }
-        let this = self.0.clone();
-        let end = move |turn: &mut Turn| this.end(reason, turn);
-        // Only another thread finds the inbox full, and its jobs are always in order.
-        if self.0.run_in_order(end.clone()) == Err(SendError::Busy) {
-            self.0.run_always(end);
+        self.post_end(Ending::InOrder(reason));
+    }
+
+    fn post_end(&self, ending: Ending) {
+        if !self.0.is_ending.swap(true, Ordering::Relaxed) {
+            // An error only means that the worker has ended.
+            let _ = self.0.post(Event::End(self.clone(), ending));
         }
     }
 }
 
-impl Inner {
-    fn run_in_order(&self, job: impl FnOnce(&mut Turn) + Send + 'static) -> Result<(), SendError> {
-        self.local.workers.get().ok_or(SendError::Closed)?.run_in_order(self.id.connection.worker(), job)
-    }
-
-    fn run_always(&self, job: impl FnOnce(&mut Turn) + Send + 'static) {
-        // An error only means that the worker has ended.
-        let _ = self.local.workers.get().map(|workers| workers.run_always(self.id.connection.worker(), job));
-    }
-
-    fn send(&self, broadcast: &Broadcast, turn: &mut Turn) {
-        let index = match &mut *self.stage.lock() {
+/// What the channel's worker does.
+impl Recipient {
+    pub(super) fn handle_push(&self, broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
+        let Inner { topic, id, stage, .. } = &*self.0;
+        let index = match &mut *stage.lock() {
             Stage::Joined(index) => *index,
             stage => return stage.keep(broadcast),
         };
-        let registry = turn.local::<Registry>();
-        if let Some(member) = registry.member(&self.topic, index).filter(|member| member.id == self.id)
+        if let Some(member) = registry.member(topic, index).filter(|member| member.id == *id)
             && registry.hears(member.lane, broadcast.event())
         {
-            fastlane::send_to(broadcast, member.serializer, || [self.id.connection].into_iter(), turn);
+            fastlane::send_to(broadcast, member.serializer, || [id.connection].into_iter(), turn);
         }
     }
 
-    fn end(&self, reason: &'static Reason, turn: &mut Turn) {
-        match &mut *self.stage.lock() {
-            Stage::Joined(index) => {
-                turn.local::<Registry>().mute_one(&self.topic, *index, self.id);
-                turn.info(self.id.connection, Box::new(SocketCommand::End(self.id.instance, reason)));
+    pub(super) fn handle_end(&self, ending: Ending, registry: &Registry, turn: &mut Turn) {
+        let Inner { topic, id, stage, .. } = &*self.0;
+        let stage = &mut *stage.lock();
+        match (&mut *stage, ending) {
+            (Stage::Joined(index), _) => {
+                let reason = if let Ending::InOrder(reason) = ending { reason } else { &FAILURE };
+                registry.mute_one(topic, *index, *id);
+                turn.info(id.connection, Box::new(SocketCommand::End(id.instance, reason)));
             }
-            stage => {
-                // After a failure the backlog may have a hole, and the client gets a new snapshot anyway.
-                let backlog = match stage {
-                    Stage::Joining(backlog, _) if !std::ptr::eq(reason, &raw const FAILURE) => std::mem::take(backlog),
-                    _ => Vec::new(),
-                };
-                *stage = Stage::Ended(reason, backlog);
-            }
+            (Stage::Joining(backlog, _), Ending::InOrder(_)) => *stage = Stage::Ended(ending, std::mem::take(backlog)),
+            // After a failure the backlog may have a hole, and the client gets a new snapshot anyway.
+            _ => *stage = Stage::Ended(ending, Vec::new()),
         }
+    }
+
+    /// The join has its reply, and the channel has become the member with this index.
+    pub(super) fn handle_joined(&self, index: MemberIndex, registry: &Registry, turn: &mut Turn) {
+        let stage = std::mem::replace(&mut *self.0.stage.lock(), Stage::Joined(index));
+        let (backlog, ending) = match stage {
+            Stage::Joining(backlog, _) => (backlog, None),
+            Stage::Ended(ending, backlog) => (backlog, Some(ending)),
+            Stage::Joined(_) => (Vec::new(), Some(Ending::Failure)),
+        };
+        backlog.iter().for_each(|broadcast| self.handle_push(broadcast, registry, turn));
+        ending.into_iter().for_each(|ending| self.handle_end(ending, registry, turn));
+    }
+}
+
+impl Inner {
+    fn post(&self, event: Event) -> Result<(), SendError> {
+        self.local.post_for(self.id, event)
     }
 }
 
 /// A join that was refused or cancelled never takes its recipient from the joiners.
 impl Drop for Inner {
     fn drop(&mut self) {
-        if !matches!(*self.stage.lock(), Stage::Joined(_)) {
-            let (topic, id) = (self.topic.clone(), self.id);
-            self.run_always(move |turn| drop(turn.local::<Joiners>().take(&topic, id, |it| it.strong_count() == 0)));
+        if !matches!(self.stage.get_mut(), Stage::Joined(_)) {
+            // An error only means that the worker has ended.
+            let _ = self.post(Event::ForgetJoiner(self.topic.clone(), self.id));
         }
     }
 }
@@ -163,28 +168,46 @@ impl Stage {
         *bytes += broadcast.len();
         backlog.push(broadcast.clone());
         if backlog.len() > MAX_BACKLOG.0 || *bytes > MAX_BACKLOG.1 {
-            *self = Self::Ended(&FAILURE, Vec::new());
+            *self = Self::Ended(Ending::Failure, Vec::new());
         }
     }
 }
 
+/// The recipients of one worker that have a snapshot, but no reply yet.
+#[derive(Default)]
+pub(super) struct Joiners(RefCell<HashMap<Topic, HashMap<MemberId, Weak<Inner>>>>);
+
 impl Joiners {
-    /// Sends its backlog to a channel that has just become a member, if it is a recipient.
-    pub(crate) fn settle(topic: &Topic, id: MemberId, index: MemberIndex, turn: &mut Turn) {
-        let joiner = turn.local::<Self>().take(topic, id, |_| true);
-        let Some(recipient) = joiner.and_then(|joiner| joiner.upgrade()) else { return };
-        let stage = std::mem::replace(&mut *recipient.stage.lock(), Stage::Joined(index));
-        match stage {
-            Stage::Joining(backlog, _) => backlog.iter().for_each(|broadcast| recipient.send(broadcast, turn)),
-            Stage::Ended(reason, backlog) => {
-                backlog.iter().for_each(|broadcast| recipient.send(broadcast, turn));
-                recipient.end(reason, turn);
-            }
-            Stage::Joined(_) => recipient.end(&FAILURE, turn),
+    /// Keeps all later changes of its room for `recipient`.
+    pub(super) fn add(&self, Recipient(recipient): &Recipient) {
+        // An earlier attempt of the join may have had a snapshot, too.
+        if let stage @ Stage::Joining(..) = &mut *recipient.stage.lock() {
+            *stage = Stage::Joining(Vec::new(), 0);
+        }
+        self.0.borrow_mut().entry(recipient.topic.clone()).or_default().insert(recipient.id, Arc::downgrade(recipient));
+    }
+
+    /// Adds a change of a room to the backlog of each of its joiners.
+    pub(super) fn keep(&self, change: &Broadcast) {
+        if let Some(joiners) = self.0.borrow().get(change.topic()) {
+            let joiners = joiners.values().filter_map(Weak::upgrade);
+            joiners
+                .filter(|joiner| change.except() != Some(joiner.id))
+                .for_each(|joiner| joiner.stage.lock().keep(change));
         }
     }
 
-    fn take(&self, topic: &Topic, id: MemberId, is_due: impl Fn(&Weak<Inner>) -> bool) -> Option<Weak<Inner>> {
+    /// Removes the recipient of `channel`, if it has one.
+    pub(super) fn take(&self, topic: &Topic, channel: MemberId) -> Option<Recipient> {
+        self.remove_if(topic, channel, |_| true)?.upgrade().map(Recipient)
+    }
+
+    /// Removes a recipient that was dropped. The same join may have a newer one, which stays.
+    pub(super) fn forget(&self, topic: &Topic, channel: MemberId) {
+        self.remove_if(topic, channel, |joiner| joiner.strong_count() == 0);
+    }
+
+    fn remove_if(&self, topic: &Topic, id: MemberId, is_due: impl Fn(&Weak<Inner>) -> bool) -> Option<Weak<Inner>> {
         let mut topics = self.0.borrow_mut();
         let joiners = topics.get_mut(topic).filter(|joiners| joiners.get(&id).is_some_and(is_due))?;
         let joiner = joiners.remove(&id);
@@ -194,15 +217,6 @@ impl Joiners {
         }
         joiner
     }
-}
-
-/// Sends a broadcast of a room to the members of one worker, and keeps it for those that are joining.
-fn deliver(broadcast: &Broadcast, turn: &mut Turn) {
-    if let Some(joiners) = turn.local::<Joiners>().0.borrow().get(broadcast.topic()) {
-        let joiners = joiners.values().filter_map(Weak::upgrade).filter(|joiner| broadcast.except() != Some(joiner.id));
-        joiners.for_each(|joiner| joiner.stage.lock().keep(broadcast));
-    }
-    fastlane::deliver(broadcast, turn);
 }
 
 /// Delivers a broadcast of a room on this node. The payload is an object or bytes.
@@ -216,5 +230,5 @@ pub(crate) fn deliver_change(
     let except = except.map(|recipient| SubscriberId::from(recipient.0.id));
     let broadcast = local.broadcast(topic.clone(), event, payload, except);
     local.subscribers.deliver(&broadcast);
-    local.deliver_with(&broadcast, deliver)
+    local.post_broadcast(&broadcast, Event::Change)
 }

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 use wingbeat_phoenix::Topic;
 
+use super::event::Event;
 use super::local::Local;
-use crate::delivery::Registry;
+use crate::delivery::WorkerSet;
 
 /// The number of members and subscriptions of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,15 +24,11 @@ pub struct TopicCount {
 pub(crate) async fn count_topics(local: &Local) -> Vec<TopicCount> {
     let of_tasks = local.subscribers.counts().into_iter();
     let mut counts: Vec<_> = of_tasks.map(|(topic, subscriptions)| (topic, 0, subscriptions)).collect();
-    if let Some(workers) = local.workers.get() {
-        let (sender, mut answers) = mpsc::unbounded_channel();
-        // A worker that has ended drops its sender, so the loop below ends in any case.
-        let _ = workers.run_everywhere(move |turn| {
-            let _ = sender.send(turn.local::<Registry>().counts());
-        });
-        while let Some(answer) = answers.recv().await {
-            counts.extend(answer);
-        }
+    let (sender, mut answers) = mpsc::unbounded_channel();
+    // A worker that has ended drops its sender, so the loop below ends in any case.
+    let _ = local.post_to(WorkerSet::ALL, move || Event::Count(sender.clone()));
+    while let Some(answer) = answers.recv().await {
+        counts.extend(answer);
     }
     add_up(counts.into_iter().map(|(topic, members, subscriptions)| TopicCount { topic, members, subscriptions }))
 }

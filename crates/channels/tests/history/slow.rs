@@ -1,7 +1,5 @@
 //! Tests clients that read too slowly for a topic with history. The messages exceed what the kernel buffers.
 
-use std::sync::{Arc, Barrier};
-
 use wingbeat_testkit::{block_on, eventually};
 
 use super::*;
@@ -82,25 +80,4 @@ fn a_route_that_drops_broadcasts_sends_no_position_after_a_hole() {
         let (count, event, _) = read_said(&mut client);
         assert_eq!((event, count == COUNT), (json!(expected), expected == "end"));
     }
-}
-
-#[test]
-fn logged_messages_do_not_fill_the_inbox_of_a_busy_worker() {
-    let mut config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-    config.transport.max_inbox_commands = 64;
-    let endpoint = Endpoint::new(config).with_history("chat:*", History::new());
-    let server = TestServer { handle: endpoint.handle(), running: endpoint.start(not_found()).expect("a port") };
-    let (gate, workers) = (Arc::new(Barrier::new(2)), server.running.workers());
-    let busy = gate.clone();
-    workers
-        .run_everywhere(move |_| {
-            busy.wait();
-            busy.wait();
-        })
-        .expect("space");
-    gate.wait();
-    (0..200).for_each(|number| server.say(number));
-    let sent = server.handle.broadcast("plain:1", "said", json!({}));
-    gate.wait();
-    sent.expect("the inbox has space");
 }

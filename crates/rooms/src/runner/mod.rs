@@ -12,8 +12,8 @@ use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
 use callback::{Interruption, Limits};
-use wingbeat_channels::Outcome;
 use wingbeat_channels::pubsub::BoxFuture;
+use wingbeat_channels::{Outcome, hooks};
 use wingbeat_transport::TaskGuard;
 
 use crate::audience::Audience;
@@ -107,7 +107,7 @@ impl Runner {
         let (node, worker) = (self.node.clone(), self.slot.worker);
         if let Some(workers) = node.endpoint.workers() {
             // If the worker has ended, the runner is dropped.
-            let _ = workers.run_always(worker, move |_| self.guard.clone().spawn(Box::pin(self.run(work))));
+            let _ = hooks::post_job(workers, worker, move |_| self.guard.clone().spawn(Box::pin(self.run(work))));
         }
     }
 

@@ -57,7 +57,7 @@ impl Connection for Link {
     }
 
     fn send(&mut self, broadcast: &Broadcast) -> bool {
-        let position = broadcast.in_history().expect("it has a history").position;
+        let position = broadcast.stamp().expect("it has a history").position;
         self.frames.push_back(Frame::Message(position, broadcast.event().parse().expect("a number")));
         true
     }

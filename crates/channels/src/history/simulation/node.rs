@@ -76,7 +76,7 @@ impl Node {
         let history = self.feed.patterns().find(&topic).expect("it has one");
         let message = Kept { history, topic: &topic, event: &event, payload: Payload::empty() };
         let appended = self.feed.append(message, except, world.moment(), |broadcast| {
-            let Position { mark, place } = broadcast.in_history().expect("it has a history").position;
+            let Position { mark, place } = broadcast.stamp().expect("it has a history").position;
             world.truth.add(mark, place.offset, vec![(place.index, number)]);
         });
         appended.expect("there is space");
@@ -141,7 +141,7 @@ impl Node {
             progress.handle_timeout(&self.feed, &mut members, world.now);
             *timer = progress.take_timer();
         } else {
-            progress.deliver(&self.feed, index, None, &mut members);
+            progress.deliver(&self.feed, index, Serial::MAX, &mut members);
         }
     }
 

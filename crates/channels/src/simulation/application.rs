@@ -1,0 +1,68 @@
+//! The socket and the channel, whose callbacks let the [`World`] act inside a turn of the worker.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde_json::json;
+use tokio::sync::oneshot;
+use wingbeat_phoenix::{Payload, RawEvent, Topic};
+
+use super::world::{Kind, World};
+use crate::channel::{Channel, Context, Joined, Outcome};
+use crate::hooks;
+use crate::params::Params;
+use crate::refusal::Refusal;
+use crate::socket::{ConnectInfo, Routes, Socket};
+
+/// Has the index of its client.
+pub(super) struct Visitor(usize);
+
+impl Socket for Visitor {
+    type State = Arc<Mutex<World>>;
+
+    fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<Sender>("topic:*");
+    }
+
+    async fn connect(params: &Params, _: &ConnectInfo<Self::State>) -> Result<Self, Refusal> {
+        Ok(Self(params.get("client").and_then(|client| client.parse().ok()).expect("each client has an index")))
+    }
+
+    fn id(&self) -> Option<String> {
+        Some(self.0.to_string())
+    }
+}
+
+struct Sender;
+
+impl Channel for Sender {
+    type Socket = Visitor;
+    type In = RawEvent;
+
+    /// A room makes its snapshot at once, or later and perhaps on another thread.
+    async fn join(topic: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        let (client, (admit, admitted)) = (cx.socket().0, oneshot::channel());
+        cx.state().lock().act_anywhere(cx.endpoint());
+        if Kind::of(topic) == Kind::Room {
+            {
+                let world = &mut *cx.state().lock();
+                let join = world.joins.get_mut(&(client, Kind::Room)).expect("the client has noted its join");
+                (join.recipient, join.waiting) = (hooks::recipient(cx), Some(admit));
+                if world.random.chance(50) {
+                    world.admit(client);
+                }
+            }
+            admitted.await.map_err(|_| Refusal::reason("the schedule is over"))?;
+            cx.state().lock().act_anywhere(cx.endpoint());
+        }
+        Ok(Self.into())
+    }
+
+    /// The reply has the number of a broadcast that must come before it.
+    async fn handle_in(&mut self, _: RawEvent, cx: &mut Context<Self>) -> Outcome {
+        let world = &mut *cx.state().lock();
+        world.act_anywhere(cx.endpoint());
+        let number = world.broadcast(Kind::of(cx.topic()), cx.endpoint());
+        Outcome::ok(json!({ "after": number }))
+    }
+}

@@ -1,0 +1,159 @@
+//! What the application sends, and its record of that. The room is only a list of members here, which uses the same
+//! hooks as the crate `wingbeat-rooms`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
+
+use serde_json::json;
+use tokio::sync::oneshot;
+use wingbeat_base::SeededRandom;
+use wingbeat_phoenix::{Payload, Topic};
+
+use crate::handle::EndpointHandle;
+use crate::hooks::{self, Recipient};
+use crate::reason::Reason;
+use crate::worker::post::planted::PLANTED;
+
+pub(super) const CLIENTS: usize = 3;
+
+/// The event of all messages.
+pub(super) const EVENT: &str = "numbered";
+
+/// There is one topic of each kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    Plain,
+    History,
+    Room,
+}
+
+impl Kind {
+    pub(super) const ALL: [Self; 3] = [Self::Plain, Self::History, Self::Room];
+
+    pub(super) fn topic(self) -> &'static str {
+        ["topic:plain", "topic:history", "topic:room"][self as usize]
+    }
+
+    pub(super) fn of(topic: &str) -> Self {
+        Self::ALL.into_iter().find(|kind| kind.topic() == topic).expect("there are no other topics")
+    }
+}
+
+/// One join of a client. Each number is that of the next message at that moment.
+#[derive(Default)]
+pub(super) struct Join {
+    /// The first message that the client must get, if the server has promised one before its reply.
+    pub(super) first: Option<usize>,
+    /// When the client has read the reply.
+    pub(super) answered_at: Option<usize>,
+    /// When the application has kicked the client, or the room has ended its channel.
+    pub(super) ended_at: Option<usize>,
+    pub(super) recipient: Option<Recipient>,
+    /// Lets a join go on that waits for its snapshot.
+    pub(super) waiting: Option<oneshot::Sender<()>>,
+}
+
+pub(super) struct World {
+    pub(super) random: SeededRandom,
+    /// By number: the topic of each message, and its only receiver if it is a push.
+    pub(super) sent: Vec<(Kind, Option<usize>)>,
+    /// By client and topic.
+    pub(super) joins: BTreeMap<(usize, Kind), Join>,
+    pub(super) reached: BTreeSet<&'static str>,
+}
+
+impl World {
+    pub(super) fn new(seed: u64) -> Self {
+        Self { random: SeededRandom::new(seed), sent: Vec::new(), joins: BTreeMap::new(), reached: BTreeSet::new() }
+    }
+
+    /// A number below 100, and a client.
+    pub(super) fn choose_step(&mut self) -> (u64, usize) {
+        (self.random.within(0..100), self.random.index(CLIENTS))
+    }
+
+    pub(super) fn choose_kind(&mut self) -> Kind {
+        Kind::ALL[self.random.index(Kind::ALL.len())]
+    }
+
+    /// Takes up to three actions, each on this thread or on another one.
+    pub(super) fn act_anywhere(&mut self, endpoint: &EndpointHandle) {
+        for _ in 0..self.random.index(4) {
+            if self.random.chance(50) {
+                self.act(endpoint);
+                continue;
+            }
+            let planted = PLANTED.get();
+            let act = || {
+                PLANTED.set(planted);
+                self.act(endpoint);
+            };
+            thread::scope(|scope| drop(scope.spawn(act)));
+        }
+    }
+
+    fn act(&mut self, endpoint: &EndpointHandle) {
+        let ((step, client), kind) = (self.choose_step(), self.choose_kind());
+        match step {
+            0..65 => drop(self.broadcast(kind, endpoint)),
+            65..77 => self.push(client),
+            77..82 => self.end_member(client),
+            82..90 => self.kick(client, kind, endpoint),
+            _ if self.joins.get(&(client, Kind::Room)).is_some_and(|join| join.waiting.is_some()) => self.admit(client),
+            _ => {}
+        }
+    }
+
+    /// Returns the number of the message.
+    pub(super) fn broadcast(&mut self, kind: Kind, endpoint: &EndpointHandle) -> usize {
+        let payload = self.next_message(kind, None);
+        match kind {
+            Kind::Room => assert!(hooks::deliver(endpoint, &Topic::from(kind.topic()), EVENT, payload, None)),
+            _ => endpoint.broadcast(kind.topic(), EVENT, payload).expect("the inbox has space"),
+        }
+        self.sent.len() - 1
+    }
+
+    /// The room makes the snapshot for a joining client.
+    pub(super) fn admit(&mut self, client: usize) {
+        let join = self.joins.get_mut(&(client, Kind::Room)).expect("the client joins");
+        assert!(join.recipient.as_ref().is_some_and(Recipient::begin));
+        join.first = Some(self.sent.len());
+        join.waiting.take().map(|waiting| waiting.send(()));
+    }
+
+    fn push(&mut self, client: usize) {
+        if let Some(recipient) = self.room_member(client).and_then(|join| join.recipient.clone()) {
+            recipient.push(EVENT, self.next_message(Kind::Room, Some(client)));
+            self.reached.insert("a room pushes");
+        }
+    }
+
+    fn end_member(&mut self, client: usize) {
+        let now = self.sent.len();
+        let Some(join) = self.room_member(client) else { return };
+        join.recipient.iter().for_each(|recipient| recipient.end(&Reason::Kicked));
+        join.ended_at = Some(now);
+        let case = if join.answered_at.is_some() { "a room ends a member" } else { "a room ends a joiner" };
+        self.reached.insert(case);
+    }
+
+    /// Kicks only clients that have their reply, because a kick may miss a join that is on its way.
+    fn kick(&mut self, client: usize, kind: Kind, endpoint: &EndpointHandle) {
+        let is_member = |join: &&mut Join| join.answered_at.is_some() && join.ended_at.is_none();
+        if let Some(join) = self.joins.get_mut(&(client, kind)).filter(is_member) {
+            endpoint.kick(&client.to_string(), kind.topic()).expect("the inbox has space");
+            join.ended_at = Some(self.sent.len());
+            self.reached.insert("a client is kicked");
+        }
+    }
+
+    fn room_member(&mut self, client: usize) -> Option<&mut Join> {
+        self.joins.get_mut(&(client, Kind::Room)).filter(|join| join.first.is_some() && join.ended_at.is_none())
+    }
+
+    fn next_message(&mut self, kind: Kind, only: Option<usize>) -> Payload {
+        self.sent.push((kind, only));
+        Payload::json(&json!({ "number": self.sent.len() - 1 })).expect("a number is JSON")
+    }
+}

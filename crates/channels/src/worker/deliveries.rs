@@ -1,0 +1,143 @@
+//! All that one worker knows about its members. Only the worker's thread uses it, so there is no lock.
+//!
+//! Sending to a client first runs the events that the current callback has posted, so the methods here can be entered
+//! again. Each part therefore has its own `RefCell`.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use tokio::time::{Instant, sleep_until};
+use wingbeat_phoenix::Topic;
+use wingbeat_transport::{ConnectionId, Turn};
+
+use super::event::Event;
+use super::history_members::HistoryMembers;
+use super::logouts::Dismissals;
+use super::post;
+use super::recipient::Joiners;
+use crate::delivery::{Interest, Lane, Member, MemberId, MemberIndex, Registry, SlowPolicy, fastlane};
+use crate::history::{Feed, Progress, Replay};
+
+/// The delivery of one worker.
+#[derive(Default)]
+pub(crate) struct Deliveries {
+    registry: Registry,
+    progress: Progress,
+    joiners: Joiners,
+    dismissals: Dismissals,
+}
+
+impl Deliveries {
+    /// The delivery of the worker that has this turn.
+    #[inline]
+    pub(crate) fn of(turn: &mut Turn) -> Rc<Self> {
+        turn.local()
+    }
+
+    pub(super) fn handle(&self, event: Event, turn: &mut Turn) {
+        let Self { registry, progress, joiners, dismissals } = self;
+        let worker = turn.worker().index();
+        match event {
+            Event::Broadcast(broadcast) | Event::BatchPart(broadcast) => fastlane::deliver(&broadcast, registry, turn),
+            Event::Inbound(broadcasts) => {
+                let own = broadcasts.iter().filter(|(to, _)| to.contains(worker));
+                own.for_each(|(_, broadcast)| fastlane::deliver(broadcast, registry, turn));
+            }
+            Event::History(feed, last) => {
+                if let Some(last) = last.take() {
+                    progress.deliver(&feed, worker, last, &mut HistoryMembers { feed: &feed, registry, turn });
+                }
+            }
+            Event::HistoryTimeout(feed) => {
+                self.catch_up(&feed, turn);
+                let members = &mut HistoryMembers { feed: &feed, registry, turn };
+                progress.handle_timeout(&feed, members, Instant::now().into_std());
+                self.start_timer(&feed, turn);
+            }
+            Event::Snapshot(recipient) => joiners.add(&recipient),
+            Event::Change(broadcast) => {
+                joiners.keep(&broadcast);
+                fastlane::deliver(&broadcast, registry, turn);
+            }
+            Event::Push(recipient, broadcast) => recipient.handle_push(&broadcast, registry, turn),
+            Event::End(recipient, ending) => recipient.handle_end(ending, registry, turn),
+            Event::ForgetJoiner(topic, channel) => joiners.forget(&topic, channel),
+            Event::Listen(topic, channel, wanted) => registry.listen(&topic, channel, &wanted),
+            Event::Unlisten(topic, channel, wanted) => {
+                registry.stop_listening(&topic, channel);
+                drop(wanted);
+            }
+            Event::LateReply(channel, _) if dismissals.contains(channel) => {}
+            // A worker accepts all that it posts to itself.
+            Event::LateReply(channel, reply) => drop(post::push(&turn.workers().handle(channel.connection), reply)),
+            Event::Count(answer) => drop(answer.send(registry.counts())),
+        }
+    }
+}
+
+/// What the callbacks of the worker's connections do.
+impl Deliveries {
+    /// See [`Registry::lane`].
+    pub(crate) fn lane(
+        &self,
+        intercepts: &'static [&'static str],
+        deaf_to: &'static [&'static str],
+        slow: Option<&Arc<SlowPolicy>>,
+    ) -> Lane {
+        self.registry.lane(intercepts, deaf_to, slow)
+    }
+
+    /// Adds a member that has not asked for a history. `interest` is that of this worker in `topic`.
+    pub(crate) fn add_member(&self, topic: &Topic, member: Member, interest: Interest) -> MemberIndex {
+        self.registry.subscribe(topic, member, interest)
+    }
+
+    /// Sends a new member the changes that its room, if it has one, has made since its snapshot.
+    pub(crate) fn send_backlog(&self, topic: &Topic, member: MemberId, index: MemberIndex, turn: &mut Turn) {
+        if let Some(recipient) = self.joiners.take(topic, member) {
+            recipient.handle_joined(index, &self.registry, turn);
+        }
+    }
+
+    pub(crate) fn member(&self, topic: &Topic, index: MemberIndex) -> Option<Member> {
+        self.registry.member(topic, index)
+    }
+
+    pub(crate) fn remove_member(&self, topic: &Topic, member: MemberId, index: MemberIndex) {
+        self.registry.unsubscribe(topic, index);
+        self.progress.forget(topic, member);
+    }
+
+    /// Drops all later replies of a channel that was kicked or has expired.
+    pub(crate) fn dismiss(&self, channel: MemberId) {
+        self.dismissals.note(channel);
+    }
+
+    /// The connection has ended, so it gets no replies anyway.
+    pub(crate) fn forget_dismissals(&self, connection: ConnectionId) {
+        self.dismissals.forget(connection);
+    }
+
+    /// The worker's progress in the log, after it has [caught up](Progress::catch_up).
+    pub(crate) fn catch_up(&self, feed: &Feed, turn: &mut Turn) -> &Progress {
+        let (worker, registry) = (turn.worker().index(), &self.registry);
+        self.progress.catch_up(feed, worker, &mut HistoryMembers { feed, registry, turn });
+        &self.progress
+    }
+
+    /// The replay of a history for one member. The worker must have [caught up](Self::catch_up).
+    pub(crate) fn replay<'a>(&'a self, feed: &'a Feed, topic: &'a Topic, member: Member) -> Replay<'a> {
+        Replay { feed, progress: &self.progress, registry: &self.registry, topic, member }
+    }
+
+    /// Starts the timer that the worker's progress wants, if any. Call this after a member has joined with a replay.
+    pub(crate) fn start_timer(&self, feed: &Arc<Feed>, turn: &Turn) {
+        let Some(at) = self.progress.take_timer() else { return };
+        let (timeout, workers, worker) = (Event::HistoryTimeout(feed.clone()), turn.workers().clone(), turn.worker());
+        tokio::spawn(async move {
+            sleep_until(at.into()).await;
+            // An error only means that the worker has ended.
+            let _ = post::event(&workers, worker, timeout);
+        });
+    }
+}

@@ -1,0 +1,82 @@
+//! Sends the messages of histories that a worker's [`Progress`](crate::history::Progress) releases.
+
+use std::collections::HashMap;
+
+use wingbeat_phoenix::Topic;
+use wingbeat_transport::Turn;
+
+use crate::delivery::{self, Broadcast, DeliveryPath, Member, MemberId, Position, Registry, fastlane};
+use crate::history::{Excluded, Feed, Members, gap};
+
+/// The members of one worker, as the histories see them.
+pub(super) struct HistoryMembers<'a> {
+    pub(super) feed: &'a Feed,
+    pub(super) registry: &'a Registry,
+    pub(super) turn: &'a mut Turn,
+}
+
+impl Members for HistoryMembers<'_> {
+    fn send(&mut self, broadcast: &Broadcast, excluded: Option<&Excluded<'_>>) -> Vec<Member> {
+        let registry = self.registry;
+        let congested = registry.visit(broadcast.topic(), |members| self.send_to(members, broadcast, excluded));
+        fastlane::notify(broadcast, registry, self.turn);
+        congested.unwrap_or_default()
+    }
+
+    fn send_gap(&mut self, topic: &Topic, member: &Member, at: Position) {
+        if let Some(message) = self.feed.context().position_notice(topic, member.serializer, &gap(at)) {
+            self.turn.send_to(member.id.connection, &message);
+        }
+    }
+
+    fn with_positions(&mut self) -> Vec<(Topic, Member)> {
+        let mut members = Vec::new();
+        self.registry.for_each(|topic, member| {
+            if self.feed.context().serializers.sends_positions(member.serializer) {
+                members.push((topic.clone(), *member));
+            }
+        });
+        members
+    }
+}
+
+impl HistoryMembers<'_> {
+    /// A route may drop broadcasts for slow clients. But a client that gets positions must not miss a message, because a
+    /// later position would hide the loss. So this returns such members if they are congested, and a replay sends them
+    /// the message later.
+    fn send_to(
+        &mut self,
+        members: &delivery::Members,
+        broadcast: &Broadcast,
+        excluded: Option<&Excluded<'_>>,
+    ) -> Vec<Member> {
+        let (registry, serializers) = (self.registry, &self.feed.context().serializers);
+        if excluded.is_none() && !members.any_special() {
+            fastlane::send_to_all(broadcast, members, self.turn);
+            return Vec::new();
+        }
+        let usual_path = |member: &Member| match excluded.is_some_and(|excluded| excluded.contains(member.id)) {
+            true => DeliveryPath::Nowhere,
+            false => registry.path(member.lane, broadcast.event()),
+        };
+        let gets_position =
+            |member: &Member| broadcast.stamp().is_some() && serializers.sends_positions(member.serializer);
+        let may_wait = |member: &&Member| {
+            gets_position(member)
+                && usual_path(member) == DeliveryPath::Droppable
+                && Some(member.id) != broadcast.except()
+        };
+        let mut congested = HashMap::<MemberId, Member>::new();
+        if members.any_special() {
+            let slow = members.iter().filter(may_wait).filter(|member| self.turn.is_congested(member.id.connection));
+            congested.extend(slow.map(|member| (member.id, *member)));
+        }
+        let path = |member: &Member| match usual_path(member) {
+            DeliveryPath::Droppable if congested.contains_key(&member.id) => DeliveryPath::Nowhere,
+            DeliveryPath::Droppable if gets_position(member) => DeliveryPath::Direct,
+            path => path,
+        };
+        fastlane::send_along(path, broadcast, members, registry, self.turn);
+        congested.into_values().collect()
+    }
+}

@@ -1,0 +1,276 @@
+//! The only file that hands work to a worker. It decides the order of that work, and what a full inbox does to it.
+//!
+//! The work of one thread keeps its order, because it goes through the worker's inbox. The choice is about work that a
+//! worker posts to itself, in a callback. Such work runs right after the callback, so it can overtake what other
+//! threads have put into the inbox before. Whatever clients must get in order therefore waits [behind
+//! the inbox](Order::BehindInbox).
+//!
+//! A full inbox refuses work whose sender can handle the error. It accepts work that must not be lost, and whose amount
+//! has another limit. [`rule`] has the table for events. The functions at the end post all other work.
+
+use std::any::Any;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::thread::{self, ThreadId};
+
+use parking_lot::Mutex;
+use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError, Shedding, Turn, WorkerId, Workers};
+
+use super::deliveries::Deliveries;
+use super::event::{Event, LastItem};
+use crate::delivery::WorkerSet;
+use crate::history::{Feed, Serial};
+
+/// Where an event stands if a worker posts it to itself.
+#[derive(Clone, Copy)]
+enum Order {
+    /// The worker first handles all that waits in its inbox.
+    BehindInbox,
+    /// The worker handles the event right after the callback.
+    Next,
+}
+
+/// What a full inbox does to an event.
+#[derive(Clone, Copy)]
+enum WhenFull {
+    /// The sender gets [`SendError::Busy`].
+    Refuse,
+    Accept,
+}
+
+#[inline]
+fn rule(event: &Event) -> (Order, WhenFull) {
+    use {Order::*, WhenFull::*};
+    match event {
+        // The sender reports the error. A room ends the channels that have missed a message.
+        Event::Broadcast(..) | Event::Inbound(..) => (BehindInbox, Refuse),
+        Event::Snapshot(..) | Event::Change(..) | Event::Push(..) => (BehindInbox, Refuse),
+        // The sender has checked the inboxes before the first part, and a batch has a limited size.
+        Event::BatchPart(..) => (BehindInbox, Accept),
+        // The messages are in the log already, and the feed limits its queues.
+        Event::History(..) => (BehindInbox, Accept),
+        // A channel ends once.
+        Event::End(..) => (BehindInbox, Accept),
+        // The application gets the error, and may try again.
+        Event::Listen(..) | Event::LateReply(..) => (Next, Refuse),
+        // Each of these undoes an event that the worker has accepted.
+        Event::Unlisten(..) | Event::ForgetJoiner(..) => (Next, Accept),
+        // A worker has one such timer, and a caller waits for its count.
+        Event::HistoryTimeout(..) | Event::Count(..) => (Next, Accept),
+    }
+}
+
+/// Posts `event` by its [`rule`]. A message of a history may overtake it, unless the [`Poster`] has counted it.
+#[inline]
+pub(super) fn event(workers: &Workers, worker: WorkerId, event: Event) -> Result<(), SendError> {
+    let job = |event| move |turn: &mut Turn| Deliveries::of(turn).handle(event, turn);
+    match planted::rule(&event).unwrap_or_else(|| rule(&event)) {
+        (Order::BehindInbox, WhenFull::Refuse) => workers.run_in_order(worker, job(event)),
+        // Only another thread can find the inbox full, and its work is always behind the inbox.
+        (Order::BehindInbox, WhenFull::Accept) => {
+            workers.run_in_order(worker, job(event.clone())).or_else(|_| workers.run_always(worker, job(event)))
+        }
+        (Order::Next, WhenFull::Refuse) => workers.run(worker, job(event)),
+        (Order::Next, WhenFull::Accept) => workers.run_always(worker, job(event)),
+    }
+}
+
+/// Posts the events of one endpoint to its workers.
+pub(super) struct Poster {
+    workers: Workers,
+    /// By worker. Empty if no topic has a history.
+    histories: Arc<[HistoryEvents]>,
+}
+
+/// Merges the events of histories that follow each other in one inbox. Otherwise a burst of messages would fill the
+/// inbox of a busy worker, although the feed has space for them.
+#[derive(Default)]
+#[repr(align(128))]
+struct HistoryEvents {
+    /// The number of other events that were posted to the worker. No message of a history may overtake one of them.
+    others: AtomicU64,
+    /// The newest event of a history, and the number of other events before it.
+    newest: Mutex<(Weak<LastItem>, u64)>,
+    /// The worker's own thread. Its messages must also stay in order with pushes and replies, which are not counted, so
+    /// they are never merged.
+    thread: OnceLock<ThreadId>,
+}
+
+impl Poster {
+    pub(super) fn new(workers: Workers, has_histories: bool) -> Self {
+        let with_histories = || workers.ids().filter(|_| has_histories);
+        let histories: Arc<[_]> = with_histories().map(|_| HistoryEvents::default()).collect();
+        for (worker, histories) in with_histories().map(|worker| (worker, histories.clone())) {
+            let _ = job(&workers, worker, move |_| _ = histories[worker.index()].thread.set(thread::current().id()));
+        }
+        Self { workers, histories }
+    }
+
+    pub(super) fn workers(&self) -> &Workers {
+        &self.workers
+    }
+
+    /// Posts an event that is not [of a history](Self::post_history).
+    #[inline]
+    pub(super) fn post(&self, worker: WorkerId, posted: Event) -> Result<(), SendError> {
+        event(&self.workers, worker, posted)?;
+        // Count only now, so that an event of a history that has read the new count is behind this event.
+        if let Some(histories) = self.histories.get(worker.index()) {
+            histories.others.fetch_add(1, Ordering::Release);
+        }
+        Ok(())
+    }
+
+    /// Posts an event to each worker in `to`.
+    #[inline]
+    pub(super) fn post_to(&self, to: WorkerSet, event: impl Fn() -> Event) -> Result<(), SendError> {
+        self.for_each(to, |worker| self.post(worker, event()))
+    }
+
+    /// Makes the workers deliver the messages that are in their queues of `feed` now.
+    pub(super) fn post_history(&self, feed: &Arc<Feed>) -> Result<(), SendError> {
+        let (to, last) = feed.waiting();
+        self.for_each(to, |worker| self.post_or_merge(worker, feed, last).inspect_err(|_| feed.discard(worker.index())))
+    }
+
+    fn post_or_merge(&self, worker: WorkerId, feed: &Arc<Feed>, last: Serial) -> Result<(), SendError> {
+        let histories = &self.histories[worker.index()];
+        let (mut newest, others) = (histories.newest.lock(), histories.others.load(Ordering::Acquire));
+        let is_other_thread = histories.thread.get().is_some_and(|own| *own != thread::current().id());
+        let may_merge = planted::may_merge().unwrap_or(is_other_thread && newest.1 == others);
+        if may_merge && newest.0.upgrade().is_some_and(|waiting| waiting.extend(last)) {
+            return Ok(());
+        }
+        let last = Arc::new(LastItem::new(last));
+        *newest = (Arc::downgrade(&last), others);
+        event(&self.workers, worker, Event::History(feed.clone(), last))
+    }
+
+    /// Calls `post` for all workers in `to`, and then returns the first error. Fails even without such a worker if the
+    /// endpoint has ended. Workers end together, so the first worker shows that.
+    #[inline]
+    fn for_each(&self, to: WorkerSet, post: impl Fn(WorkerId) -> Result<(), SendError>) -> Result<(), SendError> {
+        if to == WorkerSet::NONE {
+            let has_ended = self.workers.check(first(&self.workers)) == Err(SendError::Closed);
+            return if has_ended { Err(SendError::Closed) } else { Ok(()) };
+        }
+        self.workers.ids().filter(|worker| to.contains(worker.index())).map(post).fold(Ok(()), Result::and)
+    }
+}
+
+/// Checks that no inbox is full, before the first [part of a batch](Event::BatchPart).
+pub(crate) fn check_inboxes(workers: &Workers) -> Result<(), SendError> {
+    workers.ids().try_for_each(|worker| workers.check(worker))
+}
+
+/// The worker for work that any worker can do.
+pub(crate) fn first(workers: &Workers) -> WorkerId {
+    workers.ids().next().expect("a server has at least one worker")
+}
+
+/// Runs a job that sends nothing to clients, such as the start of a task. A full inbox accepts it, so the caller must
+/// limit the number of such jobs.
+///
+/// # Errors
+/// The worker has ended.
+pub fn job(workers: &Workers, worker: WorkerId, job: impl FnOnce(&mut Turn) + Send + 'static) -> Result<(), SendError> {
+    workers.run_always(worker, job)
+}
+
+/// As [`job`], but the job never runs inside a callback. So it may lock what callbacks lock, and sees every handler.
+pub(crate) fn job_between_callbacks(
+    workers: &Workers,
+    worker: WorkerId,
+    job: impl FnOnce(&mut Turn) + Send + 'static,
+) -> Result<(), SendError> {
+    workers.run_always(worker, move |turn| turn.run_later(job))
+}
+
+/// Gives the first worker a turn, in which it publishes the metrics that all threads share. A worker with a full inbox
+/// has a turn anyway.
+pub(crate) fn wake_for_metrics(workers: &Workers) {
+    let _ = workers.run(first(workers), |_| {});
+}
+
+/// Sends a message of a channel to its own client, right after the callback. A full inbox refuses it.
+#[inline]
+pub(crate) fn push(connection: &ConnectionHandle, message: EncodedMessage) -> Result<(), SendError> {
+    connection.reply(message)
+}
+
+/// As [`push`], for a message of the channel `instance` that a slow client may miss.
+pub(crate) fn droppable_push(
+    connection: &ConnectionHandle,
+    message: EncodedMessage,
+    instance: u32,
+    shedding: Shedding,
+) -> Result<(), SendError> {
+    connection.send_shed(message, instance, shedding)
+}
+
+/// Sends a command of the application to the handler of a connection. A full inbox refuses it.
+pub(crate) fn info(connection: &ConnectionHandle, command: impl Any + Send) -> Result<(), SendError> {
+    connection.info(command)
+}
+
+/// Tells the handler of a connection that a task or a timer of its own has finished. A full inbox accepts the report,
+/// because each task reports once. A worker that has ended drops it.
+pub(crate) fn report(connection: &ConnectionHandle, command: impl Any + Send) {
+    let _ = connection.info_always(command);
+}
+
+/// Outside tests, no fault is planted.
+#[cfg(not(test))]
+mod planted {
+    use super::{Event, Order, WhenFull};
+
+    pub(super) fn rule(_: &Event) -> Option<(Order, WhenFull)> {
+        None
+    }
+
+    pub(super) fn may_merge() -> Option<bool> {
+        None
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod planted {
+    //! Mistakes in the order, which the simulation must notice.
+
+    use std::cell::Cell;
+
+    use super::{Event, Order, WhenFull};
+
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub(crate) enum Fault {
+        BroadcastOvertakesInbox,
+        HistoryOvertakesInbox,
+        SnapshotOvertakesInbox,
+        ChangeOvertakesInbox,
+        PushOvertakesInbox,
+        EndOvertakesInbox,
+        /// Messages of histories are merged although other events came between them.
+        HistoryMergesPastOthers,
+    }
+
+    thread_local! {
+        pub(crate) static PLANTED: Cell<Option<Fault>> = const { Cell::new(None) };
+    }
+
+    pub(super) fn rule(event: &Event) -> Option<(Order, WhenFull)> {
+        let overtakes = matches!(
+            (PLANTED.get()?, event),
+            (Fault::BroadcastOvertakesInbox, Event::Broadcast(..))
+                | (Fault::HistoryOvertakesInbox, Event::History(..))
+                | (Fault::SnapshotOvertakesInbox, Event::Snapshot(..))
+                | (Fault::ChangeOvertakesInbox, Event::Change(..))
+                | (Fault::PushOvertakesInbox, Event::Push(..))
+                | (Fault::EndOvertakesInbox, Event::End(..))
+        );
+        overtakes.then_some((Order::Next, WhenFull::Accept))
+    }
+
+    pub(super) fn may_merge() -> Option<bool> {
+        (PLANTED.get()? == Fault::HistoryMergesPastOthers).then_some(true)
+    }
+}
