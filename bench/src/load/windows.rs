@@ -184,16 +184,20 @@ impl<L: Link> Run<L> {
         Ok(())
     }
 
-    /// Waits for the answers to all messages.
+    /// Waits for the answers to all messages, for as long as some arrive.
     fn drain(&mut self) -> io::Result<()> {
         let mut events = Events::with_capacity(MAX_EVENTS);
-        let end = Instant::now() + TIMEOUT;
+        let mut end = Instant::now() + TIMEOUT;
         while self.echoed < self.sent {
             if Instant::now() > end {
                 let missing = self.sent - self.echoed;
                 return Err(io::Error::other(format!("{missing} messages did not come back")));
             }
+            let before = self.echoed;
             self.poll_once(&mut events, false)?;
+            if self.echoed > before {
+                end = Instant::now() + TIMEOUT;
+            }
         }
         Ok(())
     }

@@ -281,11 +281,14 @@ async fn messages_that_a_silent_broker_does_not_take_are_refused_and_logged() {
         format!("ws://{}/socket/websocket?vsn=2.0.0&token={}", server.address(), login["token"].as_str().unwrap());
     let mut socket = wingbeat::client::connect(&url).await.unwrap();
 
-    // 8 MiB may wait for the broker. A room accepts a burst of 30 messages, and each has 4 kB.
+    // 8 MiB may wait for the broker, for 45 s. A room accepts a burst of 30 messages, and each has 4 kB. On a busy machine,
+    // a round trip for each message would take too long.
     let (message, mut refusal) = (json!({ "message": "😀".repeat(1000) }), None);
     'rooms: for topic in (0..100).map(|room| format!("chat:{room}")) {
         for (event, payload) in [("phx_join", &json!({}))].into_iter().chain([("broadcast", &message); 30]) {
             socket.send(Message::Text(&json!(["1", "1", topic, event, payload]).to_string())).await.unwrap();
+        }
+        for _ in 0..=30 {
             let reply = next_reply(&mut socket).await;
             if reply["status"] != "ok" {
                 refusal = Some(reply["response"]["reason"].clone());

@@ -126,7 +126,8 @@ async fn serve(setup: Setup) -> Result<(), Box<dyn std::error::Error>> {
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(4);
     let polling = LongPollOptions::new().with_window(SHORT * 2 / 3);
     let endpoint = Endpoint::new(config.with_secret_key_base("a secret of more than twenty bytes"))
-        .socket::<User>("/socket")
+        // These clients send no further heartbeats, and a busy machine can take a minute to connect a thousand of them.
+        .socket_with::<User>("/socket", MountOptions::new().with_timeout(None))
         .socket_with::<User>("/short", MountOptions::new().with_timeout(Some(SHORT)).with_longpoll(polling))
         .with_tracker("room:*", Leaves);
     let open_files = async || (0..4).for_each(|_| drop(std::fs::File::open("/").expect("a descriptor is left")));
