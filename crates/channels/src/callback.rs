@@ -35,8 +35,13 @@ pub(crate) fn discard<T>(value: T) {
 
 fn guard_drop<T>(drop: impl FnOnce()) {
     if catch_unwind(AssertUnwindSafe(drop)).is_err() {
-        tracing::error!(of = std::any::type_name::<T>(), "a Drop panicked");
+        log_panicked_drop(std::any::type_name::<T>());
     }
+}
+
+#[cold]
+fn log_panicked_drop(of: &str) {
+    tracing::error!(of, "a Drop panicked");
 }
 
 /// Polls a future once, with a waker that does nothing. If it is pending, the caller must move it to a task, which

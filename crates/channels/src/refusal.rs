@@ -68,6 +68,10 @@ impl Refusal {
 
     /// A refusal with the payload `{"reason": reason}`. A refused connection gets 403.
     pub fn reason(reason: impl fmt::Display) -> Self {
+        Self::of_text(&reason)
+    }
+
+    fn of_text(reason: &dyn fmt::Display) -> Self {
         Self::with(json!({ "reason": reason.to_string() }))
     }
 

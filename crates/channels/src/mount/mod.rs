@@ -169,8 +169,7 @@ impl<S: Socket> Opener for SocketMount<S> {
             let mounted = self.0.clone();
             let serializer = mounted.choose(params.param("vsn")).ok_or_else(|| empty(StatusCode::FORBIDDEN))?;
             mounted.admit(request).map_err(|refusal| plain_response(&refusal))?;
-            let mut request = request.clone();
-            let auth_token = take_header_token(&mut request.head.headers, &mounted.options);
+            let (request, auth_token) = mounted.split_token(request);
             let info = mounted.connect_info(request, &params, auth_token);
             match mounted.connect::<S>(Transport::LongPoll, &params, serializer, &info).await {
                 Some(Ok(multiplexer)) => {
@@ -263,6 +262,13 @@ impl Mounted {
         let agreed = agree(&mut request.head.headers, &self.options)?;
         let serializer = self.choose(params.param("vsn")).ok_or(StatusCode::FORBIDDEN)?;
         Ok(Checked { params, agreed, serializer })
+    }
+
+    /// Returns a copy of a long-poll request without its auth token, and the token.
+    fn split_token(&self, request: &Request) -> (Request, Option<String>) {
+        let mut request = request.clone();
+        let auth_token = take_header_token(&mut request.head.headers, &self.options);
+        (request, auth_token)
     }
 
     fn connect_info<A: Send + Sync + 'static>(

@@ -203,7 +203,11 @@ impl Object {
     /// # Errors
     /// It is not a JSON object, or longer than `max_bytes`.
     pub(crate) fn new(from: impl IntoPayload, max_bytes: usize) -> Result<Self, TrackError> {
-        let Payload::Json(json) = from.into_payload()? else { return Err(TrackError::NotAnObject("bytes".into())) };
+        Self::of_payload(from.into_payload()?, max_bytes)
+    }
+
+    fn of_payload(payload: Payload, max_bytes: usize) -> Result<Self, TrackError> {
+        let Payload::Json(json) = payload else { return Err(TrackError::NotAnObject("bytes".into())) };
         let text = json.get();
         if !text.starts_with('{') {
             return Err(TrackError::NotAnObject(text.chars().take(40).collect()));

@@ -266,8 +266,12 @@ impl Rule {
     }
 
     /// Lets the application add data to `presences`. If that takes too long or panics, returns them without any added
-    /// data.
-    pub(crate) async fn fetch(&self, topic: &Topic, presences: Presences) -> Presences {
+    /// data. The future is boxed, so that the callbacks of an application do not compile it again.
+    pub(crate) fn fetch<'a>(&'a self, topic: &'a Topic, presences: Presences) -> Boxed<'a, Presences> {
+        Box::pin(self.fetch_in_time(topic, presences))
+    }
+
+    async fn fetch_in_time(&self, topic: &Topic, presences: Presences) -> Presences {
         let Some(presence) = self.presence.as_ref().filter(|_| !presences.is_empty()) else { return presences };
         let mut fetched = presences.clone();
         let done = within(self.options.callback_timeout, catch(pin!(Some(presence.fetch(topic, &mut fetched))))).await;
@@ -286,7 +290,7 @@ impl Rule {
     }
 }
 
-type Boxed<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
+type Boxed<'a, T = ()> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A presence of any type.
 trait AnyPresence: Send + Sync {

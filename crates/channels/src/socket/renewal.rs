@@ -47,24 +47,32 @@ pub(crate) struct Renewal<S: Socket> {
     info: ConnectInfo<S::State>,
 }
 
+impl Credentials {
+    fn read(payload: PayloadRef<'_>) -> Result<Self, Refusal> {
+        if payload.len() > MAX_PAYLOAD_BYTES {
+            let bytes = payload.len();
+            return Err(Refusal::reason(format_args!("expected at most {MAX_PAYLOAD_BYTES} bytes, got {bytes}")));
+        }
+        let malformed = |_| Refusal::reason("expected an object with the strings auth_query and auth_token");
+        payload.to_payload().parse().map_err(malformed)
+    }
+}
+
 impl KeptRequest {
     pub(crate) fn of<A>(info: &ConnectInfo<A>) -> Self {
-        let uri = info.uri().to_string();
-        let uri = uri.split('?').next().unwrap_or_default().into();
-        Self { uri, peer_addr: info.peer_addr, path_params: info.path_params.clone() }
+        Self::new(&info.uri(), info.peer_addr, &info.path_params)
+    }
+
+    fn new(uri: &Uri, peer_addr: Option<SocketAddr>, path_params: &PathParams) -> Self {
+        let uri = uri.to_string().split('?').next().unwrap_or_default().into();
+        Self { uri, peer_addr, path_params: path_params.clone() }
     }
 }
 
 impl<S: Socket> Renewal<S> {
     /// Reads the payload of a `reauth`. The refusal does not quote it.
     pub(crate) fn read(payload: PayloadRef<'_>, kept: &KeptRequest, mounted: &Mounted) -> Result<Self, Refusal> {
-        if payload.len() > MAX_PAYLOAD_BYTES {
-            let bytes = payload.len();
-            return Err(Refusal::reason(format_args!("expected at most {MAX_PAYLOAD_BYTES} bytes, got {bytes}")));
-        }
-        let Ok(Credentials { auth_query, auth_token }) = payload.to_payload().parse() else {
-            return Err(Refusal::reason("expected an object with the strings auth_query and auth_token"));
-        };
+        let Credentials { auth_query, auth_token } = Credentials::read(payload)?;
         let params = Params::with_path(&auth_query, &kept.path_params).map_err(Refusal::reason)?;
         let (mut head, ()) = http::Request::new(()).into_parts();
         head.uri = Uri::try_from(&*kept.uri).unwrap_or_default();

@@ -126,11 +126,14 @@ impl Watch {
     /// `join` begins, which may take `timeout`.
     #[inline]
     pub(crate) fn join(watched: Watched<'_>, level: Option<Level>, payload: &Payload, timeout: Duration) -> Self {
-        watched.wanted(level).map_or(Self(None), |level| {
-            let Watched { channel, topic, .. } = watched;
-            let span = |level| span_at!(level, "join", topic = topic.as_str(), channel);
-            Self::begin(watched, level, level.map_or_else(Span::none, span), payload.clone(), What::Join(timeout))
-        })
+        watched.wanted(level).map_or(Self(None), |level| Self::begin_join(watched, level, payload, timeout))
+    }
+
+    #[cold]
+    fn begin_join(watched: Watched<'_>, level: Option<Level>, payload: &Payload, timeout: Duration) -> Self {
+        let Watched { channel, topic, .. } = watched;
+        let span = |level| span_at!(level, "join", topic = topic.as_str(), channel);
+        Self::begin(watched, level, level.map_or_else(Span::none, span), payload.clone(), What::Join(timeout))
     }
 
     /// `handle_in` begins.
