@@ -100,7 +100,7 @@ impl PayloadError {
 
     /// The error for the client that sent the payload.
     #[doc(hidden)]
-    pub fn explain(&self) -> Explanation {
+    pub fn explain(&self) -> impl serde::Serialize + use<> {
         let Self::Json(error) = self else {
             return Explanation { reason: INVALID_PAYLOAD, field: None, message: self.to_string() };
         };
@@ -137,9 +137,8 @@ const FAULTS: [&str; 7] = [
 ];
 
 /// The payload of the reply to a message of the wrong shape.
-#[doc(hidden)]
-#[derive(Debug, serde::Serialize)]
-pub struct Explanation {
+#[derive(serde::Serialize)]
+struct Explanation {
     reason: &'static str,
     /// Such as `cards[2].text`; `None` if the payload as a whole is wrong.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -34,8 +34,6 @@ mod unchecked;
 mod version;
 mod writing;
 
-#[doc(hidden)]
-pub use error::Explanation;
 pub use error::{DecodeError, EncodeError, PayloadError, RequirementError, VsnError};
 pub use event::{FromEvent, RawEvent};
 pub use half_surrogate::{from_utf8, replace_half_surrogates};

@@ -72,7 +72,7 @@ fn query_pair(pair: &str) -> Cow<'_, str> {
 
 /// A list of subprotocols without those that may be tokens. Browsers cannot set headers, so many servers take a token
 /// as a subprotocol, or as the one after a name such as `access_token`.
-pub fn subprotocols(subprotocols: &[impl AsRef<str>]) -> Vec<&str> {
+pub(crate) fn subprotocols(subprotocols: &[impl AsRef<str>]) -> Vec<&str> {
     let mut is_announced = false;
     let shown = subprotocols.iter().map(AsRef::as_ref).map(|name| {
         is_announced |= announces_secret(name);
@@ -87,7 +87,7 @@ pub fn subprotocol(name: &str) -> &str {
 }
 
 /// The value of a header that a client sends, if it is known to be no secret.
-pub fn request_header(name: &str, value: &[u8]) -> String {
+fn request_header(name: &str, value: &[u8]) -> String {
     header(name, value, PUBLIC_HEADERS.iter().any(|public| name.eq_ignore_ascii_case(public)))
 }
 
