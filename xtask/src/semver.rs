@@ -41,7 +41,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
             match compare(workspace, &old, &current) {
                 Ok(()) => passed += 1,
                 Err(Failure(output)) => {
-                    failures.push(format!("{} breaks the release {release}: {output}", old.package))
+                    failures.push(format!("{} breaks the release {release}: {output}", old.package));
                 }
             }
         }
