@@ -40,8 +40,6 @@ struct Arguments {
 
 /// How long connections may take to close after SIGTERM.
 const SHUTDOWN: Duration = Duration::from_secs(5);
-/// How long the last messages may then take to reach the other nodes.
-const FLUSH: Duration = Duration::from_secs(3);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
@@ -60,7 +58,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let listener = Listener::tcp(listen);
     #[cfg(feature = "tls")]
     let listener = if arguments.tls { listener.with_tls(self_signed()?) } else { listener };
-    let (mut running, handle) = reference_app::start_at(listener, threads, |endpoint| {
+    let (mut running, _) = reference_app::start_at(listener, threads, |endpoint| {
         #[cfg(feature = "nodes")]
         if arguments.nodes.has_broker() {
             let endpoint = arguments.nodes.connect(endpoint);
@@ -75,8 +73,6 @@ async fn main() -> Result<(), Box<dyn Error>> {
     println!("listening on {}", running.local_addr());
     terminated.recv().await;
     running.drain(Drain::default().with_within(SHUTDOWN)).await;
-    // Sends the latest messages to the other nodes, if they are reachable.
-    let _ = tokio::time::timeout(FLUSH, handle.flush()).await;
     Ok(())
 }
 

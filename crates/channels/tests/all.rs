@@ -31,6 +31,8 @@ mod interests;
 mod kit;
 #[cfg(feature = "testing")]
 mod kit_connecting;
+#[cfg(all(feature = "axum", feature = "testing"))]
+mod last_broadcasts;
 #[cfg(feature = "testing")]
 mod last_work;
 mod limits;

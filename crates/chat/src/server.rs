@@ -11,18 +11,14 @@ use wingbeat::{CloseCode, Drain, Running};
 
 use crate::{api, login, page, typing};
 
-/// How long connections have to close after a signal to stop. A second signal closes them at once. The process ends
+/// How long the drain after a signal to stop may take. A second signal ends it at once. The process ends
 /// within 5 s, which is the time that Windows gives it when its console is closed.
 const SHUTDOWN: Duration = Duration::from_secs(3);
-
-/// How long the server waits at the end until other nodes have received the last messages.
-const FLUSH: Duration = Duration::from_secs(1);
 
 /// A chat that accepts clients.
 #[derive(Debug)]
 pub struct Server {
     running: Running,
-    handle: EndpointHandle,
     signals: Signals,
 }
 
@@ -46,11 +42,10 @@ impl Server {
     pub fn start_with(app: Router, endpoint: Endpoint, api_keys: &[&str]) -> Result<Self, Error> {
         // Signals are handled before the first client can connect, so each of them ends the server in an orderly way.
         let signals = Signals::new([Signal::Interrupt, Signal::Terminate]).map_err(transport::Error::Signals)?;
-        let handle = endpoint.handle();
-        let app = app.merge(readiness(handle.clone()));
+        let app = app.merge(readiness(endpoint.handle()));
         let (endpoint, app) = api::mount(api_keys, endpoint, app);
         let running = endpoint.start(app)?;
-        Ok(Self { running, handle, signals })
+        Ok(Self { running, signals })
     }
 
     /// The listeners and connections of the server.
@@ -66,7 +61,7 @@ impl Server {
 
     /// Closes all connections within 3 s, or at once at another signal. Clients are told to reconnect.
     pub async fn stop(self) {
-        let Self { mut running, handle, mut signals } = self;
+        let Self { mut running, mut signals } = self;
         tracing::info!(connections = running.connections(), "shutting down: closing all connections");
         let is_hurried = tokio::select! {
             () = running.drain(Drain::default().with_within(SHUTDOWN)) => false,
@@ -74,9 +69,6 @@ impl Server {
         };
         if is_hurried {
             running.shutdown(CloseCode::SERVICE_RESTART, "", Duration::ZERO).await;
-        }
-        if tokio::time::timeout(FLUSH, handle.flush()).await.is_err() {
-            tracing::warn!("the broker has not answered within {FLUSH:?}: any unconfirmed broadcasts may be lost");
         }
     }
 }

@@ -81,12 +81,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let store = Store::open(file)?;
     let endpoint = with_broker(endpoint(Config::from_env()?, store), arguments.next())?;
-    let handle = endpoint.handle();
     let running = endpoint.start(router())?;
     let address = running.local_addr();
     let drained = running.drain_at_signal(Drain::default().with_within(DRAIN_TIME))?;
     println!("listening on http://{address}");
     drained.await;
-    handle.flush().await;
     Ok(())
 }

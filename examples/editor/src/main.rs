@@ -90,13 +90,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let endpoint = Endpoint::new(Config::from_env()?).with_state(store);
     let endpoint = endpoint.with_room::<Editor>(TOPIC, RoomOptions::new()).socket::<GuestSocket>("/socket");
     let endpoint = with_broker(endpoint, arguments.next())?;
-    let handle = endpoint.handle();
     let running = endpoint.start(page)?;
     let address = running.local_addr();
     // At Ctrl-C or SIGTERM, the drain saves the text and lets another node take it.
     let drained = running.drain_at_signal(Drain::default())?;
     println!("listening on http://{address}");
     drained.await;
-    handle.flush().await;
     Ok(())
 }

@@ -49,13 +49,11 @@ pub async fn serve(listen: SocketAddr, broker: Option<String>) -> Result<(), Box
         Some(url) if url.starts_with("nats:") => endpoint.with_adapter(Nats::connect(url)),
         Some(url) => endpoint.with_adapter(Redis::connect(url)),
     };
-    let handle = endpoint.handle();
     let running = endpoint.start(not_found())?;
     let address = running.local_addr();
     let drained = running.drain_at_signal(Drain::default())?;
     println!("listening on {address}");
     drained.await;
-    handle.flush().await;
     Ok(())
 }
 

@@ -281,7 +281,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     }
 
     /// Connects this node to other nodes, so that broadcasts reach the subscribers on all of them. The adapter starts
-    /// with the endpoint, and shuts down when the last [`EndpointHandle`] is dropped.
+    /// with the endpoint, and shuts down when the last [`EndpointHandle`] is dropped. Every
+    /// [drain](Running::drain) or shutdown waits, within its time, until the broker has the last broadcasts.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -444,12 +445,15 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         if self.extension.as_ref().is_some_and(|rooms| !pubsub.set_extension(rooms)) {
             return Err(Error::RoomsWithoutLeases);
         }
+        if pubsub.cluster().is_some() {
+            self.server.set_last_task(self.shared.handle.leave_cluster());
+        }
         Ok(())
     }
 
     /// Serves until Ctrl-C or SIGTERM. Then it [drains](Running::drain) for up to 30 s, which lets callbacks and
-    /// [tasks](EndpointHandle::spawn) finish, and [flushes](EndpointHandle::flush). A second signal ends the drain at
-    /// once. To get the address or to choose the time, use [`start`](Self::start) and [`Running::drain_at_signal`].
+    /// [tasks](EndpointHandle::spawn) finish. A second signal ends the drain at once. To get the address or to choose the
+    /// time, use [`start`](Self::start) and [`Running::drain_at_signal`].
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -468,13 +472,13 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         S: HttpService<B>,
         B: http_body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
     {
-        let handle = self.handle();
+        // An endpoint without sockets needs a handle, or its adapter would shut down.
+        let _handle = self.handle();
         let running = self.start(app)?;
         let address = running.local_addr();
         let drained = running.drain_at_signal(Drain::default())?;
         tracing::info!(%address, "listening");
         drained.await;
-        handle.flush().await;
         Ok(())
     }
 

@@ -1,6 +1,7 @@
 //! A handle to the endpoint, for HTTP routes, background jobs and channels. Handles do not keep the server running, but
 //! an adapter to other nodes stops only when the last one is dropped.
 
+mod leaving;
 mod listing;
 mod tasks;
 
@@ -267,9 +268,8 @@ impl EndpointHandle {
         self.pubsub().is_broker_available()
     }
 
-    /// Waits until the adapter has sent all broadcasts and subscriptions of this node. Call it at the end of the
-    /// program, after the connections are closed. Stops waiting, with a warning, if the broker confirms no broadcast
-    /// for 5 seconds.
+    /// Waits until the adapter has sent all broadcasts and subscriptions of this node. Stops waiting, with a warning, if
+    /// the broker confirms no broadcast for 5 seconds. A [drain](crate::Running::drain) or shutdown does this by itself.
     pub async fn flush(&self) {
         self.pubsub().flush().await;
     }

@@ -96,6 +96,12 @@ impl Service {
         nodes.into_iter().for_each(|node| self.spawn(node.index, node.run()));
     }
 
+    /// Ends the replication. When this returns, the adapter has the goodbyes for the other nodes.
+    pub(crate) async fn end_replication(&self) {
+        self.alive.send_replace(());
+        self.alive.closed().await;
+    }
+
     /// Passes the messages of other nodes to the inboxes of their shards.
     fn receive(&self, cluster: &Cluster, inboxes: Vec<mpsc::Sender<Bytes>>) {
         let telemetry = self.pubsub.telemetry().clone();
@@ -142,7 +148,7 @@ struct Node {
     pubsub: Arc<PubSub>,
     index: usize,
     inbox: mpsc::Receiver<Bytes>,
-    /// Reports when the service is dropped.
+    /// Reports when the service ends the replication, or is dropped.
     alive: watch::Receiver<()>,
     /// The state machine counts its time from here.
     begun: Instant,
@@ -157,7 +163,7 @@ struct Node {
 }
 
 impl Node {
-    /// Runs until the endpoint is dropped. Cancel-safe: a message is handled completely before the next wait.
+    /// Runs until the endpoint ends. Cancel-safe: a message is handled completely before the next wait.
     async fn run(mut self) {
         loop {
             let timeout = self.begun + self.replication.next_timeout();

@@ -56,7 +56,7 @@ pub(crate) struct Service {
     hasher: RandomState,
     /// The options for replication between nodes, if they were set.
     pub(crate) replication: OnceLock<ReplicationOptions>,
-    /// Dropped with the service. The replication tasks end then.
+    /// Each replication task has a receiver, and ends when this changes or is dropped.
     pub(super) alive: watch::Sender<()>,
     /// The number of shards that do not have the presences of other nodes yet; `None` before the start.
     pub(super) greeting_shards: watch::Sender<Option<usize>>,

@@ -134,7 +134,7 @@ impl TestEndpoint {
     }
 
     /// Drains the endpoint, as at the end of the process: clients are closed with 1012, and channels terminate.
-    /// Callbacks and tasks that have not finished within the drain's time are cancelled.
+    /// Callbacks and tasks that have not finished within the drain's time are cancelled. The adapter is flushed last.
     pub async fn drain(&self, drain: Drain) {
         self.run(async { self.0.running.write().await.drain(drain).await }).await;
     }

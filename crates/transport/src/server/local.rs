@@ -48,10 +48,14 @@ impl Server {
         let worker = EventLoop::new(id, handshakes, Vec::new(), receiver, Watchdog::default());
         let mut worker = worker.map_err(Error::Worker)?;
         worker.pauses = None;
-        let run = worker.run();
+        let (run, state) = (worker.run(), server.clone());
         let run = async move {
             let _done = done;
-            run.await
+            run.await?;
+            if let Some(last_task) = state.last_task.handle_worker_end(1) {
+                last_task.await;
+            }
+            Ok(())
         };
         Ok((LocalWorker(Box::pin(run)), Running { local_addrs: Vec::new(), server, distributor: None, stop, all_done }))
     }

@@ -7,6 +7,7 @@ pub(crate) mod distributor;
 pub(crate) mod event_loop;
 mod failure;
 pub(crate) mod handshake;
+mod last_task;
 pub(crate) mod listener;
 #[cfg(feature = "testing")]
 pub(crate) mod local;
@@ -44,6 +45,7 @@ use crate::server::descriptors::Descriptors;
 use crate::server::distributor::Distributor;
 use crate::server::event_loop::EventLoop;
 use crate::server::handshake::{Handshakes, ServeHttp};
+use crate::server::last_task::LastTask;
 use crate::server::listener::Listener;
 use crate::server::running::Running;
 use crate::server::state::ServerState;
@@ -78,13 +80,14 @@ pub struct Server {
     config: Config,
     mounts: Vec<(String, Route)>,
     observer: Option<Arc<dyn Observer>>,
+    last_task: LastTask,
 }
 
 impl Server {
     /// A server without mounts.
     #[must_use]
     pub fn new(config: Config) -> Self {
-        Self { config, mounts: Vec::new(), observer: None }
+        Self { config, mounts: Vec::new(), observer: None, last_task: LastTask::default() }
     }
 
     /// Answers requests for `path` with `mount`. The path must match exactly; a segment such as `:name` matches any one
@@ -108,6 +111,13 @@ impl Server {
     #[must_use]
     pub fn with_observer(self, observer: Arc<dyn Observer>) -> Self {
         Self { observer: Some(observer), ..self }
+    }
+
+    /// Sets the task that a drain or shutdown runs, within its time, after the workers have ended. Only for the crate
+    /// `wingbeat-channels`: it may change in any release.
+    #[doc(hidden)]
+    pub fn set_last_task(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        self.last_task = LastTask::new(Box::pin(task));
     }
 
     /// Opens WebSockets at `path` with a [`Handler`](crate::Handler) for each. The server checks the handshake and the
@@ -243,6 +253,7 @@ impl Server {
             descriptors: Descriptors::new(),
             listeners,
             observer: self.observer,
+            last_task: self.last_task,
             config,
         };
         #[cfg(feature = "metrics")]
@@ -283,12 +294,21 @@ fn spawn_worker(
     let run = move || {
         // `Running::wait` returns when the last worker has dropped this.
         let _done = done;
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let server = handshakes.server.clone();
+        let new_runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build();
         let worker = EventLoop::new(id, handshakes, acceptors, inbox, watchdog);
-        match runtime.and_then(|runtime| Ok((runtime, worker?))) {
+        match new_runtime().and_then(|runtime| Ok((runtime, worker?))) {
             Ok((runtime, worker)) => {
                 let _ = started.send(Ok(()));
                 failure::run_or_exit(|| runtime.block_on(worker.run()));
+                // This drops the worker's remaining tasks, which may leave work for the last task.
+                drop(runtime);
+                if let Some(last_task) = server.last_task.handle_worker_end(server.workers.len()) {
+                    match new_runtime() {
+                        Ok(runtime) => runtime.block_on(last_task),
+                        Err(error) => tracing::error!(%error, "cannot run the last task of the shutdown"),
+                    }
+                }
             }
             Err(error) => drop(started.send(Err(error))),
         }

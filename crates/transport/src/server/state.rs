@@ -10,6 +10,7 @@ use crate::mount::{Request, Routes};
 use crate::observer::Observer;
 use crate::options::SocketOptions;
 use crate::server::descriptors::Descriptors;
+use crate::server::last_task::LastTask;
 use crate::server::listener::Listener;
 use crate::worker::inbox::Workers;
 
@@ -26,6 +27,7 @@ pub(crate) struct ServerState {
     pub(crate) turned_away: ConnectionQuota,
     pub(crate) descriptors: Descriptors,
     pub(crate) observer: Option<Arc<dyn Observer>>,
+    pub(crate) last_task: LastTask,
 }
 
 impl ServerState {

@@ -101,13 +101,12 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut arguments = std::env::args().skip(1);
     let store = Store::open(arguments.next().ok_or("expected the arguments SQLITE_FILE [BROKER_URL]")?)?;
     let endpoint = with_broker(endpoint(Config::from_env()?, store), arguments.next())?;
-    let handle = endpoint.handle();
-    let running = endpoint.start(router(handle.clone()))?;
+    let app = router(endpoint.handle());
+    let running = endpoint.start(app)?;
     let address = running.local_addr();
     // At Ctrl-C or SIGTERM, the drain saves the board and lets another node take it.
     let drained = running.drain_at_signal(Drain::default())?;
     println!("listening on http://{address}");
     drained.await;
-    handle.flush().await;
     Ok(())
 }

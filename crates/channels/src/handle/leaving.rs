@@ -1,0 +1,42 @@
+//! The last step of every drain and shutdown of a node with an adapter.
+
+use std::sync::Arc;
+
+use super::EndpointHandle;
+
+impl EndpointHandle {
+    /// Returns the task that tells the other nodes that this node's presences are gone, and flushes the adapter. The
+    /// server runs it after the workers have ended, when no callback or room can broadcast any more. Until then it is
+    /// no handle, so it does not keep the adapter running.
+    pub(crate) fn leave_cluster(&self) -> impl Future<Output = ()> + Send + use<> {
+        let endpoint = Arc::downgrade(&self.0);
+        async move {
+            let Some(endpoint) = endpoint.upgrade() else { return };
+            let mut flush = Flush { is_done: false };
+            endpoint.presence.end_replication().await;
+            endpoint.pubsub.flush().await;
+            flush.finish();
+        }
+    }
+}
+
+/// Logs a warning if the server cancels the flush.
+struct Flush {
+    is_done: bool,
+}
+
+impl Flush {
+    fn finish(&mut self) {
+        self.is_done = true;
+    }
+}
+
+impl Drop for Flush {
+    fn drop(&mut self) {
+        if !self.is_done {
+            tracing::warn!(
+                "the time for the shutdown is over, and the broker has not answered: any unconfirmed broadcasts may be lost"
+            );
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! Tests that a drain or shutdown flushes the adapter, however the endpoint was started. The broker holds every envelope
+//! back until it is flushed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use serde_json::json;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
+use wingbeat_channels::pubsub::{Adapter, AdapterError, BoxFuture, Hub, HubNode, Inbound};
+use wingbeat_channels::testing::TestEndpoint;
+use wingbeat_channels::{
+    Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, RawEvent, Reason, Refusal,
+    Routes, Running, Socket, Subscription, Topic, not_found,
+};
+use wingbeat_testkit::PATIENCE;
+use wingbeat_transport::Drain;
+use wingbeat_websocket::CloseCode;
+
+use crate::support::Client;
+use crate::support::broker::Broker;
+
+const TOPIC: &str = "room:a";
+
+/// A node of a hub that sends nothing before a flush.
+struct Holding {
+    node: HubNode,
+    held: Mutex<Vec<(String, Bytes)>>,
+    /// Notified when a flush begins that never ends. `None` if flushes end.
+    hangs: Option<Arc<Notify>>,
+}
+
+impl Adapter for Holding {
+    fn node_name(&self) -> &str {
+        self.node.node_name()
+    }
+
+    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
+        self.node.start(inbound)
+    }
+
+    fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        self.held.lock().push((topic.to_owned(), envelope));
+        Ok(())
+    }
+
+    fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        self.node.direct_broadcast(node, topic, envelope)
+    }
+
+    fn shutdown(&self) {
+        self.node.shutdown();
+    }
+
+    fn flush(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if let Some(hangs) = &self.hangs {
+                hangs.notify_one();
+                std::future::pending::<()>().await;
+            }
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            for (topic, envelope) in std::mem::take(&mut *self.held.lock()) {
+                self.node.broadcast(&topic, envelope).expect("the hub runs");
+            }
+        })
+    }
+}
+
+struct User;
+
+impl Socket for User {
+    type State = ();
+
+    fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<Leaver>("room:*");
+    }
+
+    async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
+        Ok(Self)
+    }
+}
+
+/// Broadcasts `bye` in a `terminate` that waits.
+struct Leaver;
+
+impl Channel for Leaver {
+    type Socket = User;
+    type In = RawEvent;
+
+    async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        Ok(Self.into())
+    }
+
+    async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome {
+        Outcome::NoReply
+    }
+
+    async fn terminate(&mut self, _: Reason, cx: &mut Context<Self>) {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        cx.broadcast("bye", json!({}));
+    }
+}
+
+fn endpoint(adapter: impl Adapter) -> Endpoint {
+    let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(2);
+    Endpoint::new(config).with_adapter(adapter).socket::<User>("/socket")
+}
+
+/// Returns an endpoint whose broker holds envelopes back, another node, and that node's subscription to the topic.
+fn two_nodes() -> (Endpoint, TestEndpoint, Subscription) {
+    let hub = Hub::new();
+    let other = TestEndpoint::start(endpoint(hub.node("other")));
+    let heard = other.handle().subscribe(TOPIC);
+    (endpoint(Holding { node: hub.node("leaving"), held: Mutex::default(), hangs: None }), other, heard)
+}
+
+fn has_heard_bye(heard: &mut Subscription) -> bool {
+    std::iter::from_fn(|| heard.try_recv().expect("no lag")).any(|broadcast| broadcast.event() == "bye")
+}
+
+/// Starts an endpoint with threads, and returns its address.
+async fn start(way: &str, endpoint: Endpoint) -> (Running, std::net::SocketAddr) {
+    let (app, running) = match way {
+        "start" => {
+            let running = endpoint.start(not_found()).expect("a loopback port");
+            let address = running.local_addr();
+            return (running, address);
+        }
+        "router" => endpoint.router().expect("workers"),
+        _ => endpoint.into_service().map(|(mounted, running)| (mounted.router(), running)).expect("workers"),
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a loopback port");
+    let address = listener.local_addr().expect("an address");
+    tokio::spawn(async move { axum::serve(listener, app).await });
+    (running, address)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_way_to_start_and_to_end_flushes_what_terminate_broadcasts() {
+    for way in ["start", "into_service", "router"] {
+        for end in ["drain", "shutdown", "dropped drain"] {
+            let (endpoint, _other, mut heard) = two_nodes();
+            let (mut running, address) = start(way, endpoint).await;
+            let mut client = Client::connect(address, "/socket/websocket?vsn=2.0.0");
+            client.join("1", TOPIC);
+            let leaving = std::thread::spawn(move || drop(client.recv_close()));
+            match end {
+                "drain" => running.drain(Drain::default()).await,
+                "shutdown" => running.shutdown(CloseCode::GOING_AWAY, "", PATIENCE).await,
+                _ => {
+                    let _ = timeout(Duration::ZERO, running.drain(Drain::default())).await;
+                    running.wait().await;
+                }
+            }
+            assert!(has_heard_bye(&mut heard), "{way}, {end}");
+            leaving.join().expect("the client got a Close");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_kit_flushes_in_time_even_if_a_task_never_ends() {
+    let (endpoint, _other, mut heard) = two_nodes();
+    let endpoint = TestEndpoint::start(endpoint);
+    let socket = endpoint.connect::<User>(json!({})).await.expect("a socket");
+    let _channel = socket.join(TOPIC, json!({})).await.expect("a channel");
+    endpoint.handle().spawn(std::future::pending());
+    let (begun, drain) = (Instant::now(), Drain::default());
+    endpoint.drain(drain.clone()).await;
+    assert!(has_heard_bye(&mut heard));
+    assert!(begun.elapsed() <= drain.within, "{:?}", begun.elapsed());
+}
+
+#[tokio::test]
+async fn other_nodes_learn_that_the_presences_are_gone() {
+    for has_threads in [false, true] {
+        let (endpoint, other, _) = two_nodes();
+        let (handle, mut diffs) = (endpoint.handle(), other.handle().subscribe(TOPIC));
+        let (kit, running) = match has_threads {
+            false => (Some(TestEndpoint::start(endpoint)), None),
+            true => (None, Some(start("start", endpoint).await.0)),
+        };
+        let _bot = handle.track(TOPIC, "bot", json!({})).expect("space");
+        let appears = other.run(async {
+            while other.handle().presence_count(TOPIC).keys == 0 {
+                handle.flush().await;
+            }
+            diffs.recv().await.expect("the join");
+        });
+        match &kit {
+            Some(kit) => timeout(PATIENCE, kit.run(appears)).await,
+            None => timeout(PATIENCE, appears).await,
+        }
+        .expect("the other node sees the presence");
+        if let Some(kit) = &kit {
+            kit.drain(Drain::default()).await;
+        }
+        if let Some(mut running) = running {
+            running.drain(Drain::default()).await;
+        }
+        // Without a goodbye, the other node would wait for 30 s.
+        timeout(Duration::from_secs(15), other.run(diffs.recv())).await.expect("in time").expect("the leave");
+        assert_eq!(other.handle().presence_count(TOPIC).keys, 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broker_that_hangs_does_not_prolong_a_drain() {
+    let broker = Broker::default();
+    broker.change(|state| state.hangs = true);
+    let endpoint = TestEndpoint::start(endpoint(broker));
+    let begun = Instant::now();
+    endpoint.drain(Drain::default().with_within(Duration::from_secs(7))).await;
+    assert_eq!(begun.elapsed().as_secs(), 7);
+}
+
+#[tokio::test]
+async fn a_shutdown_cuts_the_flush_of_a_drain_short() {
+    let hangs = Arc::new(Notify::new());
+    let adapter = Holding { node: Hub::new().node("one"), held: Mutex::default(), hangs: Some(hangs.clone()) };
+    let (mut running, _) = start("start", endpoint(adapter)).await;
+    tokio::select! {
+        () = running.drain(Drain::default().with_within(100 * PATIENCE)) => panic!("the drain does not flush"),
+        () = hangs.notified() => {}
+    }
+    timeout(PATIENCE, running.shutdown(CloseCode::GOING_AWAY, "", Duration::ZERO)).await.expect("in time");
+}
