@@ -54,6 +54,17 @@ fn a_drain_hands_the_room_over_without_waiting_for_the_lease() {
 }
 
 #[test]
+fn a_drain_flushes_what_its_rooms_broadcast_meanwhile() {
+    two_nodes(RoomOptions::new(), async |(owner, link), guest, _| {
+        let (_, stays) = guest.join().await;
+        let _leaves = owner.try_join("list:1", json!({ "name": "ann" })).await.unwrap();
+        link.traffic().held = Some(Vec::new());
+        owner.0.drain(Drain::default()).await;
+        assert_push!(stays, "left", { "name": "ann" });
+    });
+}
+
+#[test]
 fn a_join_that_a_drained_node_has_not_answered_does_not_wait_for_its_silence() {
     two_nodes(RoomOptions::new(), async |(owner, link), guest, _| {
         link.traffic().loses = Some(r#""entered""#);

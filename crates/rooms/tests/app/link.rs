@@ -43,6 +43,8 @@ pub(crate) struct Traffic {
     pub(crate) broadcasts: HashSet<String>,
     /// The longest time that an envelope has waited for a slow link.
     pub(crate) longest_wait: Duration,
+    /// If set, envelopes wait here until the next flush, with the node that each is for.
+    pub(crate) held: Option<Vec<(Option<String>, Bytes)>>,
     claims_now: usize,
     slow: Option<mpsc::UnboundedSender<(Instant, Option<String>, Bytes)>>,
 }
@@ -97,6 +99,10 @@ impl Link {
         if let Some(at) = find(ACK).filter(|_| traffic.is_old) {
             envelope = [&envelope[..at], &envelope[at + ACK.len()..]].concat().into();
         }
+        if let Some(held) = &mut traffic.held {
+            held.push((to.map(Into::into), envelope));
+            return Ok(());
+        }
         if let Some(slow) = &traffic.slow {
             return slow.send((Instant::now(), to.map(Into::into), envelope)).map_err(|_| AdapterError::Closed);
         }
@@ -130,6 +136,12 @@ impl Adapter for Link {
 
     fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
         self.send(None, "all", topic, envelope)
+    }
+
+    fn flush(&self) -> BoxFuture<'_, ()> {
+        let held = self.traffic().held.as_mut().map(std::mem::take);
+        held.into_iter().flatten().for_each(|(to, envelope)| drop(self.deliver(to.as_deref(), envelope)));
+        Box::pin(std::future::ready(()))
     }
 
     fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
