@@ -3,6 +3,8 @@
 
 mod support;
 
+#[cfg(feature = "testing")]
+mod after_reply;
 #[cfg(feature = "axum")]
 mod api;
 mod assigns;

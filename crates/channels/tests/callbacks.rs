@@ -43,7 +43,7 @@ fn ch_a4_a5_late_replies_from_another_task() {
 }
 
 #[test]
-fn ch_a6_a8_m13_a_panic_ends_only_its_channel() {
+fn ch_a6_m13_a_panic_ends_only_its_channel() {
     let server = serve();
     let mut client = server.connect();
     let error = r#"["1","1","room:a","phx_error",{"reason":"channel_crash"}]"#;

@@ -56,7 +56,6 @@ fn ch_r7_r8_r10_how_a_join_is_answered() {
         ("room:deny", "{}", r#"{"response":{"reason":"unauthorized"},"status":"error"}"#),
         ("room:deny_plainly", "{}", r#"{"response":{},"status":"error"}"#),
         ("room:crash", "{}", r#"{"response":{"reason":"join crashed"},"status":"error"}"#),
-        ("room:push", "{}", r#"{"response":{"reason":"join crashed"},"status":"error"}"#),
     ] {
         let join = format!(r#"["1","2","{topic}","phx_join",{payload}]"#);
         client.check(&join, &[&format!(r#"["1","2","{topic}","phx_reply",{answer}]"#)]);

@@ -6,8 +6,8 @@ use std::sync::Mutex;
 use serde_json::json;
 use wingbeat_channels::testing::{TestEndpoint, assert_push, assert_reply};
 use wingbeat_channels::{
-    Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, PushError, RawEvent, Refusal,
-    Routes, Socket, Topic,
+    Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, RawEvent, Refusal, Routes,
+    Socket, Topic,
 };
 
 #[derive(Default)]
@@ -37,9 +37,7 @@ impl Channel for Room {
     type Socket = User;
     type In = RawEvent;
 
-    async fn join(_: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        let pushed = cx.try_push("early", payload);
-        assert!(matches!(pushed, Err(PushError::Joining)), "{pushed:?}");
+    async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         Ok(Self.into())
     }
 

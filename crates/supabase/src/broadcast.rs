@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use wingbeat_channels::hooks::log_failed_broadcast;
 use wingbeat_channels::{Context, Outcome, Payload, Reply};
 use wingbeat_phoenix::from_json;
 
@@ -81,14 +80,11 @@ impl Broadcaster {
     }
 
     fn send<A: Send + Sync + 'static>(self, payload: Payload, cx: &mut Context<RealtimeChannel<A>>) {
-        let sent = match self.receives_own {
+        // The endpoint logs a failure. The client gets no error, because it cannot do anything about it.
+        let _ = match self.receives_own {
             true => cx.try_broadcast(BROADCAST, payload),
             false => cx.try_broadcast_from(BROADCAST, payload),
         };
-        // The client gets no error, because it cannot do anything about it.
-        if let Err(error) = sent {
-            log_failed_broadcast(cx.endpoint(), cx.topic(), BROADCAST, &error);
-        }
     }
 }
 

@@ -48,6 +48,10 @@ impl Done {
 
 /// A joined channel of any type.
 pub(crate) trait Actor: Send {
+    /// The client has got the reply to its join. Begins what `join` has left to do, or returns the channel if there is
+    /// nothing.
+    fn handle_replied(self: Box<Self>) -> Result<Activation, Box<dyn Actor>>;
+
     /// Begins `handle_in`, or returns the channel if it cannot read the event.
     fn handle_in(
         self: Box<Self>,

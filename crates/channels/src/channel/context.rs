@@ -1,16 +1,19 @@
-//! The context that a channel's callbacks get: it pushes, broadcasts, subscribes and sets timeouts. Until the channel
-//! has joined, it refuses to push and to broadcast, because the reply to the join must be the first message of the
-//! topic.
+//! The context that a channel's callbacks get: it pushes, broadcasts, subscribes and sets timeouts. What `join` sends
+//! waits for its reply, in [`AfterReply`].
 
 use std::any::{Any, type_name};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use wingbeat_phoenix::{EncodeError, IntoPayload, Outgoing, RefBuf, Topic, events};
+use wingbeat_base::warn_throttled;
+use wingbeat_phoenix::{EncodeError, IntoPayload, Outgoing, Payload, RefBuf, Topic, events};
 use wingbeat_transport::{EncodedMessage, SendError, Shedding};
 
 use super::Channel;
+use super::after_reply::{AfterReply, Step};
 use super::alarm::{Alarm, AlarmKind, Alarms};
+use super::command::ChannelCommand;
 use super::handle::{ChannelHandle, SocketRef};
 use super::outcome::Outcome;
 use super::task::is_dismissed;
@@ -18,7 +21,7 @@ use crate::delivery::{Author, Delivery, Intercepted, MemberId, SubscriberId};
 use crate::handle::EndpointHandle;
 use crate::payload::{object_or_panic, payload_or_panic};
 use crate::presence::Tracked;
-use crate::pubsub::BroadcastError;
+use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
 use crate::serializers::encode;
 use crate::socket::Socket;
@@ -54,8 +57,8 @@ use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 /// | the members on a named node | through [`endpoint`] | through `endpoint` | [`direct_broadcast`] |
 /// | another topic | through [`endpoint`] | through `endpoint` | each broadcast takes a topic |
 /// | **if the payload is invalid, or the event of a broadcast is [reserved](BroadcastError::Reserved)** | `try_*` and `broadcast_confirmed` return an error; the others panic | all panic, pushes also at a reserved event | all return an error |
-/// | **if a worker's inbox is full, or the adapter refuses the message** | `try_*` and `broadcast_confirmed` return an error; other broadcasts log a warning, and other pushes panic | members that miss it get `phx_error`, and join again | all return an error; a [`BroadcastError`] says who got the message |
-/// | **if the channel is still in `join`** | `try_push` returns an error; the others panic | | |
+/// | **if a worker's inbox is full, or the adapter refuses the message** | `try_*` and `broadcast_confirmed` return an error; other broadcasts log a warning, and other pushes end the channel with `phx_error` | members that miss it get `phx_error`, and join again | all return an error; a [`BroadcastError`] says who got the message |
+/// | **if the channel is still in `join`** | the message follows the `ok` reply, and is dropped without one; `broadcast_confirmed` returns an error | | |
 ///
 /// A panic ends only that channel or room, and its clients join again. Messages that a room sends through `endpoint`
 /// have no fixed order relative to its snapshots. `RoomContext` is in the crate `wingbeat-rooms`, which is
@@ -82,13 +85,23 @@ pub struct Context<C: Channel> {
     pub(crate) topic: Topic,
     /// Part of every message that this join sends.
     pub(crate) join_ref: RefBuf,
-    /// The ref of the client's message that is being handled, if there is one.
-    pub(crate) message_ref: Option<RefBuf>,
+    pub(super) request: Request,
     pub(crate) instance: u32,
     pub(crate) has_joined: bool,
     /// The client has got a list of presences, so it applies diffs at once.
     pub(crate) has_presences: bool,
+    /// A message did not fit into the worker's inbox, so the channel ends and sends nothing more.
+    pub(super) has_lost_message: AtomicBool,
     pub(crate) rare: Option<Box<RareState>>,
+}
+
+/// The client's message that the channel handles now.
+pub(super) enum Request {
+    None,
+    /// The join, until its reply is sent.
+    Join(AfterReply),
+    /// A push with this ref.
+    Push(RefBuf),
 }
 
 /// State that few channels need. It is in a box to save memory for all others.
@@ -244,7 +257,7 @@ impl<C: Channel> Context<C> {
     /// Outside `handle_in`, because there is no message to reply to.
     #[track_caller]
     pub fn socket_ref(&self) -> SocketRef {
-        let Some(message_ref) = &self.message_ref else {
+        let Request::Push(message_ref) = &self.request else {
             panic!("socket_ref is for handle_in: there is no message to answer here")
         };
         SocketRef {
@@ -257,7 +270,11 @@ impl<C: Channel> Context<C> {
         }
     }
 
-    /// Sends `event` to this client only.
+    /// Sends `event` to this client only. In `join`, the message follows the reply, and is dropped if the join is refused.
+    ///
+    /// If the callback has waited and the inbox of its worker is full, the message cannot be sent. The server then logs a
+    /// warning, drops the channel's later pushes, and ends it with [`Reason::Crashed`](crate::Reason::Crashed). The client
+    /// gets `phx_error` and joins again, so it never misses a message without knowing it.
     ///
     /// ```
     /// # use serde_json::json;
@@ -269,77 +286,80 @@ impl<C: Channel> Context<C> {
     /// ```
     ///
     /// # Panics
-    /// A panic ends the channel. This panics in three cases:
-    ///
-    /// - In `join`, because its reply must come first. Send the channel a message through [`handle`](Self::handle), and
-    ///   push in `handle_info`.
-    /// - If the message cannot be encoded. V2 needs a `payload` that is a JSON object or bytes; with bytes, names may
-    ///   have at most 255 bytes.
-    /// - If the inbox of the connection's worker is full. Otherwise the client would miss the message without knowing
-    ///   it.
+    /// If the message cannot be encoded, which ends the channel. V2 needs a `payload` that is a JSON object or bytes;
+    /// with bytes, names may have at most 255 bytes.
     #[track_caller]
     pub fn push(&self, event: &str, payload: impl IntoPayload) {
-        self.require_joined("push");
-        let payload = payload_or_panic(payload);
-        let (join_ref, topic) = (self.join_ref.as_ref(), self.topic.as_str());
-        let outgoing = Outgoing::Push { join_ref, topic, event, payload: &payload };
-        match encode(self.client.serializer(), &outgoing) {
+        self.push_payload(event, &payload_or_panic(payload));
+    }
+
+    /// As [`push`](Self::push), but returns an error instead of ending the channel.
+    ///
+    /// # Errors
+    /// The payload is neither a JSON object nor bytes, the client's serializer cannot encode the message, or the inbox of
+    /// the connection's worker is full. The client misses the message then.
+    pub fn try_push(&self, event: &str, payload: impl IntoPayload) -> Result<(), PushError> {
+        let payload = payload.into_payload().map_err(EncodeError::from)?;
+        Ok(self.try_send(self.encode_push(event, &payload)?, None)?)
+    }
+
+    #[track_caller]
+    pub(super) fn push_payload(&self, event: &str, payload: &Payload) {
+        match self.encode_push(event, payload) {
             Ok(message) => self.send(message),
             Err(error) => panic!("{error}"),
         }
     }
 
-    /// As [`push`](Self::push), but returns an error instead of panicking.
-    ///
-    /// # Errors
-    /// The payload is neither a JSON object nor bytes, the client's serializer cannot encode the message, the channel
-    /// has not joined yet, or the inbox of the connection's worker is full. The client misses the message then.
-    pub fn try_push(&self, event: &str, payload: impl IntoPayload) -> Result<(), PushError> {
-        if !self.has_joined {
-            return Err(PushError::Joining);
-        }
-        let payload = payload.into_payload().map_err(EncodeError::from)?;
+    fn encode_push(&self, event: &str, payload: &Payload) -> Result<EncodedMessage, EncodeError> {
         let (join_ref, topic) = (self.join_ref.as_ref(), self.topic.as_str());
-        let outgoing = Outgoing::Push { join_ref, topic, event, payload: &payload };
-        Ok(self.try_send(encode(self.client.serializer(), &outgoing)?)?)
+        encode(self.client.serializer(), &Outgoing::Push { join_ref, topic, event, payload })
     }
 
-    /// Fails only if the worker's inbox is full. A closed connection ends this channel through `terminate`.
-    fn try_send(&self, message: EncodedMessage) -> Result<(), SendError> {
-        if is_dismissed() {
+    /// Where `join` keeps what must follow its reply; `None` in all other callbacks.
+    pub(super) fn after_reply(&self) -> Option<&AfterReply> {
+        match &self.request {
+            Request::Join(after_reply) if !self.has_joined => Some(after_reply),
+            _ => None,
+        }
+    }
+
+    /// Fails only if the worker's inbox is full, or was for an earlier message. A closed connection ends this channel
+    /// through `terminate`. With `shedding`, the message may be dropped if the client reads too slowly.
+    fn try_send(&self, message: EncodedMessage, shedding: Option<Shedding>) -> Result<(), SendError> {
+        if let Some(after_reply) = self.after_reply() {
+            after_reply.add(Step::Push(message));
             return Ok(());
         }
-        match post::push(&self.client.connection, message) {
-            Err(SendError::Busy) => Err(SendError::Busy),
-            _ => Ok(()),
-        }
+        let sent = match shedding {
+            _ if is_dismissed() => Ok(()),
+            _ if self.has_lost_message.load(Ordering::Relaxed) => Err(SendError::Busy),
+            Some(shedding) => post::droppable_push(&self.client.connection, message, self.instance, shedding),
+            None => post::push(&self.client.connection, message),
+        };
+        if sent == Err(SendError::Busy) { sent } else { Ok(()) }
     }
 
-    /// Sends a message that may not be dropped. If the worker's inbox is full, this panics and so ends the channel,
-    /// because the client would otherwise miss a message without knowing it.
-    #[track_caller]
+    /// Sends a message that may not be dropped, or else ends the channel.
     pub(super) fn send(&self, message: EncodedMessage) {
-        if let Err(error) = self.try_send(message) {
-            panic!("a push cannot be sent: {error}");
+        if self.try_send(message, None).is_err() {
+            self.end_after_loss();
         }
     }
 
-    /// As [`send`](Self::send), for messages that may be dropped if the client reads too slowly.
-    #[track_caller]
-    fn send_droppable(&self, message: EncodedMessage, shedding: Shedding) {
-        if !is_dismissed()
-            && let Err(error @ SendError::Busy) =
-                post::droppable_push(&self.client.connection, message, self.instance, shedding)
-        {
-            panic!("a broadcast cannot be sent: {error}");
+    /// Ends the channel, because its client would otherwise miss a message without knowing it.
+    #[cold]
+    fn end_after_loss(&self) {
+        if !self.has_lost_message.swap(true, Ordering::Relaxed) {
+            warn_throttled!(topic = %self.topic, "a worker's inbox has no space for a push; its channel ends");
+            post::report(&self.client.connection, ChannelCommand::Abort(self.instance));
         }
     }
 
     /// Sends `event` to all subscribers of this topic on all nodes, including this client. If the broadcast does not
     /// reach all of them, the endpoint logs a warning, at most one a second.
     ///
-    /// Panics in `join`, if the payload is neither a JSON object nor bytes, or if the event is
-    /// [reserved](BroadcastError::Reserved). The panic ends the channel.
+    /// In `join`, the broadcast follows the reply, and is dropped if the join is refused.
     ///
     /// ```
     /// # use serde_json::json;
@@ -348,13 +368,17 @@ impl<C: Channel> Context<C> {
     /// cx.broadcast("said", json!({ "from": "Ann", "text": "Hello" }));
     /// # }
     /// ```
+    ///
+    /// # Panics
+    /// If the payload is neither a JSON object nor bytes, or the event is [reserved](BroadcastError::Reserved). The panic
+    /// ends the channel.
     #[track_caller]
     pub fn broadcast(&self, event: &str, payload: impl IntoPayload) {
-        let sent = self.try_broadcast(event, object_or_panic(payload));
-        self.log_failure(event, sent);
+        panic_if_reserved(self.try_broadcast(event, object_or_panic(payload)));
     }
 
-    /// As [`broadcast`](Self::broadcast), but returns an error if it does not reach all subscribers.
+    /// As [`broadcast`](Self::broadcast), but returns an error instead of panicking. If the broadcast does not reach all
+    /// subscribers, this logs the same warning, and also returns an error.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -368,11 +392,8 @@ impl<C: Channel> Context<C> {
     /// ```
     ///
     /// # Errors
-    /// As [`EndpointHandle::broadcast`].
-    ///
-    /// # Panics
-    /// In `join`, whose reply must come first.
-    #[track_caller]
+    /// As [`EndpointHandle::broadcast`]. In `join`, only an invalid payload or event is an error, because the broadcast
+    /// is sent later.
     pub fn try_broadcast(&self, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
         self.broadcast_but(None, event, payload)
     }
@@ -381,12 +402,11 @@ impl<C: Channel> Context<C> {
     /// [`EndpointHandle::broadcast_confirmed`].
     ///
     /// # Errors
-    /// As [`EndpointHandle::broadcast_confirmed`].
-    ///
-    /// # Panics
-    /// In `join`, whose reply must come first.
+    /// As [`EndpointHandle::broadcast_confirmed`], and [`BroadcastError::Joining`] in `join`.
     pub async fn broadcast_confirmed(&self, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
-        self.require_joined("broadcast");
+        if !self.has_joined {
+            return Err(BroadcastError::Joining);
+        }
         if event == events::DISCONNECT {
             return Err(BroadcastError::Reserved(events::DISCONNECT));
         }
@@ -404,18 +424,13 @@ impl<C: Channel> Context<C> {
     /// ```
     #[track_caller]
     pub fn broadcast_from(&self, event: &str, payload: impl IntoPayload) {
-        let sent = self.try_broadcast_from(event, object_or_panic(payload));
-        self.log_failure(event, sent);
+        panic_if_reserved(self.try_broadcast_from(event, object_or_panic(payload)));
     }
 
-    /// As [`broadcast_from`](Self::broadcast_from), but returns an error if it does not reach all subscribers.
+    /// As [`try_broadcast`](Self::try_broadcast), but not to this client.
     ///
     /// # Errors
-    /// As [`EndpointHandle::broadcast`].
-    ///
-    /// # Panics
-    /// In `join`, whose reply must come first.
-    #[track_caller]
+    /// As [`try_broadcast`](Self::try_broadcast).
     pub fn try_broadcast_from(&self, event: &str, payload: impl IntoPayload) -> Result<(), BroadcastError> {
         self.broadcast_but(Some(SubscriberId::channel(self.member(), self.author())), event, payload)
     }
@@ -423,27 +438,24 @@ impl<C: Channel> Context<C> {
     /// Refuses the event `disconnect`. Channels often broadcast events that a client has sent, and the client could
     /// have joined a topic with the name of another socket's id. It must not be able to disconnect that socket. The
     /// application can, with [`EndpointHandle::disconnect`].
-    #[track_caller]
-    fn broadcast_but(
+    pub(super) fn broadcast_but(
         &self,
         except: Option<SubscriberId>,
         event: &str,
         payload: impl IntoPayload,
     ) -> Result<(), BroadcastError> {
-        self.require_joined("broadcast");
         if event == events::DISCONNECT {
             return Err(BroadcastError::Reserved(events::DISCONNECT));
         }
-        self.endpoint().pubsub().broadcast(&self.topic, event, payload, except)
-    }
-
-    #[track_caller]
-    fn log_failure(&self, event: &str, sent: Result<(), BroadcastError>) {
-        match sent {
-            Ok(()) => {}
-            Err(error @ BroadcastError::Reserved(_)) => panic!("{error}"),
-            Err(error) => self.client.telemetry().log_failed_broadcast(&self.topic, event, &error),
+        if let Some(after_reply) = self.after_reply() {
+            after_reply.add(Step::Broadcast { event: event.into(), payload: sendable(event, payload)?, except });
+            return Ok(());
         }
+        self.endpoint().pubsub().broadcast(&self.topic, event, payload, except).inspect_err(|error| {
+            if !matches!(error, BroadcastError::Payload(_) | BroadcastError::Reserved(_)) {
+                self.client.telemetry().log_failed_broadcast(&self.topic, event, error);
+            }
+        })
     }
 
     /// Subscribes this channel to another topic, until the channel ends or [unsubscribes](Self::unsubscribe).
@@ -484,13 +496,14 @@ impl<C: Channel> Context<C> {
         }
     }
 
-    /// Sends the client an intercepted broadcast as `handle_out` has decided. Panics as `push` does.
+    /// Sends the client an intercepted broadcast as `handle_out` has decided. A full inbox ends the channel, as in `push`.
     pub(crate) fn deliver(&self, delivery: Delivery, intercepted: &Intercepted) -> Outcome {
         if let Some(frame) = intercepted.frame(&delivery, self.client.serializer, &self.join_ref) {
             let slow = self.client.mounted.routes.slow(C::Socket::unscope(&self.topic));
-            match slow.filter(|slow| slow.may_drop(intercepted.event())) {
-                Some(slow) => self.send_droppable(frame, intercepted.shedding(slow)),
-                None => self.send(frame),
+            let shedding =
+                slow.filter(|slow| slow.may_drop(intercepted.event())).map(|slow| intercepted.shedding(slow));
+            if self.try_send(frame, shedding).is_err() {
+                self.end_after_loss();
             }
         }
         match delivery {
@@ -524,13 +537,13 @@ impl<C: Channel> Context<C> {
     fn author(&self) -> Option<Author> {
         self.rare.as_ref()?.author
     }
+}
 
-    #[track_caller]
-    pub(super) fn require_joined(&self, what: &str) {
-        assert!(
-            self.has_joined,
-            "join must not {what}: its reply comes first. Send yourself a message with cx.handle().info(..) and {what} in handle_info"
-        );
+/// All other errors of a broadcast with a valid payload are logged.
+#[track_caller]
+fn panic_if_reserved(sent: Result<(), BroadcastError>) {
+    if let Err(error @ BroadcastError::Reserved(_)) = sent {
+        panic!("{error}");
     }
 }
 
@@ -550,8 +563,8 @@ pub enum PushError {
     /// The payload is neither a JSON object nor bytes, or the client's serializer cannot encode the message.
     #[error(transparent)]
     Encode(#[from] EncodeError),
-    /// The channel has not joined yet, and the reply to the join must come first. Send the channel a message with
-    /// [`ChannelHandle::info`], and push in `handle_info`.
+    #[deprecated(note = "no method returns it: a push in `join` follows the reply")]
+    #[doc(hidden)]
     #[error("join must not push: its reply comes first")]
     Joining,
     /// The inbox of the connection's worker is full.
@@ -563,7 +576,7 @@ wingbeat_base::debug_as_sentence!(PushError);
 
 #[cfg(test)]
 mod tests {
-    use wingbeat_phoenix::{Payload, RawEvent};
+    use wingbeat_phoenix::RawEvent;
 
     use super::*;
     use crate::{ConnectInfo, Joined, Outcome, Params, Routes};

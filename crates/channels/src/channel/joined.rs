@@ -11,7 +11,8 @@ use wingbeat_phoenix::{
 };
 
 use super::actor::{Activation, Actor, Done};
-use super::context::RareState;
+use super::after_reply::AfterReply;
+use super::context::{RareState, Request};
 use super::info::Info;
 use super::outcome::{Outcome, Reply};
 use super::{Channel, Context};
@@ -94,8 +95,17 @@ pub(crate) fn join<C: Channel>(request: JoinRequest<'_>) -> Activation {
     let JoinRequest { client, topic, join_ref, instance, payload, author } = request;
     let client = TypedClient::of(client);
     let rare = author.map(|author| Box::new(RareState::returned(author)));
-    let mut cx =
-        Context { client, topic, join_ref, message_ref: None, instance, has_joined: false, has_presences: false, rare };
+    let mut cx = Context {
+        client,
+        topic,
+        join_ref,
+        request: Request::Join(AfterReply::default()),
+        instance,
+        has_joined: false,
+        has_presences: false,
+        has_lost_message: false.into(),
+        rare,
+    };
     Box::pin(async move {
         let topic = cx.topic.clone();
         let timeout = cx.client.mounted.options.join_timeout;
@@ -129,6 +139,17 @@ struct JoinedChannel<C: Channel> {
 }
 
 impl<C: Channel> Actor for JoinedChannel<C> {
+    fn handle_replied(mut self: Box<Self>) -> Result<Activation, Box<dyn Actor>> {
+        let Request::Join(after_reply) = std::mem::replace(&mut self.cx.request, Request::None) else {
+            return Err(self);
+        };
+        let Some(steps) = after_reply.into_steps() else { return Err(self) };
+        Ok(Box::pin(async move {
+            let handled = catch(pin!(Some(self.cx.take_steps(steps)))).await;
+            self.done(handled)
+        }))
+    }
+
     fn handle_in(
         self: Box<Self>,
         name: &Name<'_>,
@@ -229,12 +250,12 @@ impl<C: Channel> JoinedChannel<C> {
     #[inline]
     fn begin_handle_in(mut self: Box<Self>, event: C::In, message_ref: RefBuf, watch: Watch) -> Activation {
         self.cx.cancel_timeout();
-        self.cx.message_ref = Some(message_ref);
+        self.cx.request = Request::Push(message_ref);
         Box::pin(async move {
             let _stopwatch = self.cx.stopwatch(|route| &route.handle_in);
             let handled =
                 catch(pin!(Some(watch.within(async { self.channel.handle_in(event, &mut self.cx).await })))).await;
-            self.cx.message_ref = None;
+            self.cx.request = Request::None;
             watch.handled(self.cx.client.tally(), Verdict::of_caught(handled.as_ref()));
             self.done(handled)
         })
@@ -264,11 +285,11 @@ impl<C: Channel> JoinedChannel<C> {
         self.cx.cancel_timeout();
         let (watched, payload_ref) = (self.cx.watched(), payload.borrow());
         let watch = Watch::handle_in(watched, C::LOG_HANDLE_IN, events::REAUTH, &message_ref, payload_ref);
-        self.cx.message_ref = Some(message_ref);
+        self.cx.request = Request::Push(message_ref);
         Box::pin(async move {
             let renewed =
                 catch(pin!(Some(watch.within(async { self.channel.reauth(payload, &mut self.cx).await })))).await;
-            self.cx.message_ref = None;
+            self.cx.request = Request::None;
             let handled = renewed.map(|renewed| match renewed {
                 Ok(()) => Reply::status("ok").into(),
                 Err(refusal) => {

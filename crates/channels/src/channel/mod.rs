@@ -2,6 +2,7 @@
 //! together.
 
 pub(crate) mod actor;
+mod after_reply;
 mod alarm;
 mod command;
 mod context;
@@ -119,9 +120,11 @@ pub trait Channel: Sized + Send + 'static {
     /// At which level events that were handled are logged. Default: debug. `None`: not at all.
     const LOG_HANDLE_IN: Option<Level> = Some(Level::DEBUG);
 
-    /// Admits the client to `topic` and returns its channel, or refuses with a reason that the client receives. The
-    /// reply must be the first message of the topic, so pushing here panics: to push right after the join, send the
-    /// channel a message through [`Context::handle`].
+    /// Admits the client to `topic` and returns its channel, or refuses with a reason that the client receives.
+    ///
+    /// The reply is the first message of the topic. So the [pushes](Context::push), [broadcasts](Context::broadcast) and
+    /// [presence](Context::join_presence) of `join` take effect right after the `ok` reply, in order, and before any other
+    /// callback. They are dropped if the join is refused, or if the client is gone before the reply.
     ///
     /// **The client gets only the broadcasts that come after the reply.** So if `join` reads state for the reply, the
     /// client misses a change that happens between that read and the reply. There are two ways to avoid this:

@@ -4,8 +4,9 @@
 use std::fmt::Display;
 use std::pin::pin;
 
-use wingbeat_phoenix::{IntoPayload, Outgoing, Payload};
+use wingbeat_phoenix::IntoPayload;
 
+use super::after_reply::{AfterReply, Step};
 use super::task::is_dismissed;
 use super::{Channel, Context};
 use crate::delivery::{Broadcast, Lagged};
@@ -14,25 +15,60 @@ use crate::presence::{
     PublishWhen, TrackError, Tracked,
 };
 use crate::reason::Reason;
-use crate::serializers::encode;
 
 /// Presence: which users are in this topic.
 impl<C: Channel> Context<C> {
-    /// Tracks `key`, usually the user's id, in this topic until the channel ends or [`untrack`](Self::untrack) is
-    /// called. The meta is anything that serde serializes to a JSON object. All clients in the topic get a diff.
-    /// Returns the `phx_ref` by which they identify the presence.
-    ///
-    /// Call this after the join, and then [`push_presences`](Self::push_presences), so that the client misses no
-    /// presence. If another channel tracks the same key, for example from another device or tab, the key gets one more
-    /// meta.
+    /// Makes the client present in this topic as `key`, usually the user's id, until the channel ends or
+    /// [`untrack`](Self::untrack) is called. The meta is anything that serde serializes to a JSON object. All clients in
+    /// the topic get a diff, and this client also gets the list: this is [`track`](Self::track), followed by
+    /// [`push_presences`](Self::push_presences).
     ///
     /// ```
     /// # use serde_json::json;
     /// # use wingbeat_channels::*;
-    /// # async fn example(cx: &mut Context<impl Channel>, user_id: u64) -> Result<(), Box<dyn std::error::Error>> {
-    /// // In `handle_info`, after `join` has called `cx.handle().info(..)`:
-    /// cx.track(user_id, json!({ "status": "online" }))?;
-    /// cx.push_presences().await;
+    /// # async fn example<C: Channel>(channel: C, cx: &mut Context<C>, user_id: u64) -> Result<Joined<C>, Refusal> {
+    /// // In `join`:
+    /// cx.join_presence(user_id, json!({ "status": "online" })).await?;
+    /// Ok(channel.into())
+    /// # }
+    /// ```
+    ///
+    /// In `join`, this only checks the key, the meta and the limits. The presence begins right after the `ok` reply, so
+    /// nobody sees a client whose join is refused. Until then, [`update`](Self::update) and `untrack` do not find the
+    /// key. If other clients fill the topic meanwhile, the channel ends after the reply, with `phx_error`.
+    ///
+    /// # Errors
+    /// As [`track`](Self::track). The client gets no list then. In `join`, `?` refuses the join: with the
+    /// reason `too many presences` if the topic or the key is full, and otherwise as an
+    /// [internal error](crate::Refusal::internal).
+    pub async fn join_presence(&mut self, key: impl Display, meta: impl IntoPayload) -> Result<(), TrackError> {
+        match self.after_reply() {
+            Some(after_reply) => {
+                let (key, meta) = (key.to_string(), meta.into_payload()?);
+                self.check_new_key(&key)?;
+                self.endpoint().presence_service().check(&self.topic, &key, &meta)?;
+                after_reply.add(Step::Track { key, meta });
+                after_reply.add(Step::PushPresences);
+            }
+            None => {
+                self.track(key, meta)?;
+                Box::pin(self.push_presences()).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Tracks `key` in this topic, as [`join_presence`](Self::join_presence) does, but sends this client no list. Use it
+    /// for further keys of a channel, or if the client does not show presences. Returns the `phx_ref` by which clients
+    /// identify the presence. The presence begins at once, even in `join`.
+    ///
+    /// If another channel tracks the same key, for example from another device or tab, the key gets one more meta.
+    ///
+    /// ```
+    /// # use serde_json::json;
+    /// # use wingbeat_channels::*;
+    /// # fn example(cx: &mut Context<impl Channel>) -> Result<(), Box<dyn std::error::Error>> {
+    /// cx.track("camera:7", json!({ "muted": true }))?;
     /// # Ok(())
     /// # }
     /// ```
@@ -42,15 +78,8 @@ impl<C: Channel> Context<C> {
     /// the key is too long, or the topic is full.
     pub fn track(&mut self, key: impl Display, meta: impl IntoPayload) -> Result<PhxRef, TrackError> {
         let key = key.to_string();
+        self.check_new_key(&key)?;
         let service = self.client.endpoint().handle.presence_service();
-        let mine = self.tracked();
-        if mine.iter().any(|tracked| *tracked.key() == *key) {
-            return Err(TrackError::AlreadyTracked { topic: self.topic.clone(), key });
-        }
-        let max = service.rules.of(&self.topic).options.max_keys_per_channel;
-        if mine.len() >= max {
-            return Err(TrackError::TooManyKeys(max));
-        }
         let (tracked, phx_ref) = service.track(self.topic.clone(), key, meta, Some(self.member()))?;
         // The client was sent away while this callback waited, so nobody may see the presence.
         if is_dismissed() || self.client.is_logged_out() {
@@ -142,17 +171,19 @@ impl<C: Channel> Context<C> {
 
     /// Pushes `presence_state` to this client, with all presences in the topic. The client then applies the diffs to
     /// it. If presences are [only counted](PresenceMode::CountOnly), this pushes `presence_count`, and with
-    /// [`PresenceMode::ServerOnly`] nothing.
+    /// [`PresenceMode::ServerOnly`] nothing. In `join`, the list is made and pushed right after the reply.
     ///
     /// # Panics
-    /// As [`push`](Self::push) does, for example in `join`, because its reply must come first.
+    /// If the client's serializer cannot encode the message.
     pub async fn push_presences(&mut self) {
+        if let Some(after_reply) = self.after_reply() {
+            return after_reply.add(Step::PushPresences);
+        }
         let service = self.client.endpoint().handle.presence_service();
         match service.rules.of(&self.topic).options.mode {
             PresenceMode::ServerOnly => {}
             PresenceMode::CountOnly => self.push(PRESENCE_COUNT, self.presence_count()),
             PresenceMode::Full => {
-                self.require_joined("push presences");
                 let may_wait = !service.rules.of(&self.topic).adds_nothing();
                 // Intercepted diffs wait for this callback, and a client without a list keeps them for it.
                 let is_overtaken = may_wait && self.has_presences && !C::INTERCEPT.contains(&PRESENCE_DIFF);
@@ -194,12 +225,15 @@ impl<C: Channel> Context<C> {
         Ok(())
     }
 
-    fn push_payload(&self, event: &str, payload: &Payload) {
-        let outgoing = Outgoing::Push { join_ref: self.join_ref.as_ref(), topic: self.topic.as_str(), event, payload };
-        match encode(self.client.serializer(), &outgoing) {
-            Ok(message) => self.send(message),
-            Err(error) => panic!("{error}"),
+    /// Checks that this channel may track one more key, and does not have this one yet.
+    fn check_new_key(&self, key: &str) -> Result<(), TrackError> {
+        let planned = self.after_reply().map(AfterReply::keys).unwrap_or_default();
+        let mut keys = self.tracked().iter().map(Tracked::key).chain(planned.iter().map(String::as_str));
+        if keys.any(|mine| mine == key) {
+            return Err(TrackError::AlreadyTracked { topic: self.topic.clone(), key: key.to_owned() });
         }
+        let max = self.endpoint().presence_service().rules.of(&self.topic).options.max_keys_per_channel;
+        if self.tracked().len() + planned.len() >= max { Err(TrackError::TooManyKeys(max)) } else { Ok(()) }
     }
 
     /// Publishes changes from a callback after its reply was sent.

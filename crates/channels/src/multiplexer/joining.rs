@@ -101,11 +101,19 @@ impl OpenSocket<'_> {
         cx: &mut transport::Context<'_>,
     ) {
         let replaces = joining.replaces.take();
-        if let Some((actor, deaf_to)) = self.answer_join(&topic, &joining, done, cx) {
-            let join = self.enter_topic(&topic, joining, actor.intercepts(), deaf_to, cx);
-            self.slots.push(topic.clone(), Stage::Idle(join, actor));
-        }
+        let Some((actor, deaf_to)) = self.answer_join(&topic, &joining, done, cx) else {
+            return self.close_replaced(&topic, replaces, cx);
+        };
+        let join = self.enter_topic(&topic, joining, actor.intercepts(), deaf_to, cx);
         self.close_replaced(&topic, replaces, cx);
+        match actor.handle_replied() {
+            Ok(activation) => {
+                let index = self.slots.len();
+                self.slots.push(topic, Stage::Vacant);
+                self.run(index, join, activation, None, cx);
+            }
+            Err(actor) => self.slots.push(topic, Stage::Idle(join, actor)),
+        }
     }
 
     /// Runs the steps, and answers the client if one of them refuses the join.

@@ -2,6 +2,8 @@
 
 use wingbeat_phoenix::{PayloadError, Topic};
 
+use crate::refusal::Refusal;
+
 /// A presence was not tracked, or not updated. Nothing has changed, and clients get no diff.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
@@ -59,3 +61,14 @@ pub enum TrackError {
 }
 
 wingbeat_base::debug_as_sentence!(TrackError);
+
+/// If the topic or the key is full, the client gets the reason `too many presences`. All other errors are
+/// [internal](Refusal::internal).
+impl From<TrackError> for Refusal {
+    fn from(error: TrackError) -> Self {
+        match error {
+            TrackError::TooManyMetas(_) | TrackError::TooManyMetasOfKey(_) => Self::reason("too many presences"),
+            error => Self::internal(error),
+        }
+    }
+}

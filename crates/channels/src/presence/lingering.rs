@@ -22,6 +22,10 @@ impl Lingering {
         self.len == 0
     }
 
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.by_key.contains_key(key)
+    }
+
     /// Keeps the presence that `owner` tracks as `key`. All presences of a topic are kept for the same time, so the
     /// newest ends last.
     pub(super) fn add(&mut self, key: &Key, owner: u64, until: Instant) {

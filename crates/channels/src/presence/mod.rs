@@ -1,9 +1,9 @@
 //! Presence: who is in a topic, on all nodes.
 //!
-//! A channel [tracks](crate::Context::track) a key, usually a user's id, with a meta: an object with more data. Clients
-//! get a list of all presences ([`push_presences`](crate::Context::push_presences)), and a diff whenever a presence
-//! joins, leaves or is updated. The `Presence` class of npm `phoenix` and of the browser client applies both. When a
-//! channel ends, its presences end. An idle presence takes about 280 bytes.
+//! A channel [tracks](crate::Context::join_presence) a key, usually a user's id, with a meta: an object with more data.
+//! Its client gets a list of all presences, and a diff whenever a presence joins, leaves or is updated. The `Presence`
+//! class of npm `phoenix` and of the browser client applies both. When a channel ends, its presences end. An idle
+//! presence takes about 280 bytes.
 //!
 //! ```
 //! # use wingbeat_channels::*;
@@ -14,7 +14,6 @@
 //! #     fn channels(routes: &mut Routes<Self>) { routes.channel::<ChatChannel>("chat:*"); }
 //! #     async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> { Ok(Self { user_id: 7 }) }
 //! # }
-//! struct AfterJoin;
 //! struct ChatChannel;
 //!
 //! impl Channel for ChatChannel {
@@ -22,17 +21,8 @@
 //!     type In = RawEvent;
 //!
 //!     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-//!         cx.handle().info(AfterJoin).map_err(Refusal::reason)?;
+//!         cx.join_presence(cx.socket().user_id, json!({ "status": "online" })).await?;
 //!         Ok(Self.into())
-//!     }
-//!
-//!     async fn handle_info(&mut self, _: Info, cx: &mut Context<Self>) -> Outcome {
-//!         let user_id = cx.socket().user_id;
-//!         if let Err(error) = cx.track(user_id, json!({ "status": "online" })) {
-//!             return Outcome::stop(Reason::Other(error.to_string().into()));
-//!         }
-//!         cx.push_presences().await;
-//!         Outcome::NoReply
 //!     }
 //! #   async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome { Outcome::NoReply }
 //! }

@@ -11,14 +11,14 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
-use wingbeat_phoenix::{IntoPayload, Topic};
+use wingbeat_phoenix::{IntoPayload, Payload, Topic};
 use wingbeat_transport::{TaskGuard, Turn, WorkerId};
 
 use super::clock::Replica;
 use super::delta::Key;
 use super::error::TrackError;
 use super::meta::{Meta, Object, PhxRef, Refs};
-use super::options::Rules;
+use super::options::{Rule, Rules};
 use super::presences::{Listed, PresenceCount, Presences};
 use super::publishing::CallSite;
 use super::replication::ReplicationOptions;
@@ -195,11 +195,7 @@ impl Service {
     ) -> Result<(Tracked, PhxRef), TrackError> {
         let rule = self.rules.of(&topic);
         let key = Key::from(key.to_string());
-        let max = rule.options.max_key_bytes;
-        if key.len() > max {
-            return Err(TrackError::KeyTooLong { bytes: key.len(), max });
-        }
-        let object = Object::new(meta, rule.options.max_meta_bytes)?;
+        let object = checked_meta(&key, meta, &rule)?;
         let (owner, when) = match channel {
             Some(channel) => (self.owner_of(channel), PublishWhen::AfterCallback(channel.connection.worker())),
             None => (self.owners.fetch_add(1, Ordering::Relaxed) + 1, PublishWhen::Now),
@@ -209,6 +205,13 @@ impl Service {
             shard.track(tracking, &rule, &self.refs, moment)
         })?;
         Ok((Tracked::new(self.clone(), topic, key, owner), phx_ref))
+    }
+
+    /// Returns the error that [`track`](Self::track) would return now, and changes nothing.
+    pub(crate) fn check(&self, topic: &Topic, key: &str, meta: &Payload) -> Result<(), TrackError> {
+        let rule = self.rules.of(topic);
+        checked_meta(key, meta.clone(), &rule)?;
+        self.lock(self.shard_of(topic)).check_space(topic, key, &rule)
     }
 
     /// Updates what `owner` tracks.
@@ -318,6 +321,15 @@ impl Service {
         // A worker that has ended drops the task.
         let _ = post::job(workers, worker, move |_| spawn(task, guard));
     }
+}
+
+/// Checks the key and the meta of a new presence against the limits of its topic.
+fn checked_meta(key: &str, meta: impl IntoPayload, rule: &Rule) -> Result<Object, TrackError> {
+    let max = rule.options.max_key_bytes;
+    if key.len() > max {
+        return Err(TrackError::KeyTooLong { bytes: key.len(), max });
+    }
+    Object::new(meta, rule.options.max_meta_bytes)
 }
 
 impl fmt::Debug for Service {

@@ -94,18 +94,11 @@ impl Shard {
         moment: Moment<'_>,
     ) -> Result<(Key, PhxRef), TrackError> {
         let Tracking { topic, key, object, owner } = tracking;
+        self.check_space(topic, &key, rule)?;
         if let Some((key, old_owner)) = self.take_lingering(topic, &key, &object) {
             self.state.hand_over(topic, &key, old_owner, owner);
             let phx_ref = self.take_over(topic, &key, owner, &object, refs, moment);
             return Ok((key, phx_ref));
-        }
-        let max = rule.options.max_metas_per_topic;
-        if self.state.member_count(topic) >= max {
-            return Err(TrackError::TooManyMetas(max));
-        }
-        let max = rule.options.max_metas_per_key;
-        if self.state.members(topic, &key).len() >= max {
-            return Err(TrackError::TooManyMetasOfKey(max));
         }
         let meta = Meta::new(refs.next(), None, &object);
         if self.state.join(topic, owner, &key, meta.clone()).is_err() {
@@ -113,6 +106,22 @@ impl Shard {
         }
         self.record_change(topic, moment, |window| window.join(&key, &meta));
         Ok((key, meta.phx_ref()))
+    }
+
+    /// Checks that `topic` has space for a presence of `key`. It needs none if it can take over a lingering one.
+    pub(super) fn check_space(&self, topic: &Topic, key: &str, rule: &Rule) -> Result<(), TrackError> {
+        if self.active_topics.get(topic).is_some_and(|active| active.lingering.has(key)) {
+            return Ok(());
+        }
+        let max = rule.options.max_metas_per_topic;
+        if self.state.member_count(topic) >= max {
+            return Err(TrackError::TooManyMetas(max));
+        }
+        let max = rule.options.max_metas_per_key;
+        if self.state.members(topic, key).len() >= max {
+            return Err(TrackError::TooManyMetasOfKey(max));
+        }
+        Ok(())
     }
 
     /// Takes over a lingering presence. It counts as updated if its data has changed.

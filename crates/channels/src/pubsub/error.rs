@@ -31,6 +31,9 @@ pub enum BroadcastError {
     /// [history](crate::Endpoint::with_history): then nobody did.
     #[error("the broadcast did not leave this node: {0}")]
     Adapter(#[from] AdapterError),
+    /// A channel has called [`broadcast_confirmed`](crate::Context::broadcast_confirmed) in `join`. Nobody got it.
+    #[error("join cannot wait for a broadcast, which must follow its reply: use try_broadcast")]
+    Joining,
 }
 
 wingbeat_base::debug_as_sentence!(BroadcastError);

@@ -35,15 +35,10 @@ const WITHIN: Duration = Duration::from_secs(5);
 /// #     type Socket = UserSocket;
 /// #     type In = RawEvent;
 /// #     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-/// #         cx.handle().info(()).map_err(Refusal::reason)?;
+/// #         cx.join_presence("alice", json!({ "status": "online" })).await?;
 /// #         Ok(Self.into())
 /// #     }
 /// #     async fn handle_in(&mut self, _: RawEvent, _: &mut Context<Self>) -> Outcome { Outcome::NoReply }
-/// #     async fn handle_info(&mut self, _: Info, cx: &mut Context<Self>) -> Outcome {
-/// #         cx.track("alice", json!({ "status": "online" })).expect("there is space");
-/// #         cx.push_presences().await;
-/// #         Outcome::NoReply
-/// #     }
 /// # }
 /// # async fn test() {
 /// let socket = connect::<UserSocket>(json!({})).await.expect("let in");

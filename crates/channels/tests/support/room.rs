@@ -74,7 +74,6 @@ impl Channel for Room {
             "crash" => panic!("asked for"),
             "params" => return Ok(Joined::with(Self, json!({ "params": payload.parse::<serde_json::Value>()? }))),
             "whoami" => return Ok(Joined::with(Self, json!({ "id": cx.socket_id(), "params": cx.socket().params }))),
-            "push" => cx.push("too_early", json!({})),
             "welcome" => cx.handle().info(Welcome).expect("the worker lives"),
             "slow" | "slow_end" if payload.as_json() != Some("{\"fast\":1}") => wait_at_gate(cx.state()).await,
             "slow_welcome" => {

@@ -243,8 +243,13 @@ impl Channel for Stay {
             "flood_push" => {
                 wait_at_gate(cx.state()).await;
                 fill_inbox(cx);
+                assert!(cx.try_push("refused", json!({})).is_err());
                 cx.push("lost", json!({}));
-                Outcome::NoReply
+                // The callback goes on, but its client gets nothing after the hole, even when there is space again.
+                let _ = cx.state().log.send("pushed".into());
+                wait_at_gate(cx.state()).await;
+                cx.push("after_the_hole", json!({}));
+                Outcome::ok(json!({}))
             }
             "flood_reply" => {
                 let socket_ref = cx.socket_ref();
