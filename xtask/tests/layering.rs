@@ -435,6 +435,18 @@ fn only_system_modules_name_an_operating_system() {
     }
 }
 
+/// People copy the chat, the templates, the examples and the manual, so these may use only what applications may.
+#[test]
+fn model_applications_use_no_hooks() {
+    let folders = ["crates/chat", "crates/cli/src/new", "crates/wingbeat/examples", "examples", "docs/app"];
+    let pages = fs::read_dir(root().join("docs/guide")).unwrap().map(|entry| entry.unwrap().path());
+    let files = folders.iter().flat_map(|folder| rust_files(&root().join(folder)));
+    for file in files.chain(pages.filter(|page| page.extension().is_some_and(|extension| extension == "md"))) {
+        let source = fs::read_to_string(&file).unwrap();
+        assert!(!source.contains("::hooks") && !source.contains("hooks::"), "{} uses `hooks`", file.display());
+    }
+}
+
 /// Rule 7 of CONTRIBUTING.md: files must be short enough to read at once. Tests do not count.
 #[test]
 fn files_end_before_line_600() {
