@@ -9,8 +9,8 @@ use clap::Parser;
 use serde::Deserialize;
 use serde_json::json;
 use wingbeat_channels::{
-    Channel, Config, ConnectInfo, Context, Endpoint, Info, Joined, Outcome, Params, Payload, Reason, Refusal, Routes,
-    Socket, Topic, not_found,
+    Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, Refusal, Routes, Socket, Topic,
+    not_found,
 };
 use wingbeat_inspector::faults::Faults;
 use wingbeat_inspector::proxy::{Proxy, ProxyOptions};
@@ -52,9 +52,6 @@ impl Socket for UserSocket {
 /// The channel of a chat room.
 struct Room;
 
-/// Makes the channel track its user, after the reply to the join.
-struct AfterJoin;
-
 #[derive(Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 enum Said {
@@ -71,17 +68,8 @@ impl Channel for Room {
     type In = Said;
 
     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        cx.handle().info(AfterJoin).map_err(Refusal::reason)?;
+        cx.join_presence(cx.socket().user.clone(), json!({ "status": "here" })).await?;
         Ok(Self.into())
-    }
-
-    async fn handle_info(&mut self, _: Info, cx: &mut Context<Self>) -> Outcome {
-        let user = cx.socket().user.clone();
-        if let Err(error) = cx.track(user, json!({ "status": "here" })) {
-            return Outcome::stop(Reason::Other(error.to_string().into()));
-        }
-        cx.push_presences().await;
-        Outcome::NoReply
     }
 
     async fn handle_in(&mut self, said: Said, cx: &mut Context<Self>) -> Outcome {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
-use wingbeat::channels::hooks::log_failed_broadcast;
 use wingbeat::prelude::*;
 
 use crate::character::{Character, CharacterSocket, is_unprintable};
@@ -27,9 +26,6 @@ struct JoinPayload {
     #[serde(default)]
     away: bool,
 }
-
-/// The channel sends this to itself during the join, so that it tracks the presence only after the reply.
-struct AfterJoin(JoinPayload);
 
 /// The events that a character can push.
 #[derive(Deserialize)]
@@ -64,17 +60,9 @@ impl Channel for ChatChannel {
     async fn join(topic: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         let character = cx.socket().character.clone().ok_or_else(|| Refusal::reason("character required"))?;
         check_room(topic.subtopic()).map_err(Refusal::reason)?;
-        cx.handle().info(AfterJoin(payload.parse().unwrap_or_default())).map_err(Refusal::reason)?;
+        let JoinPayload { away } = payload.parse().unwrap_or_default();
+        cx.join_presence(character.id, PresenceMeta { name: &character.name, away }).await?;
         Ok(Self { character }.into())
-    }
-
-    async fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> Outcome {
-        let Ok(AfterJoin(JoinPayload { away })) = info.take() else { return Outcome::NoReply };
-        if let Err(error) = cx.track(self.character.id, PresenceMeta { name: &self.character.name, away }) {
-            return Outcome::stop(Reason::Other(error.to_string().into()));
-        }
-        cx.push_presences().await;
-        Outcome::NoReply
     }
 
     async fn handle_in(&mut self, event: Said, cx: &mut Context<Self>) -> Outcome {
@@ -100,10 +88,7 @@ impl ChatChannel {
     fn broadcast(&self, message: &str, cx: &mut Context<Self>) -> Result<(), String> {
         let message = check_message(message)?;
         let message = ChatMessage { message, from: &self.character, at: now_millis() };
-        cx.try_broadcast("broadcast", message).map_err(|error| {
-            log_failed_broadcast(cx.endpoint(), cx.topic(), "broadcast", &error);
-            error.to_string()
-        })
+        cx.try_broadcast("broadcast", message).map_err(|error| error.to_string())
     }
 }
 

@@ -41,9 +41,6 @@ impl Socket for UserSocket {
 /// One tab in one topic.
 struct ChatChannel;
 
-/// The channel sends this message to itself when a client joins, and handles it after the reply to the join.
-struct AfterJoin;
-
 #[derive(Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 enum Said {
@@ -55,17 +52,8 @@ impl Channel for ChatChannel {
     type In = Said;
 
     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
-        cx.handle().info(AfterJoin).map_err(Refusal::reason)?;
+        cx.join_presence(cx.socket().user.clone(), json!({ "status": "here" })).await?;
         Ok(Self.into())
-    }
-
-    async fn handle_info(&mut self, _: Info, cx: &mut Context<Self>) -> Outcome {
-        let user = cx.socket().user.clone();
-        if let Err(error) = cx.track(user, json!({ "status": "here" })) {
-            return Outcome::stop(Reason::Other(error.to_string().into()));
-        }
-        cx.push_presences().await;
-        Outcome::NoReply
     }
 
     async fn handle_in(&mut self, Said::Status { status }: Said, cx: &mut Context<Self>) -> Outcome {

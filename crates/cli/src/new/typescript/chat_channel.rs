@@ -48,9 +48,6 @@ struct Online {
     since: u64,
 }
 
-/// The channel sends this to itself, to continue after the reply to the join.
-struct AfterJoin;
-
 impl ChatChannel {
     /// The types of all messages. Tests fail if the channel sends something else.
     pub fn types() -> ChannelTypes {
@@ -75,22 +72,11 @@ impl Channel for ChatChannel {
         if !is_authorized(&cx.socket().user, topic.subtopic()) {
             return Err(Refusal::reason("this topic belongs to somebody else"));
         }
-        cx.handle().info(AfterJoin).map_err(Refusal::reason)?;
         let name = cx.socket().user.name.clone();
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        let since = now.unwrap_or_default().as_secs();
+        cx.join_presence(&name, Online { since }).await?;
         Ok(Joined::with(Self, Welcome { name }))
-    }
-
-    async fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> Outcome {
-        if info.is::<AfterJoin>() {
-            let now = SystemTime::now().duration_since(UNIX_EPOCH);
-            let since = now.unwrap_or_default().as_secs();
-            let name = cx.socket().user.name.clone();
-            if let Err(error) = cx.track(name, Online { since }) {
-                return Outcome::stop(Reason::Other(error.to_string().into()));
-            }
-            cx.push_presences().await;
-        }
-        Outcome::NoReply
     }
 
     async fn handle_in(&mut self, event: ChatEvent, cx: &mut Context<Self>) -> Outcome {
