@@ -44,16 +44,19 @@ impl Socket for User {
             ("newest:*", WhenSlow::DropNewest),
             ("latest:*", WhenSlow::latest_by_field("key")),
         ] {
-            routes.channel::<Feed>(pattern).with_when_slow(when_slow).with_max_waiting(MAX_MESSAGES, MAX_BYTES);
+            routes
+                .channel::<Feed>(pattern)
+                .with_when_slow(when_slow)
+                .with_max_unsent_broadcasts(MAX_MESSAGES, MAX_BYTES);
         }
         routes.channel::<Feed>("plain:*");
         routes.channel::<Feed>("strict:*").with_when_slow(WhenSlow::DropOldest).with_never_dropped(["tick"]);
-        routes.channel::<Feed>("quiet:*").with_when_slow(WhenSlow::DropNewest).with_told_drops(false);
+        routes.channel::<Feed>("quiet:*").with_when_slow(WhenSlow::DropNewest).with_drop_reports(false);
         routes.channel::<Feed>("roomy:*").with_when_slow(WhenSlow::DropOldest);
         routes
             .channel::<Seen>("seen:*")
             .with_when_slow(WhenSlow::latest_by_field("key"))
-            .with_max_waiting(MAX_MESSAGES, MAX_BYTES);
+            .with_max_unsent_broadcasts(MAX_MESSAGES, MAX_BYTES);
     }
 
     async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {

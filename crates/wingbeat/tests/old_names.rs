@@ -96,9 +96,34 @@ fn old_options_of_routes_work_as_before() {
     old.rate_limit(Rate::per_second(3));
     #[expect(deprecated)]
     old.rate_limit_event("upload", Rate::per_minute(4));
-    new.with_when_slow(WhenSlow::DropOldest).with_max_waiting(1, 2).with_never_dropped(["tick"]).with_told_drops(false);
+    new.with_when_slow(WhenSlow::DropOldest)
+        .with_max_unsent_broadcasts(1, 2)
+        .with_never_dropped(["tick"])
+        .with_drop_reports(false);
     new.with_rate_limit(Rate::per_second(3)).with_event_rate_limit("upload", Rate::per_minute(4));
     assert_eq!(format!("{old:?}"), format!("{new:?}"));
+}
+
+#[test]
+fn old_names_for_slow_clients_work_as_before() {
+    let (mut old, mut new) = (RouteOptions::default(), RouteOptions::default());
+    #[expect(deprecated)]
+    old.with_max_waiting(1, 2).with_told_drops(false);
+    new.with_max_unsent_broadcasts(1, 2).with_drop_reports(false);
+    assert_eq!(format!("{old:?}"), format!("{new:?}"));
+}
+
+#[test]
+fn with_takes_turns_works_as_before() {
+    #[expect(deprecated)]
+    let old = wingbeat::client::DialOptions::default().with_takes_turns(true);
+    assert!(old.takes_turns);
+}
+
+#[test]
+fn an_error_that_no_push_returns_can_still_be_named() {
+    #[expect(deprecated)]
+    let _ = wingbeat::PushError::Joining;
 }
 
 #[test]

@@ -48,10 +48,16 @@ impl RouteOptions {
         self.with_when_slow(when_slow)
     }
 
-    #[deprecated(note = "use `with_max_waiting`")]
+    #[deprecated(note = "use `with_max_unsent_broadcasts`")]
     #[doc(hidden)]
     pub fn max_waiting(&mut self, messages: usize, bytes: usize) -> &mut Self {
-        self.with_max_waiting(messages, bytes)
+        self.with_max_unsent_broadcasts(messages, bytes)
+    }
+
+    #[deprecated(note = "use `with_max_unsent_broadcasts`")]
+    #[doc(hidden)]
+    pub fn with_max_waiting(&mut self, messages: usize, bytes: usize) -> &mut Self {
+        self.with_max_unsent_broadcasts(messages, bytes)
     }
 
     #[deprecated(note = "use `with_never_dropped`")]
@@ -60,10 +66,16 @@ impl RouteOptions {
         self.with_never_dropped(events)
     }
 
-    #[deprecated(note = "use `with_told_drops`")]
+    #[deprecated(note = "use `with_drop_reports`")]
     #[doc(hidden)]
     pub fn tells_drops(&mut self, tells: bool) -> &mut Self {
-        self.with_told_drops(tells)
+        self.with_drop_reports(tells)
+    }
+
+    #[deprecated(note = "use `with_drop_reports`")]
+    #[doc(hidden)]
+    pub fn with_told_drops(&mut self, tells: bool) -> &mut Self {
+        self.with_drop_reports(tells)
     }
 
     #[deprecated(note = "use `with_rate_limit`")]

@@ -80,7 +80,7 @@ impl RouteOptions {
 
     /// Sets how many broadcasts of a topic may wait for one client before some are dropped, as a number of messages and
     /// bytes. Default: 256, and 256 KiB. All topics of a connection together have less than 1 MiB and 1,024 messages.
-    pub fn with_max_waiting(&mut self, messages: usize, bytes: usize) -> &mut Self {
+    pub fn with_max_unsent_broadcasts(&mut self, messages: usize, bytes: usize) -> &mut Self {
         (self.slow.max_messages, self.slow.max_bytes) = (messages, bytes);
         self
     }
@@ -94,8 +94,8 @@ impl RouteOptions {
 
     /// Sets whether a client that reads again gets the event [`DROPPED`](crate::DROPPED) with the number of broadcasts
     /// that it has missed. Clients that do not know the event ignore it. Default: yes.
-    pub fn with_told_drops(&mut self, tells: bool) -> &mut Self {
-        self.slow.reports_drops = tells;
+    pub fn with_drop_reports(&mut self, reports_drops: bool) -> &mut Self {
+        self.slow.reports_drops = reports_drops;
         self
     }
 

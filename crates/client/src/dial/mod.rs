@@ -154,14 +154,22 @@ impl DialOptions {
     /// # Errors
     /// `url` is invalid, or a step failed or timed out.
     pub async fn connect(&self, url: &str) -> Result<Box<dyn Io>, ConnectError> {
-        let options = self.clone().with_takes_turns(false);
+        let options = self.clone().with_one_handshake_at_a_time(false);
         Ok(dial(&parse_uri(url)?.0, &options, &[HTTP_11], &|_| {}).await?.stream)
     }
 
-    /// Sets whether this process opens only one WebSocket at a time to the same address.
+    /// Sets [`takes_turns`](Self::takes_turns): whether this process opens only one WebSocket at a time to the same
+    /// address.
+    #[must_use]
+    pub fn with_one_handshake_at_a_time(self, takes_turns: bool) -> Self {
+        Self { takes_turns, ..self }
+    }
+
+    #[deprecated(note = "use `with_one_handshake_at_a_time`")]
+    #[doc(hidden)]
     #[must_use]
     pub fn with_takes_turns(self, takes_turns: bool) -> Self {
-        Self { takes_turns, ..self }
+        self.with_one_handshake_at_a_time(takes_turns)
     }
 }
 
