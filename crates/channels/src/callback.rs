@@ -4,6 +4,7 @@
 //! A future that is still pending after [`poll_once`] must move to a task at once. It was polled without a waker, so
 //! nothing else would continue it.
 
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
@@ -12,12 +13,36 @@ use std::time::Duration;
 
 use wingbeat_transport::timeout;
 
+thread_local! {
+    /// The callback that this thread polls now must not continue.
+    static MUST_STOP: Cell<bool> = const { Cell::new(false) };
+}
+
 /// Returns the future's value, or `None` if it panicked. The panic hook has already printed the message. The caller
 /// pins the future: one that is passed by value is stored twice, and would make every activation larger by its size.
-pub(crate) async fn catch<F: Future>(mut future: Pin<&mut Option<F>>) -> Option<F::Output> {
+pub(crate) fn catch<F: Future>(future: Pin<&mut Option<F>>) -> impl Future<Output = Option<F::Output>> {
+    run::<F, false>(future)
+}
+
+/// As [`catch`], but also returns `None` if the future has called [`stop_at_next_wait`] and then waits.
+pub(crate) fn catch_or_stop<F: Future>(future: Pin<&mut Option<F>>) -> impl Future<Output = Option<F::Output>> {
+    run::<F, true>(future)
+}
+
+/// Makes [`catch_or_stop`] drop the running callback as soon as it waits. The callback has borrowed its channel, so it
+/// can say this only through the thread.
+pub(crate) fn stop_at_next_wait() {
+    MUST_STOP.set(true);
+}
+
+async fn run<F: Future, const MAY_STOP: bool>(mut future: Pin<&mut Option<F>>) -> Option<F::Output> {
     let caught = poll_fn(|cx| {
         let Some(running) = future.as_mut().as_pin_mut() else { return Poll::Ready(None) };
+        if MAY_STOP {
+            MUST_STOP.set(false);
+        }
         match catch_unwind(AssertUnwindSafe(|| running.poll(cx))) {
+            Ok(Poll::Pending) if MAY_STOP && MUST_STOP.get() => Poll::Ready(None),
             Ok(poll) => poll.map(Some),
             Err(_) => Poll::Ready(None),
         }

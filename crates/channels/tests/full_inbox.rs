@@ -34,8 +34,6 @@ fn a_push_that_cannot_be_sent_ends_its_channel_without_a_panic() {
     client.check(r#"["1","2","stay:a","flood_push",{}]"#, &[]);
     server.open_gate(1);
     assert_eq!(server.logged(), "pushed");
-    client.expect_silence();
-    server.open_gate(1);
     client.expect(&[r#"["1","1","stay:a","phx_error",{"reason":"channel_crash"}]"#]);
     assert_eq!(server.logged(), "stay:a crashed");
     client.join("3", "stay:a");

@@ -16,8 +16,6 @@ pub(crate) enum ChannelCommand {
     HandleInfo(u32, Info),
     /// Tells a channel that its alarm went off.
     HandleAlarm(FiredAlarm),
-    /// Ends the channel with this instance number, even if its callback waits: its client has missed a message.
-    Abort(u32),
     /// Returns a channel whose callback ran as a task.
     Finish(Box<Finished>),
     /// Returns the result of a task that has checked new credentials of the socket.

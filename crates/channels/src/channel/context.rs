@@ -13,10 +13,10 @@ use wingbeat_transport::{EncodedMessage, SendError, Shedding};
 use super::Channel;
 use super::after_reply::{AfterReply, Step};
 use super::alarm::{Alarm, AlarmKind, Alarms};
-use super::command::ChannelCommand;
 use super::handle::{ChannelHandle, SocketRef};
 use super::outcome::Outcome;
 use super::task::is_dismissed;
+use crate::callback::stop_at_next_wait;
 use crate::delivery::{Author, Delivery, Intercepted, MemberId, SubscriberId};
 use crate::handle::EndpointHandle;
 use crate::payload::{object_or_panic, payload_or_panic};
@@ -273,8 +273,9 @@ impl<C: Channel> Context<C> {
     /// Sends `event` to this client only. In `join`, the message follows the reply, and is dropped if the join is refused.
     ///
     /// If the callback has waited and the inbox of its worker is full, the message cannot be sent. The server then logs a
-    /// warning, drops the channel's later pushes, and ends it with [`Reason::Crashed`](crate::Reason::Crashed). The client
-    /// gets `phx_error` and joins again, so it never misses a message without knowing it.
+    /// warning, drops the channel's later pushes, cancels the callback when it next waits, and ends the channel with
+    /// [`Reason::Crashed`](crate::Reason::Crashed). The client gets `phx_error` and joins again, so it never misses a
+    /// message without knowing it.
     ///
     /// ```
     /// # use serde_json::json;
@@ -352,8 +353,8 @@ impl<C: Channel> Context<C> {
     fn end_after_loss(&self) {
         if !self.has_lost_message.swap(true, Ordering::Relaxed) {
             warn_throttled!(topic = %self.topic, "a worker's inbox has no space for a push; its channel ends");
-            post::report(&self.client.connection, ChannelCommand::Abort(self.instance));
         }
+        stop_at_next_wait();
     }
 
     /// Sends `event` to all subscribers of this topic on all nodes, including this client. If the broadcast does not

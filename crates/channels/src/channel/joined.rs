@@ -16,7 +16,7 @@ use super::context::{RareState, Request};
 use super::info::Info;
 use super::outcome::{Outcome, Reply};
 use super::{Channel, Context};
-use crate::callback::{catch, discard};
+use crate::callback::{catch, catch_or_stop, discard};
 use crate::delivery::{Author, Intercepted};
 use crate::payload::payload_or_panic;
 use crate::reason::Reason;
@@ -145,7 +145,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         };
         let Some(steps) = after_reply.into_steps() else { return Err(self) };
         Ok(Box::pin(async move {
-            let handled = catch(pin!(Some(self.cx.take_steps(steps)))).await;
+            let handled = catch_or_stop(pin!(Some(self.cx.take_steps(steps)))).await;
             self.done(handled)
         }))
     }
@@ -200,7 +200,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
     fn handle_timeout(mut self: Box<Self>) -> Activation {
         self.cx.cancel_timeout();
         Box::pin(async move {
-            let handled = catch(pin!(Some(async { self.channel.handle_timeout(&mut self.cx).await }))).await;
+            let handled = catch_or_stop(pin!(Some(async { self.channel.handle_timeout(&mut self.cx).await }))).await;
             self.done(handled)
         })
     }
@@ -208,7 +208,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
     fn handle_info(mut self: Box<Self>, info: Info) -> Activation {
         self.cx.cancel_timeout();
         Box::pin(async move {
-            let handled = catch(pin!(Some(async { self.channel.handle_info(info, &mut self.cx).await }))).await;
+            let handled = catch_or_stop(pin!(Some(async { self.channel.handle_info(info, &mut self.cx).await }))).await;
             self.done(handled)
         })
     }
@@ -220,7 +220,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
     fn handle_out(mut self: Box<Self>, intercepted: Arc<Intercepted>) -> Activation {
         Box::pin(async move {
             // The application's serializer may panic, too.
-            let handled = catch(pin!(Some(async {
+            let handled = catch_or_stop(pin!(Some(async {
                 let delivery = self.channel.handle_out(&intercepted, &mut self.cx).await;
                 self.cx.deliver(delivery, &intercepted)
             })))
@@ -254,7 +254,8 @@ impl<C: Channel> JoinedChannel<C> {
         Box::pin(async move {
             let _stopwatch = self.cx.stopwatch(|route| &route.handle_in);
             let handled =
-                catch(pin!(Some(watch.within(async { self.channel.handle_in(event, &mut self.cx).await })))).await;
+                catch_or_stop(pin!(Some(watch.within(async { self.channel.handle_in(event, &mut self.cx).await }))))
+                    .await;
             self.cx.request = Request::None;
             watch.handled(self.cx.client.tally(), Verdict::of_caught(handled.as_ref()));
             self.done(handled)
@@ -288,7 +289,8 @@ impl<C: Channel> JoinedChannel<C> {
         self.cx.request = Request::Push(message_ref);
         Box::pin(async move {
             let renewed =
-                catch(pin!(Some(watch.within(async { self.channel.reauth(payload, &mut self.cx).await })))).await;
+                catch_or_stop(pin!(Some(watch.within(async { self.channel.reauth(payload, &mut self.cx).await }))))
+                    .await;
             self.cx.request = Request::None;
             let handled = renewed.map(|renewed| match renewed {
                 Ok(()) => Reply::status("ok").into(),
@@ -302,8 +304,13 @@ impl<C: Channel> JoinedChannel<C> {
         })
     }
 
-    fn done(self: Box<Self>, handled: Option<Outcome>) -> Done {
+    fn done(mut self: Box<Self>, handled: Option<Outcome>) -> Done {
         match handled {
+            // The loss is logged already.
+            _ if *self.cx.has_lost_message.get_mut() => {
+                self.cx.client.tally().exceptions.increment();
+                Done::Crashed(self)
+            }
             Some(outcome) => Done::Handled(self, outcome),
             None => {
                 self.cx.client.tally().exceptions.increment();

@@ -71,18 +71,6 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Ends a channel with `phx_error`, without waiting for its callback. Does nothing if it is ending already.
-    pub(super) fn abort(&mut self, instance: u32, cx: &mut transport::Context<'_>) {
-        let Some(index) = self.slots.find_instance(instance) else { return };
-        match self.slots.take(index) {
-            Stage::Idle(join, actor) => self.crash(index, join, actor, Reason::Crashed, cx),
-            Stage::Busy(busy) if matches!(busy.activity, Activity::Handling(..)) => {
-                self.interrupt(index, busy, Reason::Crashed, cx);
-            }
-            stage => self.slots[index].stage = stage,
-        }
-    }
-
     /// Ends a channel whose callback waits. Nothing more is delivered to it. The callback may continue for the grace
     /// period, and the topic is free once it has ended.
     pub(super) fn interrupt(

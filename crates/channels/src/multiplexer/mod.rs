@@ -251,7 +251,6 @@ impl OpenSocket<'_> {
                         }
                     },
                     ChannelCommand::HandleAlarm(alarm) => self.notify(alarm.instance, Notification::Alarm(alarm), cx),
-                    ChannelCommand::Abort(instance) => self.abort(instance, cx),
                     ChannelCommand::Finish(finished) => self.handle_finished(finished, cx),
                     ChannelCommand::Checked(checked) => self.handle_checked(*checked, cx),
                 };

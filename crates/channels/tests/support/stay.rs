@@ -245,11 +245,9 @@ impl Channel for Stay {
                 fill_inbox(cx);
                 assert!(cx.try_push("refused", json!({})).is_err());
                 cx.push("lost", json!({}));
-                // The callback goes on, but its client gets nothing after the hole, even when there is space again.
+                // The callback goes on until it waits.
                 let _ = cx.state().log.send("pushed".into());
-                wait_at_gate(cx.state()).await;
-                cx.push("after_the_hole", json!({}));
-                Outcome::ok(json!({}))
+                std::future::pending().await
             }
             "flood_reply" => {
                 let socket_ref = cx.socket_ref();
