@@ -251,25 +251,6 @@ impl From<PayloadError> for Refusal {
     }
 }
 
-/// The conversion that `?` uses for errors of any type. A refusal stays as it is, and errors of payloads and tokens are
-/// converted as usual. All others become [`internal`](Refusal::internal).
-impl From<Box<dyn Error + Send + Sync>> for Refusal {
-    fn from(error: Box<dyn Error + Send + Sync>) -> Self {
-        let error = match error.downcast::<Self>() {
-            Ok(refusal) => return *refusal,
-            Err(error) => error,
-        };
-        let error = match error.downcast::<PayloadError>() {
-            Ok(error) => return (*error).into(),
-            Err(error) => error,
-        };
-        match error.downcast::<TokenError>() {
-            Ok(error) => (*error).into(),
-            Err(error) => Self::internal(error),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

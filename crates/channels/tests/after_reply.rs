@@ -176,6 +176,26 @@ async fn a_full_topic_refuses_a_join_or_ends_the_channel_that_was_too_slow() {
     assert_push!(quick.expect("a channel"), "presence_state", { "bob": {} });
 }
 
+struct SlowFetch;
+
+impl Presence for SlowFetch {
+    async fn fetch(&self, _: &Topic, _: &mut Presences) {
+        sleep(60 * SECOND).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_push_of_join_does_not_wait_for_the_list_of_presences() {
+    let channel = join(&start(SlowFetch), &["ann", "push"]).await.expect("a channel");
+    assert_push!(channel, "pushed", within = SECOND / 10);
+}
+
+#[test]
+fn a_boxed_error_also_says_too_many_presences() {
+    let error: Box<dyn std::error::Error + Send + Sync> = TrackError::TooManyMetas(1).into();
+    assert_eq!(Refusal::from(error).as_reason().as_deref(), Some("too many presences"));
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_client_takes_over_its_lingering_presence_in_a_full_topic() {
     let mut options = PresenceOptions::new().with_linger(5 * SECOND);

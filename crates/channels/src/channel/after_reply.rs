@@ -50,6 +50,8 @@ impl<C: Channel> Context<C> {
         if self.has_expired() {
             return Outcome::stop(Reason::Expired);
         }
+        // A `fetch` may make the list wait. Newer broadcasts must not overtake the other steps meanwhile.
+        let mut pushes_presences = false;
         for step in steps {
             match step {
                 Step::Push(message) => self.send(message),
@@ -62,8 +64,11 @@ impl<C: Channel> Context<C> {
                         return Outcome::stop(Reason::Other(error.to_string().into()));
                     }
                 }
-                Step::PushPresences => self.push_presences().await,
+                Step::PushPresences => pushes_presences = true,
             }
+        }
+        if pushes_presences {
+            self.push_presences().await;
         }
         Outcome::NoReply
     }

@@ -1,17 +1,21 @@
 //! Channels whose callbacks may fail: `?` works in them. [`TryChannel`] repeats every item of [`Channel`], so the two
 //! change together.
 
+use std::error::Error;
+
 use tracing::Level;
 use wingbeat_base::warn_throttled;
-use wingbeat_phoenix::{FromEvent, Payload, Topic};
+use wingbeat_phoenix::{FromEvent, Payload, PayloadError, Topic};
 
 use super::info::Info;
 use super::outcome::Outcome;
 use super::{Channel, Context, Joined};
 use crate::delivery::{Delivery, Intercepted};
+use crate::presence::TrackError;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::Socket;
+use crate::token::TokenError;
 
 /// A [`Channel`] whose callbacks return a `Result`, so that `?` works in them. Implement either this trait or
 /// [`Channel`]; [`Routes::channel`](crate::Routes::channel) mounts both.
@@ -185,4 +189,27 @@ fn unanswered<C: Channel>(
         tracing::error!(of = std::any::type_name::<C>(), topic = %cx.topic(), error, "{what} failed");
         Outcome::NoReply
     })
+}
+
+/// The conversion that `?` uses for errors of any type. A refusal stays as it is, and errors of payloads, tokens and
+/// presences are converted as usual. All others become [`internal`](Refusal::internal).
+impl From<Box<dyn Error + Send + Sync>> for Refusal {
+    fn from(error: Box<dyn Error + Send + Sync>) -> Self {
+        let error = match error.downcast::<Self>() {
+            Ok(refusal) => return *refusal,
+            Err(error) => error,
+        };
+        let error = match error.downcast::<PayloadError>() {
+            Ok(error) => return (*error).into(),
+            Err(error) => error,
+        };
+        let error = match error.downcast::<TrackError>() {
+            Ok(error) => return (*error).into(),
+            Err(error) => error,
+        };
+        match error.downcast::<TokenError>() {
+            Ok(error) => (*error).into(),
+            Err(error) => Self::internal(error),
+        }
+    }
 }

@@ -124,10 +124,11 @@ pub trait Channel: Sized + Send + 'static {
     ///
     /// The reply is the first message of the topic. So the [pushes](Context::push), [broadcasts](Context::broadcast) and
     /// [presence](Context::join_presence) of `join` take effect right after the `ok` reply, in order, and before any other
-    /// callback. They are dropped if the join is refused, or if the client is gone before the reply.
+    /// callback. Only the list of presences comes last. They are dropped if the join is refused, or if the client is gone
+    /// before the reply. In the second case, the channel still handles its queued messages, and runs `terminate`.
     ///
-    /// **The client gets only the broadcasts that come after the reply.** So if `join` reads state for the reply, the
-    /// client misses a change that happens between that read and the reply. There are two ways to avoid this:
+    /// **The client gets only the broadcasts that come after the reply.** So if `join` reads state for the reply or
+    /// for a push, the client misses a change that happens between that read and the reply. There are two ways to avoid this:
     ///
     /// - Keep the state in a room. A member gets a snapshot, and then every later broadcast.
     /// - Read the state in [`handle_info`](Self::handle_info), as below. By then the client receives broadcasts. Give
