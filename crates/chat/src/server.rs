@@ -59,7 +59,7 @@ impl Server {
         self.signals.recv().await;
     }
 
-    /// Closes all connections within 3 s, or at once at another signal. Clients are told to reconnect.
+    /// Closes all connections within 3 s, or at once at another signal. A broker gets up to 1 s more. Clients are told to reconnect.
     pub async fn stop(self) {
         let Self { mut running, mut signals } = self;
         tracing::info!(connections = running.connections(), "shutting down: closing all connections");

@@ -282,7 +282,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
 
     /// Connects this node to other nodes, so that broadcasts reach the subscribers on all of them. The adapter starts
     /// with the endpoint, and shuts down when the last [`EndpointHandle`] is dropped. Every
-    /// [drain](Running::drain) or shutdown waits, within its time, until the broker has the last broadcasts.
+    /// [drain](Running::drain) or shutdown waits until the broker has the last broadcasts.
     ///
     /// ```
     /// # use wingbeat_channels::*;

@@ -10,8 +10,8 @@ use tokio::sync::watch;
 
 use crate::clock;
 
-/// The most time that the workers leave to the last task.
-const MAX_RESERVE: Duration = Duration::from_secs(1);
+/// The time that the last task gets even if the workers have used up the time of the shutdown.
+const MIN_TIME: Duration = Duration::from_secs(1);
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -29,12 +29,14 @@ impl LastTask {
         Self { task: Mutex::new(Some(task)), ..Self::default() }
     }
 
-    /// A drain or shutdown begins, which may take `within`. Returns when the workers must end. If there is a task, they
-    /// end a little earlier, so that it has some time even if another task never finishes.
-    pub(crate) fn begin_shutdown(&self, within: Duration) -> Instant {
-        let end = clock::now() + within;
-        self.deadline.send_modify(|deadline| *deadline = Some(deadline.map_or(end, |earlier| earlier.min(end))));
-        if self.task.lock().is_some() { end - MAX_RESERVE.min(within / 10) } else { end }
+    /// A drain begins, which must end `by` then. As for the workers, only the first drain counts.
+    pub(crate) fn handle_drain(&self, by: Instant) {
+        self.deadline.send_modify(|deadline| *deadline = deadline.or(Some(by)));
+    }
+
+    /// A shutdown begins, which must end `by` then. It replaces a drain.
+    pub(crate) fn handle_shutdown(&self, by: Instant) {
+        self.deadline.send_replace(Some(by));
     }
 
     /// Each of the `workers` calls this when it has ended. The last one gets a future, which runs the task until the
@@ -42,15 +44,15 @@ impl LastTask {
     pub(crate) fn handle_worker_end(&self, workers: usize) -> Option<impl Future<Output = ()>> {
         let is_last = self.ended_workers.fetch_add(1, Ordering::AcqRel) + 1 == workers;
         let mut task = self.task.lock().take_if(|_| is_last)?;
-        let mut deadline = self.deadline.subscribe();
+        let (mut deadline, earliest_end) = (self.deadline.subscribe(), clock::now() + MIN_TIME);
         Some(async move {
             loop {
-                let end = deadline.borrow_and_update().unwrap_or_else(clock::now);
+                let end = deadline.borrow_and_update().map_or(earliest_end, |end| end.max(earliest_end));
                 tokio::select! {
                     biased;
                     () = &mut task => return,
                     () = tokio::time::sleep_until(end.into()) => return,
-                    // A shutdown has cut the drain short.
+                    // A shutdown has replaced the drain.
                     Ok(()) = deadline.changed() => {}
                 }
             }

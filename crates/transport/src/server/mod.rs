@@ -113,7 +113,7 @@ impl Server {
         Self { observer: Some(observer), ..self }
     }
 
-    /// Sets the task that a drain or shutdown runs, within its time, after the workers have ended. Only for the crate
+    /// Sets the task that a drain or shutdown runs after the workers have ended. Only for the crate
     /// `wingbeat-channels`: it may change in any release.
     #[doc(hidden)]
     pub fn set_last_task(&mut self, task: impl Future<Output = ()> + Send + 'static) {

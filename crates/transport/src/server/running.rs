@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use wingbeat_websocket::CloseCode;
 
-use crate::clock::timeout;
+use crate::clock::{self, timeout};
 use crate::error::Error;
 use crate::observer::stats::Stats;
 use crate::options::drain::Drain;
@@ -112,7 +112,8 @@ impl Running {
     /// all [tasks](crate::TaskGuard) have ended. Then it drops the rest. If you drop the future after it was polled,
     /// the server still shuts down.
     pub async fn shutdown(mut self, code: CloseCode, reason: &str, within: Duration) {
-        let by = self.server.last_task.begin_shutdown(within);
+        let by = clock::now() + within;
+        self.server.last_task.handle_shutdown(by);
         self.order(&Order::Stop { code, reason: reason.into(), by });
         self.wait().await;
     }
@@ -128,12 +129,13 @@ impl Running {
     /// `net.ipv4.tcp_migrate_req=1`).
     ///
     /// If the server is a channel endpoint with an adapter, a drain or shutdown ends by waiting until the broker has the
-    /// last broadcasts. The last tenth of the time, and at most 1 s, is reserved for that.
+    /// last broadcasts. It waits for the rest of its time, but for up to 1 s even if no time is left.
     ///
     /// If you drop the future after it was polled, the server continues to drain. [`shutdown`](Self::shutdown) then
     /// closes the remaining connections at once.
     pub async fn drain(&mut self, drain: Drain) {
-        let by = self.server.last_task.begin_shutdown(drain.within);
+        let by = clock::now() + drain.within;
+        self.server.last_task.handle_drain(by);
         let listening = Arc::new(AtomicUsize::new(self.workers().len()));
         self.order(&Order::Drain { drain, listening, by });
         self.wait().await;
