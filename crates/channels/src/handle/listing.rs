@@ -75,7 +75,7 @@ impl Listing {
         // A worker that has stopped drops its sender, so this channel always ends.
         for worker in workers.ids() {
             let (lists, sender) = (lists.clone(), sender.clone());
-            let _ = post::job_between_callbacks(workers, worker, move |turn| {
+            let _ = post::question(workers, worker, move |turn| {
                 let _ = sender.send(lists.iter().flat_map(|list| list(turn, only)).collect::<Vec<_>>());
             });
         }

@@ -55,8 +55,10 @@ fn rule(event: &Event) -> (Order, WhenFull) {
         Event::Listen(..) | Event::LateReply(..) => (Next, Refuse),
         // Each of these undoes an event that the worker has accepted.
         Event::Unlisten(..) | Event::ForgetJoiner(..) => (Next, Accept),
-        // A worker has one such timer, and a caller waits for its count.
-        Event::HistoryTimeout(..) | Event::Count(..) => (Next, Accept),
+        // A worker has one such timer.
+        Event::HistoryTimeout(..) => (Next, Accept),
+        // Callers may give up and ask again without end. The count then lacks this worker.
+        Event::Count(..) => (Next, Refuse),
     }
 }
 
@@ -184,6 +186,16 @@ pub(crate) fn job_between_callbacks(
     job: impl FnOnce(&mut Turn) + Send + 'static,
 ) -> Result<(), SendError> {
     workers.run_always(worker, move |turn| turn.run_later(job))
+}
+
+/// As [`job_between_callbacks`], for a job that only reads. A full inbox refuses it, because its caller may give up and
+/// ask again without end.
+pub(crate) fn question(
+    workers: &Workers,
+    worker: WorkerId,
+    job: impl FnOnce(&mut Turn) + Send + 'static,
+) -> Result<(), SendError> {
+    workers.run(worker, move |turn| turn.run_later(job))
 }
 
 /// Gives the first worker a turn, in which it publishes the metrics that all threads share. A worker with a full inbox
