@@ -144,7 +144,7 @@ impl Client {
     pub(super) fn join(&mut self, nodes: &mut [Node], world: &mut World) {
         let Some(link) = &mut self.link else { return self.connect(nodes, world) };
         let Node { feed, interests, workers, .. } = &mut nodes[link.node];
-        let Worker { progress, registry, timer } = &mut workers[link.worker];
+        let Worker { progress, registry, timer, .. } = &mut workers[link.worker];
         if link.index.is_some() {
             return;
         }

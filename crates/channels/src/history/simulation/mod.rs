@@ -173,7 +173,8 @@ fn run(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Result<Reac
             12..17 => nodes[node].broadcast(topic, None, world),
             17..20 => nodes[node].announce(node, topic, &mut clients, world)?,
             20..42 => drop(nodes[node].work(broker.as_mut(), world)),
-            42..55 => nodes[node].turn(worker, &mut clients, world),
+            42..48 => nodes[node].turn(worker, 1, &mut clients, world),
+            48..55 => nodes[node].turn(worker, usize::MAX, &mut clients, world),
             55..78 => drop(clients[client].receive(&nodes, world)?),
             78..90 => prepare(client, &mut clients, &nodes, world).join(&mut nodes, world),
             90..93 => prepare(client, &mut clients, &nodes, world).beat(&nodes, world),
@@ -222,7 +223,7 @@ fn pass_quiet_time(
         }
         while nodes.iter_mut().any(|node| node.work(broker.as_deref_mut(), world)) {}
         for node in &mut *nodes {
-            (0..node.workers.len()).for_each(|worker| node.turn(worker, clients, world));
+            (0..node.workers.len()).for_each(|worker| node.turn(worker, usize::MAX, clients, world));
         }
         for client in &mut *clients {
             while client.receive(nodes, world)? {}

@@ -1,6 +1,8 @@
 //! A simulated node. It has the state machines of the server, and carries out their steps in place of threads, timers
 //! and sockets.
 
+use std::collections::VecDeque;
+
 use super::*;
 use crate::delivery::Interests;
 use crate::envelope::Envelope;
@@ -13,6 +15,8 @@ pub(super) struct Worker {
     pub(super) progress: Progress,
     pub(super) registry: Registry,
     pub(super) timer: Option<Instant>,
+    /// For each event in its inbox, the last item that the event delivers.
+    events: VecDeque<Serial>,
 }
 
 pub(super) struct Node {
@@ -80,6 +84,17 @@ impl Node {
             world.truth.add(mark, place.offset, vec![(place.index, number)]);
         });
         appended.expect("there is space");
+        self.post_events();
+    }
+
+    /// Gives each worker that has items an event for them.
+    fn post_events(&mut self) {
+        let (to, last) = self.feed.waiting();
+        for (_, worker) in self.workers.iter_mut().enumerate().filter(|(index, _)| to.contains(*index)) {
+            if worker.events.back() != Some(&last) {
+                worker.events.push_back(last);
+            }
+        }
     }
 
     /// Takes one step of the outbox and one of the reader. Returns `false` if both wait.
@@ -129,19 +144,20 @@ impl Node {
             },
         }
         self.reads_since = None;
+        self.post_events();
         true
     }
 
-    /// A worker delivers its queue, and its timer runs out if it is due.
-    pub(super) fn turn(&mut self, index: usize, clients: &mut [Client], world: &World) {
-        let Worker { progress, registry, timer } = &mut self.workers[index];
+    /// A worker handles up to `most` events, or its timer runs out if it is due.
+    pub(super) fn turn(&mut self, index: usize, most: usize, clients: &mut [Client], world: &World) {
+        let Worker { progress, registry, timer, events } = &mut self.workers[index];
         let mut members = Wires { registry, clients };
         if timer.take_if(|at| *at <= world.now).is_some() && !world.has(Fault::NoTimer) {
             progress.catch_up(&self.feed, index, &mut members);
             progress.handle_timeout(&self.feed, &mut members, world.now);
             *timer = progress.take_timer();
-        } else {
-            progress.deliver(&self.feed, index, Serial::MAX, &mut members);
+        } else if let Some(last) = events.drain(..most.min(events.len())).next_back() {
+            progress.deliver(&self.feed, index, last, &mut members);
         }
     }
 
