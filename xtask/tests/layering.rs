@@ -373,44 +373,27 @@ fn the_ways_in_the_architecture_pass_each_file_once() {
     }
 }
 
-/// The methods of the transport that hand work to a worker. Each chooses an order, and what a full inbox does.
-const POSTS: &[&str] = &[
-    "run_in_order",
-    "run_always",
-    "run_later",
-    "run_everywhere",
-    "info_always",
-    "send_shed",
-    // These names are common, so they count only with their receiver or their first argument.
-    "Workers::run",
-    "workers.run(",
-    "workers().run(",
-    ".run(worker",
-    "ConnectionHandle::",
-    "connection.info(",
-    "connection.reply(",
-    "connection.send",
-    "connection.close(",
-];
-
-/// The order of delivery is decided in one file.
+/// The order of delivery is decided in one file. Clippy finds each call of a method in `clippy.toml`; this test checks
+/// that the crates deny these methods, and that no other file is excepted.
 #[test]
 fn only_one_file_chooses_how_to_post_to_a_worker() {
-    let files = ["channels", "rooms", "supabase", "engine"].map(|name| root().join("crates").join(name).join("src"));
-    let mut posting = BTreeSet::new();
-    for file in files.iter().flat_map(|folder| rust_files(folder)) {
+    let mut levels = Vec::new();
+    for file in ["channels", "rooms", "supabase"].iter().flat_map(|name| rust_files(&root().join("crates").join(name)))
+    {
         let source = fs::read_to_string(&file).unwrap();
-        // Without white space, a call over several lines counts, too.
-        let code: String = source
-            .lines()
-            .filter(|line| !line.trim_start().starts_with("//"))
-            .flat_map(str::split_whitespace)
-            .collect();
-        if POSTS.iter().any(|call| code.contains(call)) {
-            posting.insert(file.strip_prefix(root()).unwrap().to_owned());
+        for line in source.lines().filter(|line| line.contains("disallowed_methods")) {
+            let level = line.split('(').next().unwrap_or_default();
+            levels.push(format!("{} {level}", file.strip_prefix(root().join("crates")).unwrap().display()));
         }
     }
-    assert_eq!(posting, BTreeSet::from([PathBuf::from("crates/channels/src/worker/post.rs")]));
+    levels.sort();
+    let expected = [
+        "channels/src/lib.rs #![deny",
+        "channels/src/worker/post.rs #![expect",
+        "rooms/src/lib.rs #![deny",
+        "supabase/src/lib.rs #![deny",
+    ];
+    assert_eq!(levels, expected);
 }
 
 fn imports(folder: &str) -> Imports {

@@ -39,6 +39,8 @@
 //! ```
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
+// Only `worker/post.rs` of the channels crate hands work to a worker, see `clippy.toml`.
+#![deny(clippy::disallowed_methods)]
 
 mod api;
 mod callback;

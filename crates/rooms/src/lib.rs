@@ -69,6 +69,8 @@
 //! the room puts its updates into the same queue.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
+// Only `worker/post.rs` of the channels crate hands work to a worker, see `clippy.toml`.
+#![deny(clippy::disallowed_methods)]
 
 /// Whether the simulation breaks a rule on purpose here, to show that it notices. Always `false` outside of its tests.
 macro_rules! planted {

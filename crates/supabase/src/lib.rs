@@ -19,6 +19,9 @@
 //! [`Supabase::mount`] mounts [`RealtimeSocket`], whose channels are [`RealtimeChannel`]s, and `BroadcastMount` for
 //! HTTP. The serializers [`SupabaseV1`] and [`SupabaseV2`] translate the messages of both.
 
+// Only `worker/post.rs` of the channels crate hands work to a worker, see `clippy.toml`.
+#![deny(clippy::disallowed_methods)]
+
 mod batch;
 mod broadcast;
 mod channel;

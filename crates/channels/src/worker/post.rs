@@ -2,11 +2,13 @@
 //!
 //! The work of one thread keeps its order, because it goes through the worker's inbox. The choice is about work that a
 //! worker posts to itself, in a callback. Such work runs right after the callback, so it can overtake what other
-//! threads have put into the inbox before. Whatever clients must get in order therefore waits [behind
-//! the inbox](Order::BehindInbox).
+//! threads have put into the inbox before. Whatever must stay in order with broadcasts therefore waits
+//! [behind the inbox](Order::BehindInbox).
 //!
 //! A full inbox refuses work whose sender can handle the error. It accepts work that must not be lost, and whose amount
 //! has another limit. [`rule`] has the table for events. The functions at the end post all other work.
+
+#![expect(clippy::disallowed_methods, reason = "this file decides how work reaches a worker")]
 
 use std::any::Any;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -62,13 +64,13 @@ fn rule(event: &Event) -> (Order, WhenFull) {
     }
 }
 
-/// Posts `event` by its [`rule`]. A message of a history may overtake it, unless the [`Poster`] has counted it.
+/// Posts `event` by its [`rule`]. Use [`Poster::post`] for an event that later messages of histories must not overtake.
 #[inline]
 pub(super) fn event(workers: &Workers, worker: WorkerId, event: Event) -> Result<(), SendError> {
     let job = |event| move |turn: &mut Turn| Deliveries::of(turn).handle(event, turn);
     match planted::rule(&event).unwrap_or_else(|| rule(&event)) {
         (Order::BehindInbox, WhenFull::Refuse) => workers.run_in_order(worker, job(event)),
-        // Only another thread can find the inbox full, and its work is always behind the inbox.
+        // The inbox is full only for a sender outside the worker's callbacks, whose work goes to its end anyway.
         (Order::BehindInbox, WhenFull::Accept) => {
             workers.run_in_order(worker, job(event.clone())).or_else(|_| workers.run_always(worker, job(event)))
         }
@@ -85,7 +87,7 @@ pub(super) struct Poster {
 }
 
 /// Merges the events of histories that follow each other in one inbox. Otherwise a burst of messages would fill the
-/// inbox of a busy worker, although the feed has space for them.
+/// inbox of a busy worker, although the feed has space for them. In the worst case, every second event is of a history.
 #[derive(Default)]
 #[repr(align(128))]
 struct HistoryEvents {
