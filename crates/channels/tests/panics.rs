@@ -185,3 +185,33 @@ fn an_info_nobody_takes_may_panic_when_it_is_dropped() {
     scene.client.expect(&[r#"["1","1","stay:a","phx_close",{}]"#]);
     scene.end();
 }
+
+#[cfg(feature = "testing")]
+#[tokio::test(start_paused = true)]
+async fn a_disconnect_is_counted_even_if_dropping_the_socket_panics() {
+    use wingbeat_channels::testing::TestEndpoint;
+    use wingbeat_channels::{Config, ConnectInfo, Endpoint, Params, Refusal, Routes, Socket};
+
+    struct Fragile;
+
+    impl Socket for Fragile {
+        type State = ();
+
+        fn channels(_: &mut Routes<Self>) {}
+
+        async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
+            Ok(Self)
+        }
+    }
+
+    impl Drop for Fragile {
+        fn drop(&mut self) {
+            panic!("asked for");
+        }
+    }
+
+    let endpoint = TestEndpoint::start(Endpoint::new(Config::new()).socket::<Fragile>("/socket"));
+    endpoint.connect::<Fragile>(serde_json::json!({})).await.expect("a socket").close().await;
+    endpoint.run(tokio::time::sleep(Duration::from_secs(30))).await;
+    assert_eq!(endpoint.handle().stats().disconnects, 1);
+}

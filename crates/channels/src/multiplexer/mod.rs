@@ -47,6 +47,7 @@ use wingbeat_phoenix::{DecodeError, UncheckedMessage};
 use wingbeat_transport::{self as transport, Closed, Handler};
 use wingbeat_websocket::CloseCode;
 
+use crate::callback::discard;
 use crate::channel::{AlarmKind, ChannelCommand, Info};
 use crate::delivery::{SOCKET, SocketCommand};
 use crate::limits::CountedConnection;
@@ -112,7 +113,8 @@ impl<S: Socket> Multiplexer<S> {
 
     fn close(&mut self) {
         if let Phase::Open(client, _) = &self.phase {
-            self.phase = Phase::Closed(Some(client.telemetry().clone()));
+            let closed = Phase::Closed(Some(client.telemetry().clone()));
+            discard(std::mem::replace(&mut self.phase, closed));
         }
     }
 
