@@ -119,7 +119,7 @@ impl<B: Broker> Adapter for BrokerAdapter<B> {
     }
 
     fn shutdown(&self) {
-        self.link().into_iter().for_each(Link::close);
+        self.existing_link().into_iter().for_each(Link::close);
     }
 
     fn max_envelope_bytes(&self) -> usize {
@@ -221,8 +221,16 @@ mod tests {
     }
 
     #[test]
-    fn an_adapter_that_was_shut_down_does_not_start() {
+    fn an_adapter_that_no_endpoint_has_used_starts_after_a_shutdown() {
         let adapter = BrokerAdapter::new(NoBroker);
+        adapter.shutdown();
+        assert_eq!(start(adapter), Ok(()));
+    }
+
+    #[test]
+    fn an_adapter_whose_link_was_shut_down_does_not_start() {
+        let adapter = BrokerAdapter::new(NoBroker);
+        assert!(adapter.subscribe("t").is_none());
         adapter.shutdown();
         assert!(matches!(adapter.broadcast("t", Bytes::new()), Err(AdapterError::Closed)));
         let error = start(adapter).unwrap_err();
