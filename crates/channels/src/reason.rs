@@ -45,7 +45,8 @@ pub enum Reason {
     /// `phx_error` and rejoins with new ones. If its whole socket expired
     /// ([`Socket::expires_at`](crate::Socket::expires_at)), the connection is closed instead.
     Expired,
-    /// A callback panicked, or the client sent an event that the channel does not know.
+    /// A callback panicked, an overloaded worker could not take a [push](crate::Context::push), or the client sent an
+    /// event that the channel does not know.
     Crashed,
     /// The channel ended itself for this reason. The client gets `phx_error` and rejoins.
     Other(Cow<'static, str>),

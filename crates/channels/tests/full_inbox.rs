@@ -28,15 +28,17 @@ fn ch_a24_a_callback_can_end_while_the_inbox_is_full() {
 
 #[test]
 fn a_push_that_cannot_be_sent_ends_its_channel_without_a_panic() {
-    let server = serve();
-    let mut client = server.connect();
-    client.join("1", "stay:a");
-    client.check(r#"["1","2","stay:a","flood_push",{}]"#, &[]);
-    server.open_gate(1);
-    assert_eq!(server.logged(), "pushed");
-    client.expect(&[r#"["1","1","stay:a","phx_error",{"reason":"channel_crash"}]"#]);
-    assert_eq!(server.logged(), "stay:a crashed");
-    client.join("3", "stay:a");
+    for event in ["flood_push", "flood_push_and_reply"] {
+        let server = serve();
+        let mut client = server.connect();
+        client.join("1", "stay:a");
+        client.check(&format!(r#"["1","2","stay:a","{event}",{{}}]"#), &[]);
+        server.open_gate(1);
+        assert_eq!(server.logged(), "pushed");
+        client.expect(&[r#"["1","1","stay:a","phx_error",{"reason":"channel_crash"}]"#]);
+        assert_eq!(server.logged(), "stay:a crashed");
+        client.join("3", "stay:a");
+    }
 }
 
 #[test]

@@ -11,7 +11,7 @@ use wingbeat::{CloseCode, Drain, Running};
 
 use crate::{api, login, page, typing};
 
-/// How long the drain after a signal to stop may take. A second signal ends it at once. The process ends
+/// How long the drain after a signal to stop may take. With 1 s more for a broker, the process ends
 /// within 5 s, which is the time that Windows gives it when its console is closed.
 const SHUTDOWN: Duration = Duration::from_secs(3);
 

@@ -1,6 +1,6 @@
 //! What `join` sends or tracks. The reply to a join must be the first message of its topic, so these steps wait. The
-//! channel takes them right after an `ok` reply, in order and before any other callback. Without such a reply, they are
-//! dropped with the context.
+//! channel takes them right after an `ok` reply and before any other callback: in order, but the list of presences last.
+//! Without such a reply, they are dropped with the context.
 
 use std::sync::OnceLock;
 

@@ -171,7 +171,7 @@ impl<C: Channel> Context<C> {
 
     /// Pushes `presence_state` to this client, with all presences in the topic. The client then applies the diffs to
     /// it. If presences are [only counted](PresenceMode::CountOnly), this pushes `presence_count`, and with
-    /// [`PresenceMode::ServerOnly`] nothing. In `join`, the list is made and pushed right after the reply.
+    /// [`PresenceMode::ServerOnly`] nothing. In `join`, the list follows the reply and all other messages of `join`.
     ///
     /// # Panics
     /// If the client's serializer cannot encode the message.

@@ -52,7 +52,7 @@ pub trait Adapter: Send + Sync + 'static {
 
     /// Closes the adapter. Later broadcasts return [`AdapterError::Closed`], and nothing is delivered to this node any
     /// more. Called at the latest when the last [`EndpointHandle`](crate::EndpointHandle) is dropped. A second call
-    /// does nothing.
+    /// does nothing. An adapter that no endpoint has used may ignore the call.
     fn shutdown(&self);
 
     /// The largest envelope that the broker carries, in bytes. Default: 1 MiB. A larger broadcast is an error, and no

@@ -452,8 +452,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     }
 
     /// Serves until Ctrl-C or SIGTERM. Then it [drains](Running::drain) for up to 30 s, which lets callbacks and
-    /// [tasks](EndpointHandle::spawn) finish. A second signal ends the drain at once. To get the address or to choose the
-    /// time, use [`start`](Self::start) and [`Running::drain_at_signal`].
+    /// [tasks](EndpointHandle::spawn) finish. A second signal cancels them. In both cases, a broker may take 1 s more. To
+    /// get the address or to choose the time, use [`start`](Self::start) and [`Running::drain_at_signal`].
     ///
     /// ```
     /// # use wingbeat_channels::*;

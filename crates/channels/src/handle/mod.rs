@@ -81,13 +81,14 @@ impl EndpointHandle {
     }
 
     /// Lists all connected clients. This asks every worker, so use it to inspect the server, not in every request.
-    /// Cancel-safe.
+    /// A worker whose inbox is full does not answer, so its clients are missing. Cancel-safe.
     pub async fn list_sockets(&self) -> Vec<ListedSocket> {
         let Some(workers) = self.pubsub().workers() else { return Vec::new() };
         self.listing().ask(workers, None).await.into_iter().map(|(socket, _)| socket).collect()
     }
 
-    /// Lists the topics of one client with their state; `None` if the client is not connected. Cancel-safe.
+    /// Lists the topics of one client with their state; `None` if the client is not connected, or its worker's inbox is
+    /// full. Cancel-safe.
     pub async fn list_channels(&self, connection: ConnectionId) -> Option<Vec<ListedChannel>> {
         let listed = self.listing().ask(self.pubsub().workers()?, Some(connection)).await;
         listed.into_iter().next().map(|(_, channels)| channels)

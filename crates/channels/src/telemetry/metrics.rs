@@ -22,7 +22,7 @@ const COUNTERS: &[(&str, &str)] = &[
     ("wingbeat_channels_disconnects_total", "Clients that are gone"),
     ("wingbeat_channels_joins_total", "Joins, by result"),
     ("wingbeat_channels_handled_total", "Events that handle_in has handled"),
-    ("wingbeat_channels_exceptions_total", "Callbacks of joined channels that panicked"),
+    ("wingbeat_channels_exceptions_total", "Callbacks of joined channels that panicked or lost a push"),
     ("wingbeat_channels_broadcasts_total", "Broadcasts that were sent"),
     ("wingbeat_channels_broadcasts_given_up_total", "Broadcasts that the broker did not confirm in time"),
     ("wingbeat_channels_presences_unheard_total", "Messages of other nodes' presences that were not heard"),

@@ -78,7 +78,7 @@ pub enum Verdict<'a> {
     Ok,
     /// The client was refused.
     Refused(&'a Refusal),
-    /// It panicked.
+    /// It panicked, or was cancelled because an overloaded worker could not take its push.
     Crashed,
     /// It took longer than its timeout.
     TimedOut,

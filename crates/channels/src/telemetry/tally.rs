@@ -90,7 +90,7 @@ figures! {
     channels,
     /// Events that `handle_in` has handled.
     handled,
-    /// How often a callback of a joined channel panicked.
+    /// How often a callback of a joined channel panicked, or lost a push because its worker was overloaded.
     exceptions,
     /// Broadcasts that were sent, disconnects by id included.
     broadcasts,

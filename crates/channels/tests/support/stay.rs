@@ -240,14 +240,17 @@ impl Channel for Stay {
                 fill_inbox(cx);
                 Outcome::ok(json!({}))
             }
-            "flood_push" => {
+            name @ ("flood_push" | "flood_push_and_reply") => {
                 wait_at_gate(cx.state()).await;
                 fill_inbox(cx);
                 assert!(cx.try_push("refused", json!({})).is_err());
                 cx.push("lost", json!({}));
                 // The callback goes on until it waits.
                 let _ = cx.state().log.send("pushed".into());
-                std::future::pending().await
+                if name == "flood_push" {
+                    std::future::pending::<()>().await;
+                }
+                Outcome::ok(json!({}))
             }
             "flood_reply" => {
                 let socket_ref = cx.socket_ref();

@@ -110,7 +110,7 @@ impl Running {
 
     /// Stops accepting, closes all connections with `code` and `reason`, and waits for at most `within` until they and
     /// all [tasks](crate::TaskGuard) have ended. Then it drops the rest. If you drop the future after it was polled,
-    /// the server still shuts down.
+    /// the server still shuts down. As in a [drain](Self::drain), a broker may take 1 s more.
     pub async fn shutdown(mut self, code: CloseCode, reason: &str, within: Duration) {
         let by = clock::now() + within;
         self.server.last_task.handle_shutdown(by);
@@ -142,8 +142,8 @@ impl Running {
     }
 
     /// Catches Ctrl-C and SIGTERM ([`Signal`]) from now on. The returned future waits for one of them, and then
-    /// [drains](Self::drain) the server. A second signal ends the drain at once. If a worker is blocked, the future
-    /// stops waiting for it 2 s after the second signal or after the drain's deadline.
+    /// [drains](Self::drain) the server. A second signal closes the remaining connections at once. If a worker is blocked,
+    /// the future stops waiting for it 2 s after the second signal or after the drain's deadline.
     ///
     /// ```no_run
     /// use wingbeat_transport::{Config, Drain, Error, Server, not_found};
