@@ -44,6 +44,7 @@ pub(crate) fn deliver(broadcast: &Broadcast, registry: &Registry, turn: &mut Tur
 }
 
 /// Sends `broadcast` directly to each of `members`.
+#[inline]
 pub(crate) fn send_to_all(broadcast: &Broadcast, members: &Members, turn: &mut Turn) {
     send(broadcast, members, |_| true, turn);
 }
@@ -65,6 +66,7 @@ pub(crate) fn send_along(
 
 /// Finishes a broadcast that the members have got: closes the sockets of a logout, and tells the channels that have
 /// subscribed from other topics.
+#[inline]
 pub(crate) fn notify(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
     if *broadcast.event() == *events::DISCONNECT {
         disconnect(broadcast.topic(), registry, turn);

@@ -82,13 +82,17 @@ impl Turn {
     /// Returns the worker's own value of type `T`. It is created when this is first called, and exists as long as the
     /// worker. Only the worker's thread uses it, so it can be changed with a `RefCell`, without a lock.
     pub fn local<T: Default + 'static>(&mut self) -> Rc<T> {
-        let found = self.locals.iter().position(|(id, _)| *id == TypeId::of::<T>());
-        let index = found.unwrap_or_else(|| {
-            self.locals.push((TypeId::of::<T>(), Rc::new(T::default())));
-            self.locals.len() - 1
-        });
-        let local = self.locals[index].1.clone();
-        local.downcast().unwrap_or_else(|_| unreachable!("entries are found by their type"))
+        let found = self.locals.iter().rfind(|(id, _)| *id == TypeId::of::<T>());
+        let Some((_, local)) = found else { return self.add_local() };
+        local.clone().downcast().unwrap_or_else(|_| unreachable!("entries are found by their type"))
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn add_local<T: Default + 'static>(&mut self) -> Rc<T> {
+        let local = Rc::new(T::default());
+        self.locals.push((TypeId::of::<T>(), local.clone()));
+        local
     }
 
     /// Sends a value to the handler of a connection of this worker. After the current callback,
