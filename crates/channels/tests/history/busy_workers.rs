@@ -12,7 +12,7 @@ fn while_busy<R>(server: &TestServer, send: impl FnOnce() -> R) -> R {
     let workers = server.running.workers();
     let gate = Arc::new(Barrier::new(workers.len() + 1));
     let busy = gate.clone();
-    let block = move |_: &mut _| (0..2).for_each(|_| drop(busy.wait()));
+    let block = move |_: &mut _| (0..2).for_each(|_| _ = busy.wait());
     workers.run_everywhere(block).expect("the inboxes have space");
     gate.wait();
     let sent = send();
