@@ -1,4 +1,4 @@
-//! Who is in a topic on this node, and how a broadcast reaches them. This folder knows neither other nodes, nor
+//! Keeps the members of topics on this node, and sends them broadcasts. This folder knows neither other nodes, nor
 //! histories, nor rooms, and it decides no order. The folder `worker` does that, and calls this one.
 //!
 //! ```text

@@ -1,4 +1,4 @@
-//! What a node reads from the shared log of its broker.
+//! The entries and the bounds of a broker's shared log.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! What the multiplexer needs of the application's [`Socket`], as a trait object.
+//! The methods of the application's [`Socket`] that the multiplexer calls, as a trait object.
 
 use std::any::Any;
 use std::pin::Pin;

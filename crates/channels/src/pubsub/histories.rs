@@ -66,7 +66,8 @@ impl Histories {
         self.driver.as_deref()
     }
 
-    /// Reads the history request in the payload of a join. `None` if there is none, or `topic` has no history.
+    /// Reads the history request in the payload of a join. Returns `None` if the payload has no request, or if
+    /// `topic` has no history.
     ///
     /// # Errors
     /// The request is malformed. The text says why, for the client.

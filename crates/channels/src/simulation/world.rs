@@ -1,4 +1,4 @@
-//! What the application sends, and its record of that. The room is only a list of members here, which uses the same
+//! Sends the application's messages, and records them. The room is only a list of members here, which uses the same
 //! hooks as the crate `wingbeat-rooms`.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -75,7 +75,7 @@ impl Deliveries {
     }
 }
 
-/// What the callbacks of the worker's connections do.
+/// Methods for the callbacks of the worker's connections.
 impl Deliveries {
     /// See [`Registry::lane`].
     pub(crate) fn lane(

@@ -32,7 +32,7 @@ enum Order {
     Next,
 }
 
-/// What a full inbox does to an event.
+/// Whether a full inbox refuses an event or accepts it.
 #[derive(Clone, Copy)]
 enum WhenFull {
     /// The sender gets [`SendError::Busy`].

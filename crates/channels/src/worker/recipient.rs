@@ -57,7 +57,7 @@ pub(super) enum Ending {
     Failure,
 }
 
-/// What a room does, on any thread.
+/// Methods for the room, which may call them on any thread.
 impl Recipient {
     pub(crate) fn new(local: Arc<Local>, topic: Topic, id: MemberId) -> Self {
         let (stage, is_ending) = (Mutex::new(Stage::Joining(Vec::new(), 0)), AtomicBool::new(false));
@@ -103,7 +103,7 @@ impl Recipient {
     }
 }
 
-/// What the channel's worker does.
+/// Methods for the channel's worker.
 impl Recipient {
     pub(super) fn handle_push(&self, broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
         let Inner { topic, id, stage, .. } = &*self.0;
