@@ -115,21 +115,25 @@ async fn a_struct_without_a_list_of_fields_reaches_no_client() {
 
 #[tokio::test]
 async fn broken_and_large_packets_are_counted_and_the_node_goes_on() {
-    let Some(server) = Server::redis("client-output-buffer-limit pubsub 0 0 0") else { return };
-    let (app, mut wire) = (App::start(adapter(&server, "b")).await, Wire::new(&server));
+    // Without optimisation, packets of the default size take seconds to read. A node on a busy machine would then miss
+    // the answer to its ping, connect again, and lose the later packets.
+    const MAX_BYTES: usize = 64 << 10;
+    let Some(server) = Server::redis("") else { return };
+    let adapter = adapter(&server, "b").with_max_envelope_bytes(MAX_BYTES);
+    let (app, mut wire) = (App::start(adapter).await, Wire::new(&server));
     let mut client = app.client("room:1").await;
     let with = |value| broadcast("room:1", "e", Term::Map(vec![(Term::atom("v"), value)]));
     let whole = with(empty());
-    let deep = [&b"l\0\0\0\x01".repeat(500_000)[..], &b"j".repeat(500_001)].concat();
+    let deep = [&b"l\0\0\0\x01".repeat(MAX_BYTES / 2)[..], &b"j".repeat(MAX_BYTES / 2 + 1)].concat();
     let mut packets = vec![
         Vec::new(),
         b"\x83P\xff\xff\xff\xff\x78\x9c".to_vec(),
         b"\x83h\x06a\x03w\x06exceptw\x01am\0\0\0\x01tl\xff\xff\xff\xff".to_vec(),
-        with(Term::Binary(vec![b'x'; 1 << 20])),
-        with(Term::Binary(vec![b'x'; 5 << 20])),
-        with(Term::List(vec![Term::List(Vec::new()); 2 << 20])),
+        with(Term::Binary(vec![b'x'; MAX_BYTES])),
+        with(Term::Binary(vec![b'x'; 5 * MAX_BYTES])),
+        with(Term::List(vec![Term::List(Vec::new()); 2 * MAX_BYTES])),
         with(Term::Opaque(deep)),
-        broadcast("room:1", "e", Term::Tuple(vec![Term::atom("binary"), Term::Binary(vec![0; (1 << 20) + 1])])),
+        broadcast("room:1", "e", Term::Tuple(vec![Term::atom("binary"), Term::Binary(vec![0; MAX_BYTES + 1])])),
     ];
     packets.extend((1..whole.len()).map(|end| whole[..end].to_vec()));
     // These would reach the node's own presence, surveys and rooms, or end channels.
