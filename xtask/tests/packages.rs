@@ -17,11 +17,9 @@ const FEATURE_LABELS: &str = "#![cfg_attr(docsrs, feature(doc_cfg))]";
 
 static METADATA: LazyLock<Metadata> = LazyLock::new(|| MetadataCommand::new().no_deps().exec().unwrap());
 
-/// Each published crate, with the absolute paths of the files in its package.
-static PUBLISHED: LazyLock<Vec<(&Package, BTreeSet<PathBuf>)>> = LazyLock::new(|| {
-    let published = METADATA.packages.iter().filter(|package| package.publish.is_none());
-    published.map(|package| (package, packaged_files(package))).collect()
-});
+fn published() -> impl Iterator<Item = &'static Package> {
+    METADATA.packages.iter().filter(|package| package.publish.is_none())
+}
 
 fn folder(package: &Package) -> &Path {
     package.manifest_path.parent().unwrap().as_std_path()
@@ -32,6 +30,7 @@ fn read(path: impl AsRef<Path>) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
+/// The absolute paths of the files in the package of a crate.
 fn packaged_files(package: &Package) -> BTreeSet<PathBuf> {
     let list = ["package", "--list", "--allow-dirty", "--package", &package.name];
     let output = Command::new(env!("CARGO")).args(list).output().unwrap();
@@ -45,42 +44,46 @@ fn has(files: &BTreeSet<PathBuf>, path: &Path) -> bool {
     path.canonicalize().is_ok_and(|path| files.contains(&path))
 }
 
+/// This is one test, because cargo takes seconds to list the files.
 #[test]
-fn each_package_has_a_description_a_readme_and_both_licences() {
-    assert!(!PUBLISHED.is_empty());
-    for (package, files) in &*PUBLISHED {
-        let name = &package.name;
-        assert!(package.description.is_some() && package.license.is_some(), "{name} needs a description and a licence");
-        assert!(package.readme().is_some_and(|path| has(files, path.as_std_path())), "{name} needs a README.md");
-        for licence in LICENCES {
-            let copy = folder(package).join(licence);
-            let is_copy = has(files, &copy) && !copy.is_symlink();
-            let original = read(METADATA.workspace_root.join(licence));
-            assert!(is_copy && read(&copy) == original, "{name} needs a copy of {licence}");
-        }
+fn each_package_has_the_right_files() {
+    assert!(published().count() > 0);
+    for package in published() {
+        let files = packaged_files(package);
+        has_a_description_a_readme_and_both_licences(package, &files);
+        has_what_its_build_needs_and_no_test_program(package, &files);
     }
 }
 
-#[test]
-fn each_package_has_what_its_build_needs_and_no_test_program() {
-    for (package, files) in &*PUBLISHED {
-        for target in &package.targets {
-            let is_wanted = !target.is_test() && !target.is_bench();
-            assert_eq!(has(files, target.src_path.as_std_path()), is_wanted, "is {} packaged?", target.src_path);
-        }
-        // Users compile neither unit tests nor the templates of `wingbeat new`.
-        let is_template = |path: &Path| path.ancestors().skip(2).any(|folder| folder.ends_with("src/new"));
-        let is_test = |path: &Path| path.ends_with("tests.rs") || path.parent().is_some_and(|it| it.ends_with("tests"));
-        let sources = files.iter().filter(|path| path.extension().is_some_and(|extension| extension == "rs"));
-        for path in sources.filter(|path| !is_test(path) && !is_template(path)) {
-            let source = read(path);
-            let code = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
-            // Markdown files are included only for doctests.
-            for line in code.lines().filter(|line| !line.contains("#[doc = ")) {
-                let Some((_, rest)) = line.split_once("include_str!(\"") else { continue };
-                let included = path.with_file_name(rest.split('"').next().unwrap());
-                assert!(has(files, &included), "add {} to `include` of {}", included.display(), package.name);
-            }
+fn has_a_description_a_readme_and_both_licences(package: &Package, files: &BTreeSet<PathBuf>) {
+    let name = &package.name;
+    assert!(package.description.is_some() && package.license.is_some(), "{name} needs a description and a licence");
+    assert!(package.readme().is_some_and(|path| has(files, path.as_std_path())), "{name} needs a README.md");
+    for licence in LICENCES {
+        let copy = folder(package).join(licence);
+        let is_copy = has(files, &copy) && !copy.is_symlink();
+        let original = read(METADATA.workspace_root.join(licence));
+        assert!(is_copy && read(&copy) == original, "{name} needs a copy of {licence}");
+    }
+}
+
+fn has_what_its_build_needs_and_no_test_program(package: &Package, files: &BTreeSet<PathBuf>) {
+    for target in &package.targets {
+        let is_wanted = !target.is_test() && !target.is_bench();
+        assert_eq!(has(files, target.src_path.as_std_path()), is_wanted, "is {} packaged?", target.src_path);
+    }
+    // Users compile neither unit tests nor the templates of `wingbeat new`.
+    let is_template = |path: &Path| path.ancestors().skip(2).any(|folder| folder.ends_with("src/new"));
+    let is_test = |path: &Path| path.ends_with("tests.rs") || path.parent().is_some_and(|it| it.ends_with("tests"));
+    let sources = files.iter().filter(|path| path.extension().is_some_and(|extension| extension == "rs"));
+    for path in sources.filter(|path| !is_test(path) && !is_template(path)) {
+        let source = read(path);
+        let code = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        // Markdown files are included only for doctests.
+        for line in code.lines().filter(|line| !line.contains("#[doc = ")) {
+            let Some((_, rest)) = line.split_once("include_str!(\"") else { continue };
+            let included = path.with_file_name(rest.split('"').next().unwrap());
+            assert!(has(files, &included), "add {} to `include` of {}", included.display(), package.name);
         }
     }
 }
@@ -88,7 +91,6 @@ fn each_package_has_what_its_build_needs_and_no_test_program() {
 /// The crates use each other's hidden items and `wingbeat-base`, which may change in any release.
 #[test]
 fn packages_require_the_exact_version_of_each_other() {
-    let published = || METADATA.packages.iter().filter(|package| package.publish.is_none());
     for package in published() {
         let is_published = |name: &str| published().any(|other| *other.name == name);
         for dependency in package.dependencies.iter().filter(|dependency| is_published(&dependency.name)) {
@@ -100,7 +102,7 @@ fn packages_require_the_exact_version_of_each_other() {
 
 #[test]
 fn api_docs_show_all_features_and_name_them() {
-    for (package, _) in &*PUBLISHED {
+    for package in published() {
         let name = &package.name;
         assert!(package.metadata["docs"]["rs"]["all-features"] == true, "{name} needs [package.metadata.docs.rs]");
         for library in package.targets.iter().filter(|target| target.is_lib() && !package.features.is_empty()) {
@@ -121,7 +123,7 @@ fn command(package: &Package, example: &Target) -> String {
 #[test]
 fn the_list_of_examples_has_the_command_of_each_example() {
     let mut expected = BTreeSet::new();
-    for (package, _) in &*PUBLISHED {
+    for package in published() {
         let examples = package.targets.iter().filter(|target| target.is_example());
         expected.extend(examples.map(|example| command(package, example)));
     }
