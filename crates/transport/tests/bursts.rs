@@ -30,8 +30,12 @@ fn start(config: Config) -> (TestServer, Clock) {
 }
 
 fn open(server: &TestServer, options: SocketOptions) -> Peer {
+    open_with(server, options, MemoryLimits::default())
+}
+
+fn open_with(server: &TestServer, options: SocketOptions, limits: MemoryLimits) -> Peer {
     let (workers, (handler, events)) = (server.running().workers(), one_probe(echo));
-    let (stream, client) = memory(MemoryLimits::default().with_max_unread_bytes(usize::MAX));
+    let (stream, client) = memory(limits.with_max_unread_bytes(usize::MAX));
     let upgrade = Upgrade::without_handshake(Box::new(handler), Arc::new(options));
     workers.open(workers.ids().next().expect("one"), upgrade, stream).expect("space");
     Peer { client, id: events.opened().id(), events }
@@ -159,6 +163,30 @@ fn a_burst_for_many_peers_counts_once_towards_the_budget() {
     for (count, bytes) in [(4000, 1024), (100, 40_000), (2, 2 * MIB)] {
         assert_eq!(broadcast(&server, &Vec::from_iter(&peers), count, bytes), count * peers.len());
         peers.iter().for_each(|peer| peer.expect(0..count, bytes));
+    }
+}
+
+#[test]
+fn large_writes_to_many_peers_leave_time_for_other_work_even_if_the_cork_fills() {
+    const BYTES: usize = MIB / 2;
+    let (server, _clock) = start(config());
+    let limits = MemoryLimits::default().with_max_waiting(usize::MAX, usize::MAX);
+    let peers: Vec<_> = (0..40).map(|_| open_with(&server, options(), limits)).collect();
+    let (ids, bystander) = (Vec::from_iter(peers.iter().map(|peer| peer.id)), open_with(&server, options(), limits));
+    let (other, (sender, waiting)) = (bystander.id, std::sync::mpsc::channel());
+    in_turn(&server, move |turn| {
+        turn.send_many(ids.iter().copied(), &EncodedMessage::binary(&[0; 8]));
+        turn.send_many(ids.iter().copied(), &EncodedMessage::binary(&vec![0; BYTES]));
+        (0..150).for_each(|_| assert!(turn.send_to(other, &EncodedMessage::binary(&[1; 10_000]))));
+        // From another thread, the job goes through the inbox, and runs in the next turn.
+        let (workers, worker, last) = (turn.workers().clone(), turn.worker(), ids[ids.len() - 1]);
+        let ask = move || workers.run(worker, move |turn| _ = sender.send(turn.waiting_bytes(last)));
+        std::thread::spawn(ask).join().expect("no panic").expect("a worker");
+    });
+    assert!(waiting.recv().expect("the job runs") > Some(BYTES));
+    for peer in &peers {
+        peer.expect(0..1, 8);
+        peer.expect(0..1, BYTES);
     }
 }
 

@@ -86,6 +86,13 @@ impl Output {
         self.len() - self.backlog.as_ref().map_or(0, |backlog| backlog.grouped_bytes())
     }
 
+    /// Whether the socket accepts data, and the next write includes a large frame that is not in the cork.
+    pub(crate) fn has_large_write(&self) -> bool {
+        let is_large = |data: &Data| matches!(data, Data::Stored(piece) if piece.range.len() >= SHARED_FROM_BYTES);
+        let mut segments = self.backlog.iter().flat_map(|backlog| &backlog.segments);
+        !self.is_blocked && segments.any(|segment| is_large(&segment.data))
+    }
+
     /// Whether `bytes` more can be sent without further checks, because the socket accepts data and the limit is not
     /// reached.
     #[inline]

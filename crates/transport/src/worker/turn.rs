@@ -32,7 +32,7 @@ use crate::system::Poller;
 use crate::worker::inbox::{Command, InboxReceiver, StreamWaker, Workers};
 use crate::worker::watchdog::Watchdog;
 
-/// If the cork is larger than this, the output of all connections is written, even in the middle of a turn.
+/// If the cork is larger than this, it is emptied, even in the middle of a turn.
 const MAX_CORK_BYTES: usize = 1 << 20;
 
 /// The number of connections that are accessed before the first of them is written. So the processor loads them from
@@ -303,19 +303,45 @@ impl Turn {
         self.relieve_cork();
     }
 
-    /// Writes all output if the cork is too large. Never call this while a range of the cork is not yet added to an
-    /// output.
+    /// Empties the cork if it is too large. Never call this while a range of the cork is not yet added to an output.
     #[inline]
     pub(crate) fn relieve_cork(&mut self) {
         if self.state.cork.len() > MAX_CORK_BYTES {
-            self.flush(usize::MAX);
+            self.empty_cork();
         }
     }
 
-    /// Writes the output of at most `most` touched connections. Clears the cork once none is left.
-    pub(crate) fn flush(&mut self, most: usize) {
+    /// Writes the output of all connections, except those with large frames. Their writes could take seconds in all, so
+    /// their small messages only move from the cork to the store.
+    #[inline(never)]
+    fn empty_cork(&mut self) {
+        let mut delayed = Vec::new();
+        if self.may_delay_writes() {
+            let (slots, TurnState { touched, cork, store, .. }) = (&mut self.slots, &mut self.state);
+            touched.retain(|index| {
+                let connection = slots.get_mut(*index as usize).map(|slot| &mut slot.connection);
+                let is_large = |connection: &&mut Connection| connection.touched && connection.output.has_large_write();
+                let Some(connection) = connection.filter(is_large) else { return true };
+                connection.output.copy_from_cork(cork, store);
+                delayed.push(*index);
+                false
+            });
+        }
+        self.flush(usize::MAX, u64::MAX);
+        self.state.touched.extend(delayed);
+    }
+
+    /// Whether the budget has space for output that waits although its socket would accept it. Otherwise that output
+    /// could make the worker drop slow peers.
+    fn may_delay_writes(&self) -> bool {
+        self.state.store.used_bytes() <= self.state.budget_bytes / 2
+    }
+
+    /// Writes the output of at most `most` touched connections, and may stop after `most_bytes`. Clears the cork once no
+    /// connection is left.
+    pub(crate) fn flush(&mut self, most: usize, most_bytes: u64) {
         debug_assert!(self.state.answers.are_settled(), "the cork holds answers that no output knows of");
-        let mut left = most.min(self.state.touched.len());
+        let (mut left, sent_before) = (most.min(self.state.touched.len()), self.state.stats.bytes_sent);
         while left > 0 {
             let (mut group, mut count) = ([0; WRITES_PER_GROUP], 0);
             let taken = left.min(WRITES_PER_GROUP);
@@ -333,6 +359,9 @@ impl Turn {
                 }
             }
             self.keep_budget();
+            if self.state.stats.bytes_sent - sent_before > most_bytes && self.may_delay_writes() {
+                break;
+            }
         }
         self.keep_budget();
         if self.state.touched.is_empty() {
