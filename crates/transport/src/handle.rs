@@ -63,6 +63,21 @@ impl ConnectionHandle {
         self.inbox.post(Command::Reply { to: self.id, message })
     }
 
+    /// For `wingbeat-channels`: as [`reply`](Self::reply), for one message that consists of `prefix` and the payload of
+    /// `rest`. Connections with different prefixes share the memory of `rest`, and its compression.
+    ///
+    /// # Errors
+    /// As [`send`](Self::send).
+    #[doc(hidden)]
+    pub fn reply_with_prefix(&self, prefix: Vec<u8>, rest: EncodedMessage) -> Result<(), SendError> {
+        self.run(move |turn, id| {
+            turn.relieve_cork();
+            if let Some(mut connection) = turn.find(id) {
+                let _ = connection.send_with_prefix(&prefix, &rest);
+            }
+        })
+    }
+
     /// Sends a message, and waits until the output queue has space for another.
     ///
     /// If the future is dropped after its first poll, the whole message is still sent. If it was never polled, nothing

@@ -5,7 +5,9 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use wingbeat_websocket::deflate::{DeflateConfig, DeflatePool};
-use wingbeat_websocket::{Message, MessageKind, Opcode, OwnedMessage, encode_server_frame, encode_server_frame_with};
+use wingbeat_websocket::{
+    Message, MessageKind, Opcode, OwnedMessage, encode_server_frame, encode_server_frame_with, encode_server_header,
+};
 
 /// An encoded message: a frame with header and payload, shared by all connections that receive it. A clone increments a
 /// reference count.
@@ -28,6 +30,9 @@ struct Frames {
 
 const MIN_WINDOW_BITS: u8 = DeflateConfig::MIN_WINDOW_BITS;
 const WINDOWS: usize = (DeflateConfig::MAX_WINDOW_BITS - MIN_WINDOW_BITS) as usize + 1;
+
+/// In the first byte of a frame: its message is compressed (RFC 7692 §6).
+const RSV1: u8 = 0x40;
 
 /// The initial capacity for a message whose length is not known in advance.
 const INITIAL_FRAME_BYTES: usize = 128;
@@ -97,6 +102,36 @@ impl EncodedMessage {
     }
 }
 
+/// Puts `prefix` before the payload of `frame`, which is a whole message of a server. Returns the new frame in two
+/// parts, of which the second shares the memory of `frame`.
+pub(crate) fn with_prefix(prefix: &[u8], frame: &Bytes) -> (Vec<u8>, Bytes) {
+    // RFC 6455 §5.2: the second byte says how long the header is.
+    let payload = frame.slice(match frame[1] {
+        126 => 4..,
+        127 => 10..,
+        _ => 2..,
+    });
+    let mut blocks = Vec::new();
+    let prefix = if frame[0] & RSV1 == 0 {
+        prefix
+    } else {
+        // Blocks without compression end at a byte boundary, so compressed blocks can follow (RFC 1951 §3.2.4).
+        for block in prefix.chunks(u16::MAX.into()) {
+            let length = block.len() as u16;
+            blocks.push(0);
+            blocks.extend(length.to_le_bytes().into_iter().chain((!length).to_le_bytes()));
+            blocks.extend_from_slice(block);
+        }
+        &blocks
+    };
+    let mut start = Vec::with_capacity(prefix.len() + 10);
+    encode_server_header(Opcode::Binary, prefix.len() + payload.len(), &mut start);
+    // The flags and the opcode stay those of `frame`.
+    start[0] = frame[0];
+    start.extend_from_slice(prefix);
+    (start, payload)
+}
+
 impl From<Message<'_>> for EncodedMessage {
     fn from(message: Message<'_>) -> Self {
         Self::new(message)
@@ -133,6 +168,15 @@ mod tests {
         }
         for binary in [EncodedMessage::from(&b"hi"[..]), b"hi".to_vec().into(), OwnedMessage::from(b"hi").into()] {
             assert_eq!(&binary.as_frame()[..], b"\x82\x02hi");
+        }
+    }
+
+    #[test]
+    fn a_frame_with_a_prefix_is_that_of_the_whole_message() {
+        for (prefix, rest) in [(0, 1), (1, 125), (3, 126), (1, 65_535), (70_000, 65_536)] {
+            let (prefix, rest) = ("a".repeat(prefix), "b".repeat(rest));
+            let (start, end) = with_prefix(prefix.as_bytes(), EncodedMessage::text(&rest).as_frame());
+            assert!([&start[..], &end[..]].concat() == EncodedMessage::text(&(prefix + &rest)).as_frame()[..]);
         }
     }
 

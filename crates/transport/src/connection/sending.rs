@@ -8,7 +8,7 @@ use wingbeat_websocket::deflate::Compression;
 use wingbeat_websocket::{Message, Opcode, encode_server_frame, encode_server_header};
 
 use crate::connection::{Connection, ConnectionMut, Phase};
-use crate::message::EncodedMessage;
+use crate::message::{EncodedMessage, with_prefix};
 use crate::output::SHARED_FROM_BYTES;
 use crate::output::answers::HEADER_BYTES;
 use crate::output::policy::{Policy, Shedding, Verdict};
@@ -104,10 +104,7 @@ impl ConnectionMut<'_> {
         sender: Sender<'_>,
         corked: &mut Corked,
     ) -> Result<(), SendError> {
-        let connection = &*self.connection;
-        let bits = connection.protocol.send_window_bits().filter(|_| connection.compression != Compression::Never);
-        let frame = bits.and_then(|bits| message.deflated(bits, self.turn.pools.get(connection.pool?)));
-        let Some((frame, bits)) = frame.zip(bits) else {
+        let Some((frame, bits)) = self.deflated(message) else {
             return self.send_frame(message.as_frame(), sender, &mut corked.plain);
         };
         if std::mem::replace(&mut corked.bits, bits) != bits {
@@ -117,6 +114,31 @@ impl ConnectionMut<'_> {
         // can be dropped.
         self.send_frame(frame, sender, &mut corked.deflated)?;
         self.connection.protocol.reset_deflater();
+        Ok(())
+    }
+
+    /// The compressed frame for this connection, and its window bits; `None` if it gets the plain frame.
+    #[inline]
+    fn deflated<'m>(&mut self, message: &'m EncodedMessage) -> Option<(&'m Bytes, u8)> {
+        let connection = &*self.connection;
+        let bits = connection.protocol.send_window_bits().filter(|_| connection.compression != Compression::Never)?;
+        Some((message.deflated(bits, self.turn.pools.get(connection.pool?))?, bits))
+    }
+
+    /// Sends `prefix` and the payload of `rest` as one message of the handler. Only the prefix is copied.
+    pub(crate) fn send_with_prefix(&mut self, prefix: &[u8], rest: &EncodedMessage) -> Result<(), SendError> {
+        let deflated = self.deflated(rest);
+        let (start, end) = with_prefix(prefix, deflated.map_or(rest.as_frame(), |(frame, _)| frame));
+        if self.connection.is_streaming || end.len() < SHARED_FROM_BYTES {
+            self.send_frame(&[&start[..], &end[..]].concat().into(), Sender::Handler, &mut None)?;
+        } else {
+            self.make_space(start.len() + end.len(), Sender::Handler)?;
+            self.write_corked(0, |_, cork| cork.extend_from_slice(&start));
+            self.connection.output.push_shared(&end, Policy::Keep, &mut self.turn.store);
+        }
+        if deflated.is_some() {
+            self.connection.protocol.reset_deflater();
+        }
         Ok(())
     }
 
