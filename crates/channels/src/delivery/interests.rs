@@ -62,6 +62,7 @@ struct Table {
 }
 
 /// One reason for a worker to get the broadcasts of a topic. Dropping this ends it.
+#[derive(Debug)]
 #[must_use = "dropping an interest ends it"]
 pub(crate) struct Interest {
     /// `None` once it is [kept](Self::keep).

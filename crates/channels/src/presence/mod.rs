@@ -101,10 +101,12 @@ pub trait Presence: Send + Sync + 'static {
     ///
     /// The server calls `fetch` once for a list, and once each for the joins and the leaves of a diff, so look up all
     /// keys in one query. While `fetch` waits, the server collects the topic's changes for the next diff, so diffs keep
-    /// their order. Other topics do not wait.
+    /// their order. Clients that join at the same time may share one list. A node makes no diffs for a topic in which
+    /// it has no member, subscription, dispatcher or tracker.
     ///
-    /// If it takes longer than [`PresenceOptions::callback_timeout`], or panics, clients get the metas without added
-    /// data.
+    /// At most 64 calls for lists and 64 calls for diffs run at a time, in all topics of the pattern together. Further
+    /// calls wait. If a call waits or runs longer than [`PresenceOptions::callback_timeout`], or panics, clients get the
+    /// metas without added data.
     fn fetch(&self, topic: &Topic, presences: &mut Presences) -> impl Future<Output = ()> + Send {
         let _ = (topic, presences);
         async {}

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::RwLock;
+use tokio::sync::Semaphore;
+use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{Topic, TopicPattern};
 
 use super::consumer::Consumer;
@@ -17,6 +19,9 @@ use crate::callback::{catch, within};
 
 /// The longest time that an option can have, 30 years. Adding it to the current time cannot overflow.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
+
+/// How many calls of one [`Presence::fetch`] run at a time for lists, and how many for diffs.
+const MAX_FETCHES: usize = 64;
 
 /// What clients get about the presences of a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,7 +73,8 @@ pub struct PresenceOptions {
     /// Every client that joins gets all of them. Default: 1,000. Beyond it this node tracks no more.
     pub max_metas_per_key: usize,
     /// How long [`Presence::fetch`] and [`Tracker::handle_diff`](super::Tracker::handle_diff) may take. Default: 5 s.
-    /// Beyond it they are dropped at their `await`, and clients get the metas without the data of `fetch`.
+    /// Beyond it they are dropped at their `await`, and clients get the metas without the data of `fetch`. A call of
+    /// `fetch` may first wait as long again for other calls to end.
     pub callback_timeout: Duration,
     pub(crate) dispatcher: Option<Dispatcher>,
 }
@@ -192,7 +198,22 @@ impl fmt::Debug for PresenceOptions {
 pub(crate) struct Rule {
     pub(crate) options: PresenceOptions,
     /// `None` if it adds nothing.
-    presence: Option<Box<dyn AnyPresence>>,
+    presence: Option<Fetcher>,
+}
+
+/// The application's `fetch`, and the limits of its calls. Lists have a limit of their own, so that a client that joins
+/// does not wait behind the diffs of all topics, for example after another node has ended.
+struct Fetcher {
+    presence: Box<dyn AnyPresence>,
+    lists: Semaphore,
+    diffs: Semaphore,
+}
+
+/// What a call of `fetch` adds data to.
+#[derive(Clone, Copy)]
+pub(super) enum FetchFor {
+    List,
+    Diff,
 }
 
 /// The rules and trackers of all patterns.
@@ -215,7 +236,8 @@ impl Rules {
     pub(crate) fn add<P: Presence>(&self, pattern: &str, presence: P) {
         let adds_nothing = TypeId::of::<P>() == TypeId::of::<PresenceOptions>();
         let options = presence.options().within_reason();
-        let presence = (!adds_nothing).then(|| Box::new(presence) as Box<dyn AnyPresence>);
+        let (lists, diffs) = (Semaphore::new(MAX_FETCHES), Semaphore::new(MAX_FETCHES));
+        let presence = (!adds_nothing).then(|| Fetcher { presence: Box::new(presence), lists, diffs });
         let rule = (parse(pattern), Arc::new(Rule { options, presence }));
         self.declared.write().rules.push(rule);
     }
@@ -267,14 +289,29 @@ impl Rule {
 
     /// Lets the application add data to `presences`. If that takes too long or panics, returns them without any added
     /// data. The future is boxed, so that the callbacks of an application do not compile it again.
-    pub(crate) fn fetch<'a>(&'a self, topic: &'a Topic, presences: Presences) -> Boxed<'a, Presences> {
-        Box::pin(self.fetch_in_time(topic, presences))
+    pub(super) fn fetch<'a>(
+        &'a self,
+        purpose: FetchFor,
+        topic: &'a Topic,
+        presences: Presences,
+    ) -> Boxed<'a, Presences> {
+        Box::pin(self.fetch_in_time(purpose, topic, presences))
     }
 
-    async fn fetch_in_time(&self, topic: &Topic, presences: Presences) -> Presences {
-        let Some(presence) = self.presence.as_ref().filter(|_| !presences.is_empty()) else { return presences };
+    async fn fetch_in_time(&self, purpose: FetchFor, topic: &Topic, presences: Presences) -> Presences {
+        let Some(fetcher) = self.presence.as_ref().filter(|_| !presences.is_empty()) else { return presences };
+        let calls = match purpose {
+            FetchFor::List => &fetcher.lists,
+            FetchFor::Diff => &fetcher.diffs,
+        };
+        // The wait does not shorten the time of the call. Otherwise, under overload, each call would begin too late.
+        let limit = self.options.callback_timeout;
+        let Some(Ok(_permit)) = within(limit, calls.acquire()).await else {
+            warn_throttled!(%topic, ?limit, "too many calls of fetch wait; clients receive the metas as tracked");
+            return presences;
+        };
         let mut fetched = presences.clone();
-        let done = within(self.options.callback_timeout, catch(pin!(Some(presence.fetch(topic, &mut fetched))))).await;
+        let done = within(limit, catch(pin!(Some(fetcher.presence.fetch(topic, &mut fetched))))).await;
         match done {
             Some(Some(())) => fetched,
             Some(None) => {
@@ -282,7 +319,6 @@ impl Rule {
                 presences
             }
             None => {
-                let limit = self.options.callback_timeout;
                 tracing::warn!(%topic, ?limit, "fetch took too long; clients receive the metas as tracked");
                 presences
             }

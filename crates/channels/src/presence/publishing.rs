@@ -14,7 +14,7 @@ use wingbeat_phoenix::{IntoPayload, Topic};
 use wingbeat_transport::Workers;
 
 use super::consumer::Consumer;
-use super::options::{PresenceMode, Rule};
+use super::options::{FetchFor, PresenceMode, Rule};
 use super::presences::{PresenceCount, PresenceDiff, Presences};
 use super::service::Service;
 use super::shard::ToPublish;
@@ -126,8 +126,8 @@ impl Drop for Publisher {
 /// Publishes one diff.
 async fn publish_one(service: Arc<Service>, index: usize, topic: Topic, to_publish: ToPublish) {
     let ToPublish { rule, consumers, changes, presences, count } = to_publish;
-    let joins = rule.fetch(&topic, changes.joins).await;
-    let leaves = rule.fetch(&topic, changes.leaves).await;
+    let joins = rule.fetch(FetchFor::Diff, &topic, changes.joins).await;
+    let leaves = rule.fetch(FetchFor::Diff, &topic, changes.leaves).await;
     let diff = PresenceDiff { topic, joins, leaves };
     send_to_clients(&service, &rule, count, &diff);
     notify_trackers(&service, index, &rule, &consumers, &diff, &presences);

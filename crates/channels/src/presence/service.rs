@@ -18,7 +18,7 @@ use super::clock::Replica;
 use super::delta::Key;
 use super::error::TrackError;
 use super::meta::{Meta, Object, PhxRef, Refs};
-use super::options::{Rule, Rules};
+use super::options::{FetchFor, Rule, Rules};
 use super::presences::{Listed, PresenceCount, Presences};
 use super::publishing::CallSite;
 use super::replication::ReplicationOptions;
@@ -100,7 +100,11 @@ impl Service {
     fn shards(&self) -> &[Mutex<Shard>] {
         self.shards.get_or_init(|| {
             let replica = self.replica();
-            (0..self.shard_count()).map(|_| Mutex::new(Shard::new(State::new(replica.clone())))).collect()
+            let shard = |_| {
+                let local = self.pubsub.local().clone();
+                Mutex::new(Shard::new(State::new(replica.clone()), move |topic| local.has_subscribers(topic)))
+            };
+            (0..self.shard_count()).map(shard).collect()
         })
     }
 
@@ -247,19 +251,19 @@ impl Service {
     pub(crate) async fn list(self: &Arc<Self>, topic: &Topic) -> Presences {
         let presences = self.change(topic, PublishWhen::Now, |shard, moment| shard.list(topic, moment));
         let rule = self.rules.of(topic);
-        if rule.adds_nothing() { presences } else { rule.fetch(topic, presences).await }
+        if rule.adds_nothing() { presences } else { rule.fetch(FetchFor::List, topic, presences).await }
     }
 
     /// The presences of `topic` that `select` returns. `fetch` is called only for these.
     pub(crate) async fn list_part(&self, topic: &Topic, select: impl FnOnce(&Presences) -> Presences) -> Presences {
         let all = self.lock(self.shard_of(topic)).listed(topic);
-        self.rules.of(topic).fetch(topic, select(&all)).await
+        self.rules.of(topic).fetch(FetchFor::List, topic, select(&all)).await
     }
 
     /// One key of `topic`, with the data that `fetch` adds.
     pub(crate) async fn find(&self, topic: &Topic, key: &str) -> Option<Listed> {
         let found = self.lock(self.shard_of(topic)).find(topic, key);
-        self.rules.of(topic).fetch(topic, found).await.into_only()
+        self.rules.of(topic).fetch(FetchFor::List, topic, found).await.into_only()
     }
 
     pub(crate) fn count(&self, topic: &str) -> PresenceCount {

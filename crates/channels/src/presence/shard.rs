@@ -1,5 +1,8 @@
 //! The topics of one shard: their presences, the changes that are not published yet, and when they are due. The caller
 //! holds the shard's lock, so nothing here may wait or call code of the application.
+//!
+//! Changes that nobody on this node would get are not published. The shard checks that under its lock, and a client
+//! subscribes before it asks for a list. So each change is in the client's list, or the shard has seen the client.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,7 +28,11 @@ pub(super) struct Shard {
     /// Topics in which something has happened lately.
     active_topics: HashMap<Topic, ActiveTopic>,
     pub(super) agenda: Agenda,
+    has_subscribers: Box<HasSubscribers>,
 }
+
+/// Says whether a topic has members or subscriptions on this node.
+type HasSubscribers = dyn Fn(&str) -> bool + Send;
 
 /// A topic in which something has happened lately. It is forgotten when its window has passed.
 struct ActiveTopic {
@@ -81,8 +88,13 @@ pub(super) struct Tracking<'a> {
 }
 
 impl Shard {
-    pub(super) fn new(state: State<Meta>) -> Self {
-        Self { state, active_topics: HashMap::new(), agenda: Agenda::default() }
+    pub(super) fn new(state: State<Meta>, has_subscribers: impl Fn(&str) -> bool + Send + 'static) -> Self {
+        Self {
+            state,
+            active_topics: HashMap::new(),
+            agenda: Agenda::default(),
+            has_subscribers: Box::new(has_subscribers),
+        }
     }
 
     /// Tracks a presence, or takes over a lingering one. Returns the key as it is stored.
@@ -185,7 +197,7 @@ impl Shard {
         }
     }
 
-    /// Applies changes from other nodes. Returns their topics.
+    /// Applies changes from other nodes. Returns the topics that may have something to publish.
     pub(super) fn handle_diff(&mut self, mut diff: Diff<Meta>, moment: Moment<'_>) -> Vec<Topic> {
         diff.cancel_out(Meta::phx_ref);
         let Diff { joins, leaves } = diff;
@@ -207,6 +219,7 @@ impl Shard {
                 self.end_lingering(&change.topic, &change.key, moment);
             }
         }
+        topics.retain(|topic| self.active_topics.contains_key(topic));
         topics.sort_unstable();
         topics.dedup();
         topics
@@ -311,6 +324,9 @@ impl Shard {
 
     /// The next changes to publish. `None` if there are none for now; publishing has then ended.
     pub(super) fn take_changes(&mut self, topic: &Topic, moment: Moment<'_>) -> Option<ToPublish> {
+        if !self.has_listeners(topic, moment.rules) {
+            self.active_topics.get_mut(topic)?.discard_changes();
+        }
         let active = self.active_topics.get(topic)?;
         if !active.has_changes() || moment.now < active.quiet_until {
             self.end_publishing(topic, moment.now);
@@ -397,8 +413,23 @@ impl Shard {
         }
     }
 
-    /// Records a change in `topic`.
+    /// Whether anybody on this node would get a diff or a count of `topic`.
+    fn has_listeners(&self, topic: &str, rules: &Rules) -> bool {
+        let rule = rules.of(topic);
+        let is_heard = match rule.options.mode {
+            PresenceMode::Full if rule.options.dispatcher.is_some() => true,
+            PresenceMode::Full | PresenceMode::CountOnly => (self.has_subscribers)(topic),
+            PresenceMode::ServerOnly => false,
+        };
+        is_heard || !rules.consumers(topic).is_empty()
+    }
+
+    /// Records a change in `topic`. An active topic records it even without listeners: its window may hold a join that
+    /// this change undoes, and a listener may come before the window ends.
     fn record_change(&mut self, topic: &Topic, moment: Moment<'_>, change: impl FnOnce(&mut Window)) {
+        if !self.active_topics.contains_key(topic) && !self.has_listeners(topic, moment.rules) {
+            return;
+        }
         let active = self.active_topic(topic, moment);
         active.listing = None;
         let mode = active.rule.options.mode;
@@ -436,6 +467,10 @@ impl ActiveTopic {
 
     fn has_changes(&self) -> bool {
         self.is_dirty || !self.window.is_empty()
+    }
+
+    fn discard_changes(&mut self) {
+        (self.window, self.is_dirty, self.last_count) = (Window::default(), false, None);
     }
 
     fn window_of(&self, moment: Moment<'_>) -> Duration {

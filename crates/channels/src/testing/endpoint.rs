@@ -125,7 +125,9 @@ impl TestEndpoint {
 
     /// Records broadcasts to `topic` from now on, for [`assert_broadcast!`](crate::assert_broadcast).
     pub fn subscribe(&self, topic: impl Into<Topic>) {
-        self.0.recorder.state().subscribed.insert(topic.into());
+        let topic = topic.into();
+        let interest = self.0.handle.pubsub().local().context.interests.add(&topic, 0);
+        self.0.recorder.state().subscribed.insert(topic, interest);
     }
 
     /// Awaits any other future while the worker runs.

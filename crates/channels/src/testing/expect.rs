@@ -222,7 +222,7 @@ fn hint(channel: &TestChannel, wanted: &Wanted<'_>, text: &mut String) {
     if client.unexpected().iter().any(has_crashed) {
         text.push_str("\nhint: the channel has crashed: a callback panicked, or does not know the event; see the log");
     }
-    if matches!(wanted, Wanted::Broadcast(_)) && !client.kit.recorder.state().subscribed.contains(&channel.topic) {
+    if matches!(wanted, Wanted::Broadcast(_)) && !client.kit.recorder.state().subscribed.contains_key(&channel.topic) {
         text.push_str(
             "\nhint: nobody listens to broadcasts of this topic: use subscribe_and_join, or TestEndpoint::subscribe",
         );

@@ -1,7 +1,7 @@
 //! Records events that a client does not see: broadcasts, refusals, and the ends of channels. Also wakes the waiting
 //! tasks of a test when there may be something new.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::task::{Wake, Waker};
 
@@ -9,6 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::ConnectionId;
 
+use crate::delivery::Interest;
 use crate::refusal::Refusal;
 use crate::telemetry::{ObservedConnect, ObservedJoin, ObservedLimit, ObservedTerminate, Observer, Verdict};
 
@@ -42,7 +43,8 @@ pub(super) struct Broadcast {
 
 #[derive(Debug, Default)]
 pub(super) struct State {
-    pub(super) subscribed: HashSet<Topic>,
+    /// Without an interest, presence would make no diffs for a topic that has no members.
+    pub(super) subscribed: HashMap<Topic, Interest>,
     pub(super) broadcasts: VecDeque<Broadcast>,
     /// Joins that no client has taken from here yet. Raw channels are not included, because their end is not reported.
     pub(super) joined: Vec<(ConnectionId, Topic)>,
@@ -95,7 +97,7 @@ impl Observer for Recorder {
 
     fn handle_broadcast(&self, topic: &Topic, event: &str, payload: &Payload) {
         let mut state = self.state();
-        if state.is_paused || !state.subscribed.contains(topic) {
+        if state.is_paused || !state.subscribed.contains_key(topic) {
             return;
         }
         let broadcast = Broadcast { topic: topic.clone(), event: event.to_owned(), payload: payload.clone() };

@@ -41,6 +41,11 @@ impl Local {
         self.poster.get().map(Poster::workers)
     }
 
+    /// Whether a broadcast to `topic` could reach a member or a subscription now. A client counts from before its `join`.
+    pub(crate) fn has_subscribers(&self, topic: &str) -> bool {
+        self.context.interests.workers(topic) != WorkerSet::NONE || self.subscribers.has(topic)
+    }
+
     pub(crate) fn broadcast(
         &self,
         topic: Topic,

@@ -1,6 +1,8 @@
 //! Tests of a shard without a server: lingering presences, changes from other nodes, and the agenda. The tests set the
 //! time.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use super::*;
 use crate::presence::PresenceOptions;
 use crate::presence::client::Ignoring;
@@ -12,6 +14,7 @@ const TOPIC: &str = "room:1";
 
 struct Node {
     shard: Shard,
+    is_subscribed: Arc<AtomicBool>,
     rules: Rules,
     refs: Refs,
     now: Instant,
@@ -21,7 +24,10 @@ impl Node {
     fn new(options: PresenceOptions) -> Self {
         let rules = Rules::default();
         rules.add("*", options);
-        Self { shard: Shard::new(State::new(Replica::new("a", 1))), rules, refs: Refs::new(), now: Instant::now() }
+        let is_subscribed = Arc::new(AtomicBool::new(true));
+        let flag = is_subscribed.clone();
+        let shard = Shard::new(State::new(Replica::new("a", 1)), move |_| flag.load(Ordering::Relaxed));
+        Self { shard, is_subscribed, rules, refs: Refs::new(), now: Instant::now() }
     }
 
     fn track(&mut self, owner: u64) {
@@ -176,4 +182,29 @@ fn a_change_gets_a_new_job_after_a_job_that_had_nothing_to_publish() {
     assert!(!node.shard.handle_job(&topic, 0, node.now));
     node.track(2);
     assert!(node.shard.schedule_publishing(&topic, 0));
+}
+
+#[test]
+fn a_topic_without_listeners_keeps_only_its_presences() {
+    for (options, is_subscribed) in [
+        (PresenceOptions::new(), false),
+        (PresenceOptions::count_only(), false),
+        (PresenceOptions::server_only(), true),
+    ] {
+        let mut node = Node::new(options);
+        node.is_subscribed.store(is_subscribed, Ordering::Relaxed);
+        node.track(1);
+        node.hear(&[(&node.meta(None), false)], &[]);
+        assert_eq!((node.shard.active_topics.len(), node.shard.agenda.len(), node.shard.count(TOPIC).metas), (0, 0, 1));
+    }
+}
+
+#[test]
+fn a_leave_without_listeners_undoes_a_join_that_waits_in_the_window() {
+    let mut node = Node::new(PresenceOptions::new());
+    node.track(1);
+    node.is_subscribed.store(false, Ordering::Relaxed);
+    node.drop_out(1);
+    node.is_subscribed.store(true, Ordering::Relaxed);
+    assert!(!node.shard.is_due(&TOPIC.into(), node.now));
 }

@@ -143,7 +143,7 @@ impl World {
         let random = self.random.next_u64();
         let replication = Replication::new(self.options.clone(), 1, self.max_bytes, random, self.now);
         let timeout = replication.next_timeout() - self.now;
-        self.nodes[node] = Some(Node::new(Shard::new(state), replication));
+        self.nodes[node] = Some(Node::new(Shard::new(state, |_| true), replication));
         self.later(timeout, Event::Timeout { node, vsn });
     }
 
