@@ -52,6 +52,8 @@ mod panics;
 mod presence;
 #[cfg(feature = "testing")]
 mod presence_cluster;
+#[cfg(feature = "testing")]
+mod presence_load;
 mod pubsub;
 mod raw;
 mod routing;

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{EncodeError, IntoPayload, Outgoing, Payload, RefBuf, Topic, events};
-use wingbeat_transport::{EncodedMessage, SendError, Shedding};
+use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError, Shedding};
 
 use super::Channel;
 use super::after_reply::{AfterReply, Step};
@@ -332,11 +332,21 @@ impl<C: Channel> Context<C> {
             after_reply.add(Step::Push(message));
             return Ok(());
         }
-        let sent = match shedding {
-            _ if is_dismissed() => Ok(()),
-            _ if self.has_lost_message.load(Ordering::Relaxed) => Err(SendError::Busy),
-            Some(shedding) => post::droppable_push(&self.client.connection, message, self.instance, shedding),
-            None => post::push(&self.client.connection, message),
+        self.try_post(|connection| match shedding {
+            Some(shedding) => post::droppable_push(connection, message, self.instance, shedding),
+            None => post::push(connection, message),
+        })
+    }
+
+    /// Lets `post` hand a message to the worker, unless the client must get no more messages.
+    pub(super) fn try_post(
+        &self,
+        post: impl FnOnce(&ConnectionHandle) -> Result<(), SendError>,
+    ) -> Result<(), SendError> {
+        let sent = match is_dismissed() {
+            true => Ok(()),
+            false if self.has_lost_message.load(Ordering::Relaxed) => Err(SendError::Busy),
+            false => post(&self.client.connection),
         };
         if sent == Err(SendError::Busy) { sent } else { Ok(()) }
     }
@@ -350,7 +360,7 @@ impl<C: Channel> Context<C> {
 
     /// Ends the channel, because its client would otherwise miss a message without knowing it.
     #[cold]
-    fn end_after_loss(&self) {
+    pub(super) fn end_after_loss(&self) {
         if !self.has_lost_message.swap(true, Ordering::Relaxed) {
             warn_throttled!(topic = %self.topic, "a worker's inbox has no space for a push; its channel ends");
         }

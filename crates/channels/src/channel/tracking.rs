@@ -4,7 +4,7 @@
 use std::fmt::Display;
 use std::pin::pin;
 
-use wingbeat_phoenix::IntoPayload;
+use wingbeat_phoenix::{IntoPayload, Outgoing};
 
 use super::after_reply::{AfterReply, Step};
 use super::task::is_dismissed;
@@ -15,6 +15,7 @@ use crate::presence::{
     PublishWhen, TrackError, Tracked,
 };
 use crate::reason::Reason;
+use crate::worker::post;
 
 /// Presence: which users are in this topic.
 impl<C: Channel> Context<C> {
@@ -173,6 +174,8 @@ impl<C: Channel> Context<C> {
     /// it. If presences are [only counted](PresenceMode::CountOnly), this pushes `presence_count`, and with
     /// [`PresenceMode::ServerOnly`] nothing. In `join`, the list follows the reply and all other messages of `join`.
     ///
+    /// If many clients ask for their first list at the same time, this waits for up to 50 ms, so that they share one.
+    ///
     /// # Panics
     /// If the client's serializer cannot encode the message.
     pub async fn push_presences(&mut self) {
@@ -189,18 +192,29 @@ impl<C: Channel> Context<C> {
                 let is_overtaken = may_wait && self.has_presences && !C::INTERCEPT.contains(&PRESENCE_DIFF);
                 if is_overtaken {
                     while Box::pin(self.push_list_and_diffs()).await.is_err() {}
+                } else if self.has_presences {
+                    let presences = service.list(&self.topic).await;
+                    self.push_list(&presences);
                 } else {
-                    self.push_list().await;
+                    let presences = service.first_list(&self.topic).await;
+                    self.push_list(&presences);
                 }
                 self.has_presences = true;
             }
         }
     }
 
-    async fn push_list(&mut self) {
-        let presences = self.client.endpoint().handle.presence_service().list(&self.topic).await;
-        // The list keeps its encoded payload, so clients that join at the same time share it.
-        self.push_payload(PRESENCE_STATE, presences.payload());
+    /// The list keeps its encoding, so all clients that get it share the work and the memory.
+    fn push_list(&self, presences: &Presences) {
+        let (join_ref, payload) = (self.join_ref.as_ref(), presences.payload());
+        let push = Outgoing::Push { join_ref, topic: self.topic.as_str(), event: PRESENCE_STATE, payload };
+        let Some((prefix, rest)) = presences.pushes().encode(self.client.serializer, self.client.serializer(), &push)
+        else {
+            return self.push_payload(PRESENCE_STATE, payload);
+        };
+        if self.try_post(|connection| post::shared_push(connection, prefix, rest)).is_err() {
+            self.end_after_loss();
+        }
     }
 
     /// The list undoes the diffs that the client gets while `fetch` waits, so this sends them again behind it.
@@ -215,7 +229,7 @@ impl<C: Channel> Context<C> {
                 broadcast = broadcasts.recv() => diffs.extend(Some(broadcast?).filter(is_diff)),
             }
         };
-        self.push_payload(PRESENCE_STATE, presences.payload());
+        self.push_list(&presences);
         diffs.iter().for_each(|diff| self.push_payload(PRESENCE_DIFF, diff.payload()));
         while let Some(broadcast) = broadcasts.try_recv()? {
             if is_diff(&broadcast) {

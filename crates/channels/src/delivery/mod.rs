@@ -18,6 +18,7 @@ mod interests;
 mod member;
 mod position;
 mod registry;
+mod shared_push;
 mod subscription;
 mod when_slow;
 
@@ -34,6 +35,7 @@ pub(crate) use position::{Author, Place, Position};
 #[cfg(test)]
 pub(crate) use registry::tests::connection;
 pub(crate) use registry::{DeliveryPath, MemberIndex, Members, Registry};
+pub(crate) use shared_push::SharedPush;
 pub use subscription::{Lagged, Subscription};
 pub(crate) use subscription::{Metadata, Subscribers};
 pub(crate) use when_slow::SlowPolicy;

@@ -41,6 +41,7 @@ mod consumer;
 mod delta;
 mod error;
 mod lingering;
+mod list_pace;
 mod meta;
 mod node;
 mod options;

@@ -12,6 +12,7 @@ use wingbeat_phoenix::{Payload, Topic, from_json};
 
 use super::delta::Key;
 use super::meta::Meta;
+use crate::delivery::SharedPush;
 
 /// The member of a listed presence that holds its metas.
 const METAS: &str = "metas";
@@ -28,12 +29,13 @@ struct List {
     listed: Vec<Listed>,
     /// The encoded payload, created when it is first needed. Many clients can get the same.
     encoded: OnceLock<Payload>,
+    pushes: SharedPush,
 }
 
 /// A list is cloned only to be changed, so the clone has no encoded payload.
 impl Clone for List {
     fn clone(&self) -> Self {
-        Self { listed: self.listed.clone(), encoded: OnceLock::new() }
+        Self { listed: self.listed.clone(), ..Self::default() }
     }
 }
 
@@ -88,7 +90,10 @@ impl Presences {
     #[track_caller]
     pub fn add<T: Serialize>(&mut self, name: &str, mut value: impl FnMut(&Listed) -> Option<T>) {
         assert_ne!(name, METAS, "the metas of a presence are what was tracked");
-        for listed in &mut Arc::make_mut(&mut self.0).listed {
+        let list = Arc::make_mut(&mut self.0);
+        // The last owner of a list that was pushed changes it in place.
+        (list.encoded, list.pushes) = Default::default();
+        for listed in &mut list.listed {
             let Some(value) = value(listed) else { continue };
             // Raw JSON in a value may contain text that was cut inside an emoji, which `to_value` refuses.
             match serde_json::to_value(&value).or_else(|_| from_json(&serde_json::to_string(&value)?)) {
@@ -103,6 +108,11 @@ impl Presences {
         self.0.encoded.get_or_init(|| Payload::json(&ByKey(&self.0.listed)).unwrap_or_else(|_| Payload::empty()))
     }
 
+    /// What the pushes of [`payload`](Self::payload) to different clients share.
+    pub(crate) fn pushes(&self) -> &SharedPush {
+        &self.0.pushes
+    }
+
     pub(crate) fn into_only(mut self) -> Option<Listed> {
         Arc::make_mut(&mut self.0).listed.pop()
     }
@@ -111,7 +121,7 @@ impl Presences {
 /// The keys must be distinct.
 impl FromIterator<Listed> for Presences {
     fn from_iter<I: IntoIterator<Item = Listed>>(listed: I) -> Self {
-        Self(Arc::new(List { listed: listed.into_iter().collect(), encoded: OnceLock::new() }))
+        Self(Arc::new(List { listed: listed.into_iter().collect(), ..List::default() }))
     }
 }
 

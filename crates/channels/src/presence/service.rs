@@ -254,6 +254,15 @@ impl Service {
         if rule.adds_nothing() { presences } else { rule.fetch(FetchFor::List, topic, presences).await }
     }
 
+    /// As [`list`](Self::list), for a client that has no list yet. If many clients ask, they wait and share one list.
+    pub(crate) async fn first_list(self: &Arc<Self>, topic: &Topic) -> Presences {
+        let planned = self.lock(self.shard_of(topic)).plan_list(topic, self.moment());
+        match planned {
+            Some(planned) => Box::pin(planned.wait(self.list(topic))).await,
+            None => self.list(topic).await,
+        }
+    }
+
     /// The presences of `topic` that `select` returns. `fetch` is called only for these.
     pub(crate) async fn list_part(&self, topic: &Topic, select: impl FnOnce(&Presences) -> Presences) -> Presences {
         let all = self.lock(self.shard_of(topic)).listed(topic);

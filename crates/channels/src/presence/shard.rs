@@ -16,6 +16,7 @@ use super::consumer::Consumer;
 use super::delta::{Diff, Key};
 use super::error::TrackError;
 use super::lingering::Lingering;
+use super::list_pace::{ListPace, PlannedList};
 use super::meta::{Meta, Object, PhxRef, Refs};
 use super::options::{PresenceMode, Rule, Rules};
 use super::presences::{Listed, PresenceCount, Presences};
@@ -52,6 +53,7 @@ struct ActiveTopic {
     scheduled_on: Option<usize>,
     /// The cached list of presences; `None` after a change.
     listing: Option<Presences>,
+    list_pace: ListPace,
     lingering: Lingering,
     /// The count that all clients have, if only the count is published.
     last_count: Option<PresenceCount>,
@@ -270,6 +272,16 @@ impl Shard {
         listing
     }
 
+    /// The list that a new client has to wait for; `None` if it may get one at once.
+    pub(super) fn plan_list(&mut self, topic: &Topic, moment: Moment<'_>) -> Option<Arc<PlannedList>> {
+        let active = self.active_topics.get_mut(topic)?;
+        if active.listing.is_some() && active.rule.adds_nothing() {
+            return None;
+        }
+        let window = active.window_of(moment);
+        active.list_pace.plan(self.state.member_count(topic), window, moment.now)
+    }
+
     pub(super) fn listed(&self, topic: &str) -> Presences {
         let listed = |(key, members): (&Key, &[_])| listed(key, members);
         self.state.list(topic).filter_map(listed).collect()
@@ -453,6 +465,7 @@ impl Shard {
             is_publishing: false,
             scheduled_on: None,
             listing: None,
+            list_pace: ListPace::default(),
             lingering: Lingering::default(),
             last_count: None,
         };

@@ -212,6 +212,15 @@ pub(crate) fn push(connection: &ConnectionHandle, message: EncodedMessage) -> Re
     connection.reply(message)
 }
 
+/// As [`push`], for a message that consists of `prefix` and a `rest` that other clients get, too.
+pub(crate) fn shared_push(
+    connection: &ConnectionHandle,
+    prefix: Vec<u8>,
+    rest: EncodedMessage,
+) -> Result<(), SendError> {
+    connection.reply_with_prefix(prefix, rest)
+}
+
 /// As [`push`], for a message of the channel `instance` that a slow client may miss.
 pub(crate) fn droppable_push(
     connection: &ConnectionHandle,
