@@ -1,9 +1,14 @@
 //! Many clients join one topic at the same time. Measures the time and CPU until each sees all others in its presences,
-//! and counts messages. It parses only the keys of the presences, so that the server is the bottleneck.
+//! and counts messages. Meanwhile a client outside the topic measures how long the server keeps it waiting.
+//!
+//! The server must be the bottleneck, so the members parse only the keys of the presences, and equal payloads only once.
 
+use std::collections::HashMap;
 use std::fmt;
 use std::io::{self, Error, ErrorKind, Read, Write};
 use std::net::TcpStream;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use mio::{Events, Interest, Poll, Token};
@@ -11,9 +16,9 @@ use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 
-use super::frame::{Opcode, client_frame, server_frame_len, server_header_len};
+use super::frame::{Opcode, client_frame, read_server_frame, server_frame_len, server_header_len};
 use super::target::Target;
-use crate::process::Usage;
+use crate::process::{Usage, peak_bytes};
 
 /// The topic of the reference app that tracks each member under the `user` of its join.
 const TOPIC: &str = "presence:lobby";
@@ -22,7 +27,11 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// After all members are complete, the measurement ends when no message arrived for this time.
 const SILENCE: Duration = Duration::from_millis(500);
 /// The size of the receive buffer.
-const CHUNK_BYTES: usize = 256 << 10;
+const CHUNK_BYTES: usize = 2 << 20;
+/// The pause between two heartbeats of the client outside the topic.
+const HEARTBEAT_PAUSE: Duration = Duration::from_millis(10);
+/// Beyond this size of the remembered payloads, all are forgotten.
+const MAX_KNOWN_BYTES: usize = 64 << 20;
 
 /// A measurement of presences.
 #[derive(Clone, Debug)]
@@ -42,6 +51,10 @@ pub struct PresenceResult {
     pub seconds: f64,
     /// CPU time of the server in seconds, if its process is known.
     pub cpu_seconds: Option<f64>,
+    /// The growth of the server's peak memory in bytes, if its process is known.
+    pub grown_bytes: Option<u64>,
+    /// The longest time in seconds that a client outside the topic has waited for the reply to a heartbeat.
+    pub longest_wait_seconds: f64,
     /// All messages that the members received: replies, states and diffs, including late ones.
     pub messages: u64,
     /// The size of these messages in bytes.
@@ -50,11 +63,12 @@ pub struct PresenceResult {
 
 impl fmt::Display for PresenceResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { members, seconds, cpu_seconds, messages, bytes } = self;
+        let Self { members, seconds, cpu_seconds, grown_bytes, longest_wait_seconds, messages, bytes } = self;
         let mib = *bytes as f64 / 1_048_576.0;
         write!(f, "{members} members see each other after {seconds:.2} s; {messages} messages, {mib:.1} MiB")?;
-        if let Some(cpu_seconds) = cpu_seconds {
-            write!(f, "; server: {cpu_seconds:.2} s CPU")?;
+        write!(f, "; another client waits up to {:.0} ms", longest_wait_seconds * 1000.0)?;
+        if let Some((cpu_seconds, grown_bytes)) = cpu_seconds.zip(*grown_bytes) {
+            write!(f, "; server: {cpu_seconds:.2} s CPU, {} MiB more memory", grown_bytes >> 20)?;
         }
         Ok(())
     }
@@ -63,6 +77,7 @@ impl fmt::Display for PresenceResult {
 /// A connection and its presences.
 struct Member {
     stream: mio::net::TcpStream,
+    /// The start of an incomplete message.
     received: Vec<u8>,
     view: SeenMembers,
 }
@@ -71,10 +86,29 @@ impl PresenceLoad {
     /// Runs until each member sees all others, and then until no more messages arrive. The connections are opened
     /// before the measurement.
     pub fn run(&self, target: &Target) -> io::Result<PresenceResult> {
-        let mut streams = target.open(&self.path, self.members)?;
+        let (streams, outsider) = (target.open(&self.path, self.members)?, target.open(&self.path, 1)?.remove(0));
+        let usage = || target.pid.map(|pid| Ok::<_, Error>((Usage::of(pid)?.ran, peak_bytes(pid)?))).transpose();
+        let (before, (running, has_ended)) = (usage()?, channel());
+        let waits = thread::spawn(move || longest_wait(outsider, &has_ended));
+        let converged = self.converge(streams);
+        drop(running);
+        let longest_wait = waits.join().map_err(|_| Error::other("the client outside the topic has panicked"))?;
+        let ((run, time), usages) = (converged?, usage()?.zip(before));
+        Ok(PresenceResult {
+            members: self.members,
+            seconds: time.as_secs_f64(),
+            cpu_seconds: usages.map(|((now, _), (before, _))| now.saturating_sub(before).as_secs_f64()),
+            grown_bytes: usages.map(|((_, now), (_, before))| now.saturating_sub(before)),
+            longest_wait_seconds: longest_wait?.as_secs_f64(),
+            messages: run.messages,
+            bytes: run.bytes,
+        })
+    }
+
+    /// Joins and receives. Also returns how long it took until each member saw all others.
+    fn converge(&self, mut streams: Vec<TcpStream>) -> io::Result<(Run, Duration)> {
         let joins: Vec<_> = (0..self.members).map(join_frame).collect();
-        let usage = || target.pid.map(Usage::of).transpose();
-        let (before, since) = (usage()?, Instant::now());
+        let since = Instant::now();
         for (stream, join) in streams.iter_mut().zip(&joins) {
             stream.write_all(join)?;
         }
@@ -89,16 +123,24 @@ impl PresenceLoad {
                 break;
             }
         }
-        let seconds = finished.ok_or_else(|| run.unfinished())?.as_secs_f64();
-        let cpu = usage()?.zip(before).map(|(now, before)| now.ran.saturating_sub(before.ran).as_secs_f64());
-        Ok(PresenceResult {
-            members: self.members,
-            seconds,
-            cpu_seconds: cpu,
-            messages: run.messages,
-            bytes: run.bytes,
-        })
+        let time = finished.ok_or_else(|| run.unfinished())?;
+        Ok((run, time))
     }
+}
+
+/// Sends one heartbeat after another, until the sender of `has_ended` is dropped.
+fn longest_wait(mut stream: TcpStream, has_ended: &Receiver<()>) -> io::Result<Duration> {
+    let heartbeat = client_frame(Opcode::Text, br#"[null,"1","phoenix","heartbeat",{}]"#);
+    // A long wait is a result, and no error.
+    stream.set_read_timeout(Some(6 * TIMEOUT))?;
+    let mut longest = Duration::ZERO;
+    while has_ended.recv_timeout(HEARTBEAT_PAUSE) == Err(RecvTimeoutError::Timeout) {
+        let sent_at = Instant::now();
+        stream.write_all(&heartbeat)?;
+        read_server_frame(&mut stream)?;
+        longest = longest.max(sent_at.elapsed());
+    }
+    Ok(longest)
 }
 
 struct Run {
@@ -106,6 +148,7 @@ struct Run {
     events: Events,
     members: Vec<Member>,
     chunk: Vec<u8>,
+    payloads: Payloads,
     /// The number of members that see all others.
     complete: usize,
     messages: u64,
@@ -124,7 +167,7 @@ impl Run {
         };
         let members = streams.into_iter().enumerate().map(member).collect::<io::Result<_>>()?;
         let (events, chunk) = (Events::with_capacity(1024), vec![0; CHUNK_BYTES]);
-        Ok(Self { poll, events, members, chunk, complete: 0, messages: 0, bytes: 0 })
+        Ok(Self { poll, events, members, chunk, payloads: Payloads::default(), complete: 0, messages: 0, bytes: 0 })
     }
 
     /// Receives what arrives within `wait`. Returns whether anything arrived.
@@ -138,8 +181,7 @@ impl Run {
                     Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
                     Ok(received) => {
                         self.bytes += received as u64;
-                        member.received.extend_from_slice(&self.chunk[..received]);
-                        self.messages += member.take_messages()?;
+                        self.messages += member.take_messages(&self.chunk[..received], &mut self.payloads)?;
                     }
                     Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                     Err(error) => return Err(error),
@@ -159,24 +201,53 @@ impl Run {
 }
 
 impl Member {
-    /// Processes all complete messages, and returns how many there were.
-    fn take_messages(&mut self) -> io::Result<u64> {
+    /// Processes all messages that `input` completes, and returns how many there were.
+    fn take_messages(&mut self, input: &[u8], payloads: &mut Payloads) -> io::Result<u64> {
+        let mut received = std::mem::take(&mut self.received);
+        let input = if received.is_empty() {
+            input
+        } else {
+            received.extend_from_slice(input);
+            &received
+        };
         let (mut used, mut messages) = (0, 0);
-        while let Some(len) = server_frame_len(&self.received[used..]) {
-            let Some(frame) = self.received.get(used..used + len) else { break };
-            let text = std::str::from_utf8(&frame[server_header_len(frame[1])..]).unwrap_or_default();
-            self.view.apply(text)?;
+        while let Some(len) = server_frame_len(&input[used..]) {
+            let Some(frame) = input.get(used..used + len) else { break };
+            self.view.apply(&frame[server_header_len(frame[1])..], payloads)?;
             used += len;
             messages += 1;
         }
-        self.received.drain(..used);
+        // A buffer that stayed would take the size of a list for each member.
+        self.received = if used == 0 && !received.is_empty() { received } else { input[used..].to_vec() };
         Ok(messages)
     }
 }
 
+/// Each member has another `join_ref`, as clients have after they reconnect.
 fn join_frame(member: usize) -> Vec<u8> {
-    let message = json!(["1", "1", TOPIC, "phx_join", { "user": format!("member-{member:04}") }]);
+    let join_ref = (member + 1).to_string();
+    let message = json!([join_ref, join_ref, TOPIC, "phx_join", { "user": format!("member-{member:04}") }]);
     client_frame(Opcode::Text, message.to_string().as_bytes())
+}
+
+/// The payloads that were parsed lately, by their length, with the members that they add.
+#[derive(Default)]
+struct Payloads {
+    known: HashMap<usize, (Vec<u8>, Members)>,
+    bytes: usize,
+}
+
+impl Payloads {
+    fn members(&mut self, payload: &[u8], parse: impl FnOnce() -> io::Result<Members>) -> io::Result<&Members> {
+        if self.known.get(&payload.len()).is_none_or(|(known, _)| known != payload) {
+            if self.bytes > MAX_KNOWN_BYTES {
+                *self = Self::default();
+            }
+            self.bytes += payload.len();
+            self.known.insert(payload.len(), (payload.to_vec(), parse()?));
+        }
+        Ok(&self.known[&payload.len()].1)
+    }
 }
 
 /// The presences that a member has seen, by number. Nobody leaves in this load.
@@ -194,27 +265,28 @@ impl SeenMembers {
         self.count == self.seen.len()
     }
 
-    fn apply(&mut self, message: &str) -> io::Result<()> {
-        let unexpected = || Error::new(ErrorKind::InvalidData, format!("unexpected message: {message:.200}"));
-        let (head, payload) = message.split_at(message.find('{').ok_or_else(unexpected)?);
-        let payload = payload.strip_suffix(']').ok_or_else(unexpected)?;
-        if head.ends_with(r#","presence_diff","#) {
-            let Diff { joins, leaves } = serde_json::from_str(payload)?;
-            if !leaves.0.is_empty() {
-                return Err(unexpected());
-            }
-            self.add(joins)
-        } else if head.ends_with(r#","presence_state","#) {
-            self.add(serde_json::from_str(payload)?)
-        } else if head.ends_with(r#","phx_reply","#) && payload.contains(r#""status":"ok""#) {
+    fn apply(&mut self, message: &[u8], payloads: &mut Payloads) -> io::Result<()> {
+        let text = || String::from_utf8_lossy(message);
+        let unexpected = || Error::new(ErrorKind::InvalidData, format!("unexpected message: {:.200}", text()));
+        let (head, payload) = message.split_at(message.iter().position(|byte| *byte == b'{').ok_or_else(unexpected)?);
+        let payload = payload.strip_suffix(b"]").ok_or_else(unexpected)?;
+        if head.ends_with(br#","presence_diff","#) {
+            let parse = || match serde_json::from_slice::<Diff>(payload)? {
+                Diff { joins, leaves } if leaves.0.is_empty() => Ok(joins),
+                _ => Err(unexpected()),
+            };
+            self.add(payloads.members(payload, parse)?)
+        } else if head.ends_with(br#","presence_state","#) {
+            self.add(payloads.members(payload, || Ok(serde_json::from_slice(payload)?))?)
+        } else if head.ends_with(br#","phx_reply","#) && text().contains(r#""status":"ok""#) {
             Ok(())
         } else {
             Err(unexpected())
         }
     }
 
-    fn add(&mut self, Members(members): Members) -> io::Result<()> {
-        for member in members {
+    fn add(&mut self, Members(members): &Members) -> io::Result<()> {
+        for &member in members {
             let stranger = || Error::new(ErrorKind::InvalidData, format!("member {member} has not joined"));
             let seen = self.seen.get_mut(member).ok_or_else(stranger)?;
             self.count += usize::from(!*seen);
@@ -267,7 +339,9 @@ mod tests {
     fn a_view_is_complete_when_all_were_seen_once() {
         let meta = json!({ "metas": [{ "status": "online", "phx_ref": "x" }] });
         let mut view = SeenMembers::of(3);
-        let apply = |view: &mut SeenMembers, event, payload| view.apply(&said(event, &payload));
+        let mut payloads = Payloads::default();
+        let mut apply =
+            |view: &mut SeenMembers, event, payload| view.apply(said(event, &payload).as_bytes(), &mut payloads);
         apply(&mut view, "presence_diff", json!({ "joins": { "member-0001": meta }, "leaves": {} })).unwrap();
         apply(&mut view, "presence_state", json!({ "member-0001": meta, "member-0000": meta })).unwrap();
         apply(&mut view, "phx_reply", json!({ "status": "ok", "response": {} })).unwrap();
@@ -298,8 +372,7 @@ mod tests {
         let member = &mut run.members[0];
         member.view = SeenMembers::of(300);
         for piece in frames.chunks(7) {
-            member.received.extend_from_slice(piece);
-            messages += member.take_messages().unwrap();
+            messages += member.take_messages(piece, &mut run.payloads).unwrap();
         }
         assert_eq!((messages, member.view.count, member.received.len()), (300, 300, 0));
     }

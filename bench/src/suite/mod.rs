@@ -60,7 +60,7 @@ pub enum Name {
     Channels,
     /// Topics with history, compared with topics without: CPU time, memory, and clients that rejoin.
     History,
-    /// Many clients that join one topic with presence, compared with the servers of `--other`.
+    /// Many clients that join one topic with presence, compared with `--baseline` and the servers of `--other`.
     Presence,
     /// Many small topics, with 1 to 32 workers on one core: CPU time and wake-ups per broadcast.
     Topics,

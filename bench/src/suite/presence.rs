@@ -1,4 +1,5 @@
-//! 1,000 clients join one topic with presence. Each round starts the reference app and each other server anew.
+//! 1,000 clients join one topic with presence, and then 5,000. Each round starts the reference app and each other server
+//! anew.
 
 use std::io;
 
@@ -18,41 +19,69 @@ const MAX_CPU_SECONDS: f64 = 1.0;
 /// The limit of messages that all members receive together.
 const MAX_MESSAGES: f64 = 100_000.0;
 
+/// The members of the large topic.
+const CROWD: usize = 5000;
+/// The limit of the memory that the crowd adds: the default budget for output.
+const MAX_GROWN_MIB: f64 = 256.0;
+/// The limit of the time that another client waits for a reply.
+const MAX_WAIT_MS: f64 = 100.0;
+
+const MIB: f64 = 1_048_576.0;
+
 /// Reads one value of a round.
 type Figure = fn(&PresenceResult) -> Option<f64>;
 
+const GROWN_MIB: Figure = |round| Some(round.grown_bytes? as f64 / MIB);
+const WAIT_MS: Figure = |round| Some(round.longest_wait_seconds * 1000.0);
+
 /// The columns of the table: heading, digits after the point, and value.
-const COLUMNS: [(&str, usize, Figure); 4] = [
+const COLUMNS: [(&str, usize, Figure); 6] = [
     ("all see all after s", 2, |round| Some(round.seconds)),
     ("CPU s", 2, |round| round.cpu_seconds),
     ("messages", 0, |round| Some(round.messages as f64)),
-    ("MiB", 1, |round| Some(round.bytes as f64 / 1_048_576.0)),
+    ("MiB", 1, |round| Some(round.bytes as f64 / MIB)),
+    ("more memory MiB", 0, GROWN_MIB),
+    ("another client waits ms", 0, WAIT_MS),
 ];
 
 pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
     let ours = Program::new(Kind::Ours, "wingbeat", programs::reference_app(suite)?);
-    let programs = [ours].into_iter().chain(programs::others(suite));
-    let mut servers: Vec<_> = programs.map(|program| (program, Vec::new())).collect();
-    let table = Table::without_header("presence", suite.format);
-    let load = PresenceLoad { path: SOCKET_PATH.into(), members: MEMBERS };
-    for _ in 0..suite.rounds {
-        for (program, rounds) in &mut servers {
-            let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", program.name));
-            let result = load.run(&Server::start(program, placement)?.target()).map_err(named)?;
-            match suite.format {
-                Format::Table => println!("{}: {result}", program.name),
-                Format::Json => table.print_json(&Round { server: &program.name, result }),
-                Format::Markdown => {}
+    let versions = [ours].into_iter().chain(programs::baseline(suite, "reference-app"));
+    let programs: Vec<_> = versions.chain(programs::others(suite)).collect();
+    let (table, mut all_goals) = (Table::without_header("presence", suite.format), Vec::new());
+    for members in [MEMBERS, CROWD].into_iter().filter(|members| suite.selects(&cell(*members))) {
+        let mut servers: Vec<_> = programs.iter().map(|program| (program.clone(), Vec::new())).collect();
+        let load = PresenceLoad { path: SOCKET_PATH.into(), members };
+        for _ in 0..suite.rounds {
+            for (program, rounds) in &mut servers {
+                let result = match load.run(&Server::start(program, placement)?.target()) {
+                    Ok(result) => result,
+                    // Another server may drop members of a crowd.
+                    Err(error) if program.kind != Kind::Ours => {
+                        table.fail(&format!("{}: {}", cell(members), program.name), &error);
+                        continue;
+                    }
+                    Err(error) => return Err(error),
+                };
+                match suite.format {
+                    Format::Table => println!("{}: {result}", program.name),
+                    Format::Json => table.print_json(&Round { server: &program.name, result }),
+                    Format::Markdown => {}
+                }
+                rounds.push(result);
             }
-            rounds.push(result);
         }
+        if suite.format == Format::Markdown {
+            print_markdown(members, &servers);
+        }
+        all_goals.extend(if members == CROWD { crowd_goals(&servers[0].1) } else { goals(&servers[0].1) });
     }
-    if suite.format == Format::Markdown {
-        print_markdown(&servers);
-    }
-    let goals = goals(&servers[0].1);
-    table.judge(&goals, &verdict::summary(&goals));
+    table.judge(&all_goals, &verdict::summary(&all_goals));
     Ok(())
+}
+
+fn cell(members: usize) -> String {
+    format!("{members} join at once")
 }
 
 /// A line of `--json`.
@@ -64,9 +93,10 @@ struct Round<'a> {
 }
 
 /// Prints the medians of each server, then the ratios of the others to ours, which is the first.
-fn print_markdown(servers: &[(Program, Vec<PresenceResult>)]) {
-    let line = |first: String, rest: [String; 4]| print_line([first].into_iter().chain(rest));
-    line(format!("{MEMBERS} join at once"), COLUMNS.map(|(heading, ..)| heading.into()));
+fn print_markdown(members: usize, servers: &[(Program, Vec<PresenceResult>)]) {
+    let line = |first: String, rest: [String; COLUMNS.len()]| print_line([first].into_iter().chain(rest));
+    println!();
+    line(cell(members), COLUMNS.map(|(heading, ..)| heading.into()));
     line("---".into(), COLUMNS.map(|_| "---".into()));
     for (program, rounds) in servers {
         let median_of = |figure| median(rounds.iter().filter_map(figure).collect());
@@ -100,6 +130,21 @@ fn goals(rounds: &[PresenceResult]) -> Vec<Goal> {
     ]
 }
 
+fn crowd_goals(rounds: &[PresenceResult]) -> Vec<Goal> {
+    let goal = |what: &str, figure: Figure, limit: f64, unit: &str| {
+        let measured = median(rounds.iter().filter_map(figure).collect());
+        Goal::new(
+            format!("while {CROWD} clients join one topic, {what} less than {limit} {unit}"),
+            format!("{} {unit}", number(measured, 0)),
+            measured.is_some_and(|measured| measured < limit),
+        )
+    };
+    vec![
+        goal("the memory grows by", GROWN_MIB, MAX_GROWN_MIB, "MiB"),
+        goal("another client waits", WAIT_MS, MAX_WAIT_MS, "ms"),
+    ]
+}
+
 fn cpu_seconds(rounds: &[PresenceResult]) -> Option<f64> {
     median(rounds.iter().filter_map(|round| round.cpu_seconds).collect())
 }
@@ -113,10 +158,27 @@ fn messages(rounds: &[PresenceResult]) -> f64 {
 mod tests {
     use super::*;
 
+    const ROUND: PresenceResult = PresenceResult {
+        members: 1000,
+        seconds: 1.0,
+        cpu_seconds: None,
+        grown_bytes: None,
+        longest_wait_seconds: 0.0,
+        messages: 1,
+        bytes: 1,
+    };
+
+    #[test]
+    fn the_goals_of_a_crowd_can_be_met_and_missed() {
+        for (mib, longest_wait_seconds, expected) in [(255, 0.1, [true, false]), (256, 0.099, [false, true])] {
+            let goals = crowd_goals(&[PresenceResult { grown_bytes: Some(mib << 20), longest_wait_seconds, ..ROUND }]);
+            assert_eq!(goals.iter().map(|goal| goal.is_met).collect::<Vec<_>>(), expected);
+        }
+    }
+
     #[test]
     fn both_goals_can_be_met_and_missed() {
-        let round =
-            |cpu, messages| PresenceResult { members: 1000, seconds: 1.0, cpu_seconds: cpu, messages, bytes: 1 };
+        let round = |cpu_seconds, messages| PresenceResult { cpu_seconds, messages, ..ROUND };
         let met = |rounds: &[PresenceResult]| goals(rounds).iter().map(|goal| goal.is_met).collect::<Vec<_>>();
         assert_eq!(met(&[round(Some(1.0), 99_999), round(Some(1.1), 10), round(Some(0.9), 10)]), [true, true]);
         assert_eq!(met(&[round(Some(1.1), 100_000)]), [false, false]);
