@@ -180,10 +180,12 @@ fn large_writes_to_many_peers_leave_time_for_other_work_even_if_the_cork_fills()
         (0..150).for_each(|_| assert!(turn.send_to(other, &EncodedMessage::binary(&[1; 10_000]))));
         // From another thread, the job goes through the inbox, and runs in the next turn.
         let (workers, worker, last) = (turn.workers().clone(), turn.worker(), ids[ids.len() - 1]);
-        let ask = move || workers.run(worker, move |turn| _ = sender.send(turn.waiting_bytes(last)));
+        let ask =
+            move || workers.run(worker, move |turn| _ = sender.send([last, other].map(|id| turn.waiting_bytes(id))));
         std::thread::spawn(ask).join().expect("no panic").expect("a worker");
     });
-    assert!(waiting.recv().expect("the job runs") > Some(BYTES));
+    let [of_last, of_other] = waiting.recv().expect("the job runs");
+    assert!(of_last > Some(BYTES) && of_other == Some(0), "{of_last:?}, {of_other:?}");
     for peer in &peers {
         peer.expect(0..1, 8);
         peer.expect(0..1, BYTES);

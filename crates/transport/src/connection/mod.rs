@@ -97,6 +97,8 @@ pub(crate) struct Connection {
     pub(crate) receives_large: bool,
     /// How often the size of a read has doubled; see `read_shared`.
     pub(crate) read_doublings: u8,
+    /// The connection is in the worker's queue of postponed writes. Its output may have been written meanwhile.
+    pub(crate) is_postponed: bool,
     /// The request method is HEAD.
     pub(crate) asks_for_head: bool,
     /// The index of the listener that accepted the connection.
@@ -193,6 +195,7 @@ impl Connection {
             congested: false,
             is_streaming: false,
             touched: false,
+            is_postponed: false,
             left_over: false,
             is_shut: false,
             lost: false,

@@ -28,6 +28,10 @@ pub(crate) struct TurnState {
     pub(crate) budget_bytes: usize,
     /// Connections with output that this turn has not written yet.
     pub(crate) touched: VecDeque<u32>,
+    /// Connections with a large write that waits for a later turn. Their output does not refer to the cork.
+    pub(crate) postponed: VecDeque<u32>,
+    /// Large writes are postponed once the worker has sent this many bytes in all.
+    postpones_from: u64,
     /// Connections that may have more input than the last read returned.
     pub(crate) unread: Vec<u32>,
     /// Events that are handled after the current callback.
@@ -44,6 +48,10 @@ pub(crate) struct TurnState {
     /// Called with the number of messages whenever messages of a group are dropped.
     pub(crate) drop_listener: Option<Box<dyn Fn(u64)>>,
 }
+
+/// How many bytes a worker writes in a row before small writes go first. Large writes to thousands of connections take
+/// seconds.
+const ALLOWANCE_BYTES: u64 = 4 << 20;
 
 /// What the worker has to do for a connection after the current callback.
 #[derive(Clone, Copy, Debug)]
@@ -69,6 +77,8 @@ impl TurnState {
             store: Store::default(),
             budget_bytes,
             touched: VecDeque::new(),
+            postponed: VecDeque::new(),
+            postpones_from: ALLOWANCE_BYTES,
             unread: Vec::new(),
             events: VecDeque::new(),
             deadlines,
@@ -80,6 +90,19 @@ impl TurnState {
             redaction,
             drop_listener: None,
         }
+    }
+
+    /// Lets the worker write [`ALLOWANCE_BYTES`] more before it postpones large writes.
+    #[inline]
+    pub(crate) fn renew_allowance(&mut self) {
+        self.postpones_from = self.stats.bytes_sent + ALLOWANCE_BYTES;
+    }
+
+    /// Whether large writes wait. They do not if the budget is short, because their output could make the worker drop
+    /// slow peers.
+    #[inline]
+    pub(crate) fn postpones_writes(&self) -> bool {
+        self.stats.bytes_sent >= self.postpones_from && self.store.used_bytes() <= self.budget_bytes / 2
     }
 
     /// Call this only when no output refers to the cork.

@@ -111,6 +111,29 @@ impl ConnectionMut<'_> {
         if self.turn.watcher.is_on() { self.write_watched() } else { self.write_now() }
     }
 
+    /// Writes the output, unless it is large and the worker has written much already. Returns whether it has written.
+    #[inline]
+    pub(crate) fn write_or_postpone(&mut self) -> bool {
+        if self.turn.postpones_writes() && self.postpone() {
+            return false;
+        }
+        self.write();
+        true
+    }
+
+    #[cold]
+    fn postpone(&mut self) -> bool {
+        let output = &mut self.connection.output;
+        if !output.has_large_write() {
+            return false;
+        }
+        output.copy_from_cork(&self.turn.cork, &mut self.turn.store);
+        if !std::mem::replace(&mut self.connection.is_postponed, true) {
+            self.turn.postponed.push_back(self.index);
+        }
+        true
+    }
+
     /// Writes the output before the end of the turn if it is large.
     #[inline]
     pub(crate) fn write_early(&mut self) {
@@ -256,11 +279,11 @@ impl ConnectionMut<'_> {
         self.read_again();
     }
 
-    /// Whether a socket that was full accepts some output now. The system itself reports that only when the socket has
-    /// much space.
+    /// Whether a socket that was full, or whose write is postponed, accepts some output now. The system itself reports
+    /// that only when the socket has much space.
     pub(crate) fn writes_more(&mut self) -> bool {
         let before = self.connection.output.len();
-        if std::mem::take(&mut self.connection.output.is_blocked) {
+        if std::mem::take(&mut self.connection.output.is_blocked) || self.connection.is_postponed {
             self.write();
         }
         self.connection.output.len() < before && !self.connection.lost

@@ -2,8 +2,8 @@
 //!
 //! It works in batches. For each ready connection, the worker reads its input, calls its handler, and writes its
 //! output. Output that a handler has sent to other connections is written at the end of the batch. It is written for at
-//! most [`WRITES_PER_BATCH`] connections and about [`BYTES_PER_BATCH`], and for the others in the next batches, so that
-//! ready sockets need not wait for all of them.
+//! most [`WRITES_PER_BATCH`] connections, and for the others in the next batches, so that ready sockets need not wait
+//! for all of them. A batch that has written a few MiB also postpones large writes, and makes the small ones first.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -41,8 +41,6 @@ const MIN_READ_BYTES: usize = 4 << 10;
 /// During a large broadcast, the reply to a push waits for this many writes. With half as many, the broadcast would
 /// be up to 3 % slower.
 const WRITES_PER_BATCH: usize = 128;
-/// The writes at the end of a batch also stop after this many bytes. The time of a large write depends on its size.
-const BYTES_PER_BATCH: u64 = 4 << 20;
 /// How many times a spinning worker polls before it lets other tasks run.
 const POLLS_PER_YIELD: usize = 16;
 /// If a batch takes longer than this, the worker logs a warning, because a callback blocks it.
@@ -195,6 +193,7 @@ impl EventLoop {
     fn take_batch(&mut self, events: &mut Events) -> io::Result<()> {
         let _in_turn = InTurn::enter(&self.inbox);
         self.turn.watchdog.begin();
+        self.turn.state.renew_allowance();
         let begun = clock::now();
         if let Some(pauses) = &self.pauses {
             self.turn.state.deadlines.skip(pauses.begin_batch(begun));
@@ -214,7 +213,8 @@ impl EventLoop {
         }
         self.shut_down(begun);
         self.turn.watchdog.note(Activity::Other, 0);
-        self.turn.flush(WRITES_PER_BATCH, BYTES_PER_BATCH);
+        self.turn.flush(WRITES_PER_BATCH);
+        self.turn.write_postponed();
         self.turn.carry_out();
         self.holds.release_later(&self.turn);
         let ended = clock::now();

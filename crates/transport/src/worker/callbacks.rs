@@ -35,7 +35,8 @@ impl Turn {
 
     /// Whether the worker has something to do even if no socket is ready.
     pub(crate) fn has_work(&self) -> bool {
-        !self.state.touched.is_empty() || !self.state.unread.is_empty() || self.has_pending()
+        let state = &self.state;
+        !state.touched.is_empty() || !state.postponed.is_empty() || !state.unread.is_empty() || self.has_pending()
     }
 
     /// Executes what is pending: commands first, then callbacks.

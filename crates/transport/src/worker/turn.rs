@@ -307,44 +307,16 @@ impl Turn {
     #[inline]
     pub(crate) fn relieve_cork(&mut self) {
         if self.state.cork.len() > MAX_CORK_BYTES {
-            self.empty_cork();
+            self.flush(usize::MAX);
         }
     }
 
-    /// Writes the output of all connections, except those with large frames. Their writes could take seconds in all, so
-    /// their small messages only move from the cork to the store.
-    #[inline(never)]
-    fn empty_cork(&mut self) {
-        let mut delayed = Vec::new();
-        if self.may_delay_writes() {
-            let (slots, TurnState { touched, cork, store, .. }) = (&mut self.slots, &mut self.state);
-            touched.retain(|index| {
-                let connection = slots.get_mut(*index as usize).map(|slot| &mut slot.connection);
-                let is_large = |connection: &&mut Connection| connection.touched && connection.output.has_large_write();
-                let Some(connection) = connection.filter(is_large) else { return true };
-                connection.output.copy_from_cork(cork, store);
-                delayed.push(*index);
-                false
-            });
-        }
-        self.flush(usize::MAX, u64::MAX);
-        self.state.touched.extend(delayed);
-    }
-
-    /// Whether the budget has space for output that waits although its socket would accept it. Otherwise that output
-    /// could make the worker drop slow peers.
-    fn may_delay_writes(&self) -> bool {
-        self.state.store.used_bytes() <= self.state.budget_bytes / 2
-    }
-
-    /// Writes the output of at most `most` touched connections, and may stop after `most_bytes`. Clears the cork once no
-    /// connection is left.
-    pub(crate) fn flush(&mut self, most: usize, most_bytes: u64) {
+    /// Writes the output of at most `most` touched connections, or postpones it. Clears the cork once none is left.
+    pub(crate) fn flush(&mut self, most: usize) {
         debug_assert!(self.state.answers.are_settled(), "the cork holds answers that no output knows of");
-        let (mut left, sent_before) = (most.min(self.state.touched.len()), self.state.stats.bytes_sent);
-        while left > 0 {
+        let mut left = most;
+        while let taken @ 1.. = left.min(self.state.touched.len()).min(WRITES_PER_GROUP) {
             let (mut group, mut count) = ([0; WRITES_PER_GROUP], 0);
-            let taken = left.min(WRITES_PER_GROUP);
             for index in self.state.touched.drain(..taken) {
                 let slot = self.slots.get_mut(index as usize);
                 if slot.is_some_and(|slot| std::mem::take(&mut slot.connection.touched)) {
@@ -354,14 +326,11 @@ impl Turn {
             }
             left -= taken;
             for &index in &group[..count] {
-                if let Some(mut connection) = self.connection(index) {
-                    connection.write();
+                if self.connection(index).is_some_and(|mut connection| !connection.write_or_postpone()) {
+                    left += 1;
                 }
             }
             self.keep_budget();
-            if self.state.stats.bytes_sent - sent_before > most_bytes && self.may_delay_writes() {
-                break;
-            }
         }
         self.keep_budget();
         if self.state.touched.is_empty() {
@@ -370,11 +339,26 @@ impl Turn {
         }
     }
 
+    /// Writes some of the output that has been postponed, oldest first.
+    pub(crate) fn write_postponed(&mut self) {
+        self.state.renew_allowance();
+        while !self.state.postpones_writes()
+            && let Some(index) = self.state.postponed.pop_front()
+        {
+            if let Some(mut connection) = self.connection(index)
+                && std::mem::take(&mut connection.connection.is_postponed)
+            {
+                connection.write();
+                self.keep_budget();
+            }
+        }
+    }
+
     /// Writes the output of a connection at the end of its own turn. Usually it is the last of the touched connections.
     pub(crate) fn flush_one(&mut self, index: u32) {
         let Some(mut connection) = self.connection(index) else { return };
         if std::mem::take(&mut connection.touched) {
-            connection.write();
+            connection.write_or_postpone();
             if connection.output.is_blocked {
                 self.keep_budget();
             }
