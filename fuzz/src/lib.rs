@@ -13,6 +13,7 @@ mod incoming;
 mod inflater;
 mod jwt;
 mod negotiation;
+mod notes;
 mod packet;
 mod pem;
 mod phoenix;
@@ -81,6 +82,7 @@ pub use incoming::incoming;
 pub use inflater::inflater;
 pub use jwt::jwt;
 pub use negotiation::negotiation;
+pub use notes::notes;
 pub use packet::packet;
 pub use pem::pem;
 pub use phoenix::phoenix;
@@ -105,6 +107,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("inflater", inflater),
     ("jwt", jwt),
     ("negotiation", negotiation),
+    ("notes", notes),
     ("packet", packet),
     ("pem", pem),
     ("phoenix", phoenix),

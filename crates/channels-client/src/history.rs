@@ -1,6 +1,9 @@
 //! What a channel requests from the history of its topic, and what the server reports about it. Only the server
 //! understands positions: the client and the application keep them as text.
 
+/// What the server sends in place of a position if the topic has no history.
+pub(crate) const NO_POSITION: &str = "none";
+
 /// What a channel requests from the history of its topic, for [`Channel::with_history`](crate::Channel::with_history).
 ///
 /// ```
@@ -53,13 +56,17 @@ pub enum HistoryState {
         /// The number of [latest messages](HistoryOptions::last), 0 if you requested none.
         missed: u64,
     },
+    /// The server keeps no history of this topic. This follows `New` after the first join, and `Gap` after each later one.
+    NotKept,
 }
 
 impl HistoryState {
     /// Returns how many messages arrive next that were sent before the join.
     #[must_use]
     pub const fn missed(self) -> u64 {
-        let (Self::New { missed } | Self::Recovered { missed } | Self::Gap { missed }) = self;
-        missed
+        match self {
+            Self::New { missed } | Self::Recovered { missed } | Self::Gap { missed } => missed,
+            Self::NotKept => 0,
+        }
     }
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use wingbeat_phoenix::{PayloadError, RawEvent, RawPayload};
 
-use crate::history::HistoryState;
+use crate::history::{HistoryState, NO_POSITION};
 use crate::lock::lock;
 use crate::system::timeout;
 
@@ -124,7 +124,7 @@ impl Queue {
     /// Call this when the channel has reached this position without an event, or after a gap. Returns the same as
     /// [`push`](Self::push).
     pub(crate) fn move_to(&self, position: &str, state: Option<HistoryState>) -> bool {
-        let position = Some(position.into());
+        let position = (position != NO_POSITION).then(|| position.into());
         self.with(|contents| {
             if matches!(state, Some(HistoryState::Gap { .. })) {
                 return contents.push(Event { event: Err(EventError::Gap), position });

@@ -157,7 +157,7 @@ fn text<'a>(what: &'static str, len: usize, input: &'a [u8]) -> Result<(&'a str,
 }
 
 /// Checks the payload even though another node wrote it, because clients could not read anything else.
-fn object(input: &[u8]) -> Result<Box<RawValue>, EnvelopeError> {
+pub(crate) fn object(input: &[u8]) -> Result<Box<RawValue>, EnvelopeError> {
     let json: &RawValue = serde_json::from_slice(input).map_err(|_| EnvelopeError::Payload)?;
     if json.get().starts_with('{') { Ok(json.to_owned()) } else { Err(EnvelopeError::Payload) }
 }

@@ -11,11 +11,14 @@ use wingbeat_transport::SendError;
 use crate::channel::{Channel, Context, Reply};
 pub use crate::cluster::{AdapterWrapper, Bridge, Extension, SharedChanges, SharedPresence, SharedPresences};
 use crate::cluster::{Inbound, Subsystem};
+use crate::delivery::{Broadcast, Position};
 use crate::endpoint::Endpoint;
 pub use crate::endpoint::assets::MODULES as CLIENT_MODULES;
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
 pub use crate::history::log_entry;
+#[cfg(feature = "testing")]
+pub use crate::history::read_notes;
 use crate::payload::event_or_panic;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
@@ -48,6 +51,15 @@ pub fn extend<A: Send + Sync + 'static, E: Extension>(
     let handle = endpoint.handle();
     let extension = endpoint.extension.get_or_insert_with(|| Arc::new(new(handle))).clone();
     (downcast(extension).expect("an endpoint has one extension"), endpoint.shared.clone())
+}
+
+/// The position of a broadcast in its history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeptAt(Position);
+
+/// The same for a broadcast that a subscription has got, and for its copy from a history. `None` if no history keeps it.
+pub fn kept_at(broadcast: &Broadcast) -> Option<KeptAt> {
+    broadcast.stamp().map(|stamp| KeptAt(stamp.position))
 }
 
 /// Keeps `endpoint` from starting.

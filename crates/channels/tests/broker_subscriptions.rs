@@ -39,7 +39,7 @@ impl Adapter for Reporting {
     }
 
     fn broadcast(&self, topic: &str, _: Bytes) -> Result<(), AdapterError> {
-        if !topic.starts_with("phx_presence") {
+        if !topic.starts_with("phx_presence") && !topic.starts_with("phx_node") {
             self.report("to all:", topic);
         }
         Ok(())

@@ -2,6 +2,7 @@
 //! Clients depend on the form of these messages (protocol-extensions.md).
 
 mod busy_workers;
+mod deploys;
 mod outages;
 mod slow;
 
@@ -170,9 +171,10 @@ fn clients_that_do_not_ask_get_the_frames_of_phoenix() {
     plain.expect_silence();
     let (position, _) = said(&mut asking);
     old.expect(&[&format!(r#"{{"event":"said","payload":{{"n":1}},"ref":"{position}","topic":"chat:1"}}"#)]);
-    // In topics without history, the reply has no position.
+    // A topic without history does not hold the position back.
     asking.send(r#"["2","2","plain:1","phx_join",{"phx_history":{}}]"#);
     asking.expect(&[r#"["2","2","plain:1","phx_reply",{"response":{},"status":"ok"}]"#]);
+    assert!(asking.recv().contains(r#""kept":false"#));
     assert_eq!(heartbeat(&mut asking), json!({ "at": position }));
 }
 
@@ -299,6 +301,23 @@ fn an_invalid_history_request_is_refused_with_what_is_expected() {
         r#"["1","1","chat:1","phx_join",{"phx_history":null}]"#,
         &[r#"["1","1","chat:1","phx_reply",{"response":{},"status":"ok"}]"#],
     );
+}
+
+#[test]
+fn a_client_is_told_if_its_topic_has_no_history() {
+    for endpoint in [endpoint(), endpoint().with_history("plain:*", History::new())] {
+        let server = TestServer { handle: endpoint.handle(), running: endpoint.start(not_found()).expect("a port") };
+        for (request, state) in [(json!({ "last": 5 }), "new"), (json!({ "at": "@1.2.3" }), "gap")] {
+            let mut client = server.connect("2.0.0");
+            assert_eq!(
+                join(&mut client, &request),
+                json!({ "state": state, "missed": 0, "at": "none", "kept": false })
+            );
+            server.say(1);
+            client.expect(&[r#"[null,null,"chat:1","said",{"n":1}]"#]);
+        }
+    }
+    assert_eq!(join(&mut serve(History::new()).connect("2.0.0"), &json!({ "at": "none" }))["state"], "gap");
 }
 
 #[test]

@@ -635,7 +635,7 @@ fn a_client_that_polls_on_has_no_gap_in_a_quiet_topic() {
     let endpoint = Endpoint::new(config)
         .with_state(App { gate: Arc::new(Semaphore::new(0)), log: channel().0 })
         .socket_with::<RoomSocket>("/socket", MountOptions::default().with_longpoll(polled))
-        // There is no space for any message, so each one is dropped at once.
+        // There is no space for any message, and the server remembers only the last topic that has lost one.
         .with_history("room:*", History::new().with_max_bytes(1));
     let handle = endpoint.handle();
     let running = endpoint.start(not_found()).expect("a loopback port");
@@ -651,7 +651,9 @@ fn a_client_that_polls_on_has_no_gap_in_a_quiet_topic() {
     };
     assert_eq!(poller.post(r#"["1","1","room:quiet","phx_join",{"phx_history":{}}]"#), 200);
     let old = position().expect("the answer to the join");
-    handle.broadcast("room:loud", "said", json!({})).expect("the workers live");
+    for topic in ["room:loud", "room:louder"] {
+        handle.broadcast(topic, "said", json!({})).expect("the workers live");
+    }
     let new = (0..10).filter_map(|_| position()).find(|at| *at != old).expect("a new position");
     for (at, state) in [(old, "gap"), (new, "recovered")] {
         let mut client = Client::connect(running.local_addr(), "/socket/websocket?vsn=2.0.0");

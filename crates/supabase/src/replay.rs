@@ -13,6 +13,7 @@ use ring::digest::{Context as Digest, SHA256};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
+use wingbeat_channels::hooks::{KeptAt, kept_at};
 use wingbeat_channels::{Broadcast, Context, Payload, SubscribeError};
 use wingbeat_phoenix::from_json;
 
@@ -70,14 +71,7 @@ pub(crate) enum Replay {
     Joining { request: ReplayRequest, early: Vec<Broadcast> },
     /// The replay was sent. The broadcasts in `replayed` may still arrive through the subscription and must not be sent
     /// twice.
-    Live { replayed: Vec<Identity> },
-}
-
-/// Identifies a broadcast: its address in memory and the time at which it was sent.
-type Identity = (usize, Option<SystemTime>);
-
-fn identity(broadcast: &Broadcast) -> Identity {
-    (std::ptr::from_ref(broadcast.topic()).addr(), broadcast.sent_at())
+    Live { replayed: Vec<Option<KeptAt>> },
 }
 
 // `RealtimeChannel` is public and has implemented both since version 0.1.0. A panic ends the channel, so nobody sees a
@@ -104,8 +98,8 @@ impl Replay {
             broadcast.event() == BROADCAST && broadcast.sent_at().is_some_and(|sent_at| sent_at >= *since)
         });
         recent.drain(..recent.len().saturating_sub(*limit));
-        let replayed: Vec<_> = recent.iter().map(identity).collect();
-        for broadcast in early.iter().filter(|broadcast| !replayed.contains(&identity(broadcast))) {
+        let replayed: Vec<_> = recent.iter().map(kept_at).collect();
+        for broadcast in early.iter().filter(|broadcast| !replayed.contains(&kept_at(broadcast))) {
             cx.push(BROADCAST, broadcast.payload().clone());
         }
         for broadcast in &recent {
@@ -121,7 +115,7 @@ impl Replay {
         }
         match self {
             Self::Joining { early, .. } => early.push(broadcast),
-            Self::Live { replayed } if replayed.contains(&identity(&broadcast)) => {}
+            Self::Live { replayed } if replayed.contains(&kept_at(&broadcast)) => {}
             Self::Live { .. } => cx.push(BROADCAST, broadcast.payload().clone()),
         }
     }

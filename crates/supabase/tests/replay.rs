@@ -1,11 +1,12 @@
 //! Tests the replay of earlier broadcasts, which clients request when they join a private channel. The order matters:
 //! first the old broadcasts, then the new ones, and none twice.
 
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 use wingbeat_channels::testing::{TestChannel, TestEndpoint, TestSocket, assert_push, assert_reply, refute_push};
-use wingbeat_channels::{Config, Endpoint, History};
+use wingbeat_channels::{Config, Endpoint, EndpointHandle, History, ObservedJoin, Observer};
 use wingbeat_supabase::{
     BROADCAST, Claims, Grants, Keys, Policy, RealtimeSocket, Supabase, json_broadcast, private_topic,
 };
@@ -26,9 +27,13 @@ struct Server(TestEndpoint);
 
 impl Server {
     fn start() -> Self {
+        Self::start_with(Endpoint::new(Config::new()))
+    }
+
+    fn start_with(endpoint: Endpoint) -> Self {
         let supabase = Supabase::new(Keys::new().with_api_key(KEY, "anon")).with_policy(SlowPolicy);
         let supabase = supabase.with_replay("chat:*", History::new()).with_replay("deaf:*", History::new());
-        Self(TestEndpoint::start(supabase.mount(Endpoint::new(Config::new()))))
+        Self(TestEndpoint::start(supabase.mount(endpoint)))
     }
 
     async fn connect(&self) -> TestSocket {
@@ -86,6 +91,27 @@ async fn a_client_gets_the_newest_messages_then_those_that_follow() {
     assert_eq!(heard(&channel, 1).await, [32]);
     let plain = server.join("chat:1", json!({ "private": true })).await;
     refute_push!(plain, BROADCAST);
+}
+
+/// Broadcasts at the end of each join: the channel has subscribed, but has not sent its replay.
+struct SaysAtJoin(EndpointHandle);
+
+impl Observer for SaysAtJoin {
+    fn handle_join(&self, _: &ObservedJoin<'_>) {
+        let payload = json_broadcast("said", &json!({ "n": 1 })).unwrap();
+        self.0.broadcast(private_topic("chat:1"), BROADCAST, payload).unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_during_the_join_comes_once() {
+    let endpoint = Endpoint::new(Config::new());
+    let observer = Arc::new(SaysAtJoin(endpoint.handle()));
+    let server = Server::start_with(endpoint.with_observer(observer));
+    let channel = server.join("chat:1", replay(0, None)).await;
+    assert_eq!(heard(&channel, 1).await, [1001]);
+    server.say(2);
+    assert_eq!(heard(&channel, 1).await, [2]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -23,6 +23,7 @@ struct HistoryEvent {
     at: Box<str>,
     #[serde(rename = "self")]
     client: Option<Box<str>>,
+    kept: Option<bool>,
 }
 
 /// The response to a heartbeat, with the current position.
@@ -56,7 +57,13 @@ impl<A> Session<A> {
             cursor.is_confirmed = true;
             cursor.client = event.client.or(cursor.client.take());
             cursor.move_to(&event.at);
+            let not_kept = (event.kept == Some(false)).then(|| event.at.clone());
             self.actions.push_back(Action::HistoryMoved { channel, at: event.at, state });
+            if let Some(at) = not_kept {
+                // The positions in heartbeats are those of other topics.
+                cursor.is_confirmed = false;
+                self.actions.push_back(Action::HistoryMoved { channel, at, state: Some(HistoryState::NotKept) });
+            }
         }
         None
     }

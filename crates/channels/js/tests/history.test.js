@@ -45,6 +45,13 @@ test("cl_history_is_asked_for_beside_the_params", () => {
   assert.deepEqual(rejoin(), { a: 1, phx_history: { last: 20, at: "@a.1", self: "me" } });
 });
 
+test("cl_history_of_a_topic_without_one_takes_no_position_of_other_topics", () => {
+  const { heard } = following();
+  letIn("none");
+  latest().say(null, "9", "phoenix", "phx_reply", { status: "ok", response: { at: "@a.6" } });
+  assert.deepEqual([heard, rejoin().phx_history.at], [["new"], "none"]);
+});
+
 test("cl_history_goes_on_at_the_newest_position", () => {
   for (const [message, at] of [
     [[null, "@a.2", "room:1", "said", { n: 2 }], "@a.2"],

@@ -61,8 +61,9 @@ import { Timer } from "./timer.js";
 
 /**
  * The event that a channel with `history` gets after each join, before the messages that it has missed. `gap` means
- * that it has missed more than the server keeps, so the application has to load its data again.
- * @typedef {{phx_history: {state?: "new" | "recovered" | "gap", missed?: number, at: string}}} HistoryEvents
+ * that it has missed more than the server keeps, so the application has to load its data again. `kept` is `false` if the
+ * topic has no history.
+ * @typedef {{phx_history: {state?: "new" | "recovered" | "gap", missed?: number, at: string, kept?: false}}} HistoryEvents
  */
 
 /**
@@ -345,6 +346,15 @@ export class Channel {
     const follows = at && this.history && this.isJoined();
     if (follows) this.history = { .../** @type {History} */ (this.history), at, self };
     return follows;
+  }
+
+  /**
+   * Stores the position in the reply to a heartbeat, which is only that of the topics with history.
+   * @internal
+   * @param {History} place
+   */
+  followHeartbeat(place) {
+    if (/** @type {History | undefined} */ (this.history)?.at !== "none") this.follow(place);
   }
 
   /**

@@ -330,7 +330,7 @@ export class Socket {
     this._logMessage("receive", message);
     const finishPing = this._heartbeat.handleReply(message.ref);
     for (const channel of this.channels) {
-      if (message.topic === "phoenix") channel.follow(message.payload?.response ?? {});
+      if (message.topic === "phoenix") channel.followHeartbeat(message.payload?.response ?? {});
       callSafely(() => channel.handleMessage(message));
     }
     this._callbacks.call("message", message);

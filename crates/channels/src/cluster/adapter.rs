@@ -10,8 +10,9 @@ use bytes::Bytes;
 use super::bridge::Bridge;
 use super::inbound::Inbound;
 use super::leases::Leases;
-use super::shared_log::{LogLimits, SharedLog};
+use super::shared_log::SharedLog;
 use crate::envelope::TooLarge;
+use crate::history::LogLimits;
 
 /// The largest envelope of an adapter without a limit of its own, in bytes.
 pub const DEFAULT_MAX_ENVELOPE_BYTES: usize = 1 << 20;
@@ -62,8 +63,9 @@ pub trait Adapter: Send + Sync + 'static {
     }
 
     /// The shared log, for topics with [history](crate::Endpoint::with_history). Called once, before
-    /// [`start`](Self::start), and only if there are such topics. Default: `None`; an endpoint with histories then does
-    /// not start.
+    /// [`start`](Self::start), and only if there are such topics. The limits include space for copies of the
+    /// histories, which nodes append for those that start later. Default: `None`; an endpoint with histories then does not
+    /// start.
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
         let _ = limits;
         None
@@ -105,12 +107,21 @@ pub trait Adapter: Send + Sync + 'static {
         false
     }
 
+    /// Whether the node receives a broadcast that is routed by topic only because it has subscribed. Only for the crate
+    /// `wingbeat-engine`: it may change in any release.
+    #[doc(hidden)]
+    fn subscribes_by_topic(&self) -> bool {
+        self.routes_by_topic()
+    }
+
     /// Subscribes this node to the [broadcasts of `topic`](Self::topic_broadcast). The endpoint calls this for each
     /// join and each subscription, even before [`start`](Self::start). Count the calls: the node needs the topic until
     /// [`unsubscribe`](Self::unsubscribe) has been called as many times.
     ///
     /// Returns `None` if there is nothing to wait for, which is the default. Otherwise the join waits for the future.
     /// It ends when the broker has the subscription, or is unreachable. Dropping it must not cancel the subscription.
+    /// Code that subscribes on the server drops the future. Its later broadcasts should reach the broker after the
+    /// subscription, or it can miss the answers to them.
     ///
     /// The future yields an error if the broker refuses the subscription. The join is then refused with the reason
     /// `unavailable`. The adapter logs the error, and tries again until `unsubscribe` is called.
@@ -214,6 +225,10 @@ impl<T: AdapterWrapper> Adapter for T {
 
     fn routes_by_topic(&self) -> bool {
         self.inner().routes_by_topic()
+    }
+
+    fn subscribes_by_topic(&self) -> bool {
+        self.inner().subscribes_by_topic()
     }
 
     fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {

@@ -10,7 +10,6 @@ use wingbeat_phoenix::{PayloadRef, Topic, events};
 
 use super::adapter::AdapterError;
 use super::inbound::Inbound;
-use crate::delivery::WorkerSet;
 use crate::worker::{Local, post};
 
 /// The part of an [adapter](super::Adapter::bridge) that talks to Phoenix nodes.
@@ -69,14 +68,12 @@ impl Inbound {
     /// Whether a client or a task of this node needs a broadcast.
     pub fn needs(&self, topic: &str, event: &str) -> bool {
         // A socket with this id may be connecting.
-        event == events::DISCONNECT
-            || self.local.context.interests.workers(topic) != WorkerSet::NONE
-            || self.local.subscribers.has(topic)
+        event == events::DISCONNECT || self.local.has_subscribers(topic)
     }
 
     /// Whether a history would keep this broadcast if a node of the cluster made it.
     pub fn has_history(&self, topic: &str, event: &str) -> bool {
-        (self.is_kept)(topic, event)
+        self.nodes.feed().is_some_and(|feed| feed.patterns().find_keeping(topic, event).is_some())
     }
 
     /// Counts a packet of a Phoenix node that was dropped.

@@ -10,11 +10,13 @@ use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{sleep_until, timeout, timeout_at};
 use wingbeat_base::{LogThrottle, random_bytes};
 
-use super::adapter::{Adapter, AdapterError};
+use super::adapter::{Adapter, AdapterError, DEFAULT_MAX_ENVELOPE_BYTES};
+use super::nodes::Nodes;
 use super::outage::{Call, Outage};
+use super::outbound::Cluster;
 use super::shared_log::SharedLog;
 use crate::delivery::Broadcast;
-use crate::history::{Feed, Message, Outbox, ReadStep, Reader, SendStep, now};
+use crate::history::{Feed, LogLimits, Message, Outbox, ReadStep, Reader, SendStep, now};
 use crate::telemetry::Telemetry;
 
 /// How long a flush waits for the next confirmation. The program is about to end, and its supervisor waits, too.
@@ -22,6 +24,9 @@ const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The time between two warnings about messages that were given up.
 const WARN_EVERY: Duration = Duration::from_secs(10);
+
+/// The broker's own messages need space until all nodes have read them, also if no history keeps them.
+const BROKER_LIMITS: LogLimits = LogLimits::new(Duration::from_secs(300), 64 << 20);
 
 /// Reports the result to the sender of a message.
 type Confirm = oneshot::Sender<Result<(), Unconfirmed>>;
@@ -35,8 +40,6 @@ pub(crate) struct Unconfirmed;
 
 /// Where the messages of the shared log go.
 pub(crate) trait Destination: Send + 'static {
-    fn feed(&self) -> &Feed;
-
     /// Called for each message, in the order of the feed.
     fn deliver_to_tasks(&self, broadcast: &Broadcast);
 
@@ -47,40 +50,52 @@ pub(crate) trait Destination: Send + 'static {
 /// Appends to the shared log and reads it.
 pub(crate) struct Driver {
     log: Arc<dyn SharedLog>,
+    feed: Arc<Feed>,
+    /// What the log needs for the broker's own messages.
+    of_broker: LogLimits,
     adapter: Weak<dyn Adapter>,
+    nodes: Arc<Nodes>,
     telemetry: Arc<Telemetry>,
     outage: Mutex<Outage>,
     confirmed_at: Mutex<Instant>,
     /// `None` once the adapter is closed.
     outbox: Mutex<Option<Outbox<Confirm>>>,
-    /// Notified when something is added to the outbox.
-    filled: Notify,
+    /// Notified when something is added to the outbox, or a note may be due.
+    filled: Arc<Notify>,
     /// Notified after each step of the outbox, and when the adapter is closed.
     settled: Notify,
+    /// Whether the reader has read the old entries of the log.
+    has_read: AtomicBool,
+    /// Whether the node also has the checkpoints that it needs.
     is_live: watch::Sender<bool>,
     has_been_live: AtomicBool,
 }
 
 impl Driver {
-    /// `max_age` is how long the log keeps its entries.
-    pub(crate) fn new(
-        log: Arc<dyn SharedLog>,
-        max_age: Duration,
-        adapter: &Arc<dyn Adapter>,
-        telemetry: Arc<Telemetry>,
-    ) -> Self {
-        Self {
+    /// Opens the shared log, if the adapter has one.
+    pub(crate) fn open(feed: Arc<Feed>, cluster: &Cluster, telemetry: Arc<Telemetry>) -> Option<Self> {
+        let (adapter, nodes, filled) = (cluster.adapter(), cluster.nodes().clone(), Arc::<Notify>::default());
+        let of_broker = if adapter.has_messages_in_log() { BROKER_LIMITS } else { LogLimits::new(Duration::ZERO, 0) };
+        let log = adapter.log(feed.log_limits(Instant::now()).at_least(of_broker))?;
+        log.set_limits(None);
+        nodes.set_log(feed.clone(), filled.clone());
+        let max_age = feed.patterns().max_age().max(of_broker.max_age);
+        Some(Self {
             log,
+            feed,
+            of_broker,
             adapter: Arc::downgrade(adapter),
+            nodes,
             telemetry,
             outage: Mutex::default(),
             confirmed_at: Mutex::new(Instant::now()),
             outbox: Mutex::new(Some(Outbox::new(max_age, Instant::now()))),
-            filled: Notify::new(),
+            filled,
             settled: Notify::new(),
+            has_read: AtomicBool::new(false),
             is_live: watch::Sender::new(false),
             has_been_live: AtomicBool::new(false),
-        }
+        })
     }
 
     /// Starts a thread that appends and reads until the adapter is closed. The workers cannot do this, because the last
@@ -170,6 +185,21 @@ impl Driver {
         }
     }
 
+    /// Waits until the log has this node's checkpoint and its reports of gaps, or the broker confirms nothing any more.
+    /// There may be no other node that would write them.
+    pub(crate) async fn finish_notes(&self) {
+        let begun = Instant::now();
+        loop {
+            let settled = self.settled.notified();
+            let is_open =
+                self.outbox.lock().is_some() && self.confirmed_at.lock().max(begun).elapsed() < FLUSH_PATIENCE;
+            if !is_open || !self.feed.is_writing(Instant::now()) {
+                return;
+            }
+            settled.await;
+        }
+    }
+
     fn with_outbox<R>(&self, change: impl FnOnce(&mut Outbox<Confirm>, Instant) -> R) -> Option<R> {
         let now = Instant::now();
         self.outbox.lock().as_mut().map(|outbox| change(outbox, now))
@@ -177,10 +207,23 @@ impl Driver {
 
     /// Appends the entries of the outbox one after the other. Returns `None` when the adapter is closed.
     async fn send(&self) -> Option<()> {
-        let (random, warnings) = (|| u64::from_be_bytes(random_bytes()), LogThrottle::new(WARN_EVERY));
+        let (warnings, mut limits) = (LogThrottle::new(WARN_EVERY), None);
         loop {
+            // Until then, the node does not know the limits of the others, and drops nothing.
+            if self.has_read.load(Ordering::Relaxed) {
+                let needed = Some(self.feed.log_limits(Instant::now()).at_least(self.of_broker));
+                if std::mem::replace(&mut limits, needed) != needed {
+                    self.log.set_limits(needed);
+                }
+            }
+            let look_at = if self.may_settle() { Some(self.queue_note()?) } else { None };
+            self.note_liveness();
+            self.settled.notify_waiters();
             match self.with_outbox(|outbox, now| outbox.poll_step(now, random))? {
-                SendStep::Wait(until) => drop(timeout_at(until.into(), self.filled.notified()).await),
+                SendStep::Wait(until) => {
+                    let until = look_at.map_or(until, |at| at.min(until));
+                    drop(timeout_at(until.into(), self.filled.notified()).await);
+                }
                 SendStep::GiveUp(confirms) => self.give_up(confirms, &warnings),
                 SendStep::Append { id, entry, timeout: limit } => {
                     let no_answer = |_| Err(AdapterError::Engine(format!("no answer within {limit:?}").into()));
@@ -203,8 +246,34 @@ impl Driver {
                     }
                 }
             }
-            self.settled.notify_waiters();
         }
+    }
+
+    /// Gives the outbox the next note, if one is due. Returns when to look again; `None` when the adapter is closed.
+    fn queue_note(&self) -> Option<Instant> {
+        let look_at = self.feed.handle_time(Instant::now());
+        // The outbox is not locked meanwhile, because workers would wait for it.
+        if self.with_outbox(|outbox, _| outbox.takes_note())?
+            && let Some(note) = self.feed.poll_note(self.max_entry_bytes(), now(), random)
+        {
+            self.with_outbox(|outbox, _| outbox.push_note(note))?;
+        }
+        Some(look_at)
+    }
+
+    /// Whether the node has read the log, and knows the nodes that may have broadcast past its histories.
+    fn may_settle(&self) -> bool {
+        self.has_read.load(Ordering::Relaxed) && self.nodes.have_answered()
+    }
+
+    fn max_entry_bytes(&self) -> usize {
+        self.adapter.upgrade().map_or(DEFAULT_MAX_ENVELOPE_BYTES, |adapter| adapter.max_envelope_bytes())
+    }
+
+    fn note_liveness(&self) {
+        let is_live = self.has_read.load(Ordering::Relaxed) && self.feed.is_settled();
+        self.has_been_live.fetch_or(is_live, Ordering::Relaxed);
+        self.is_live.send_if_modified(|was_live| std::mem::replace(was_live, is_live) != is_live);
     }
 
     fn give_up(&self, confirms: Vec<Confirm>, warnings: &LogThrottle) {
@@ -242,7 +311,7 @@ impl Driver {
     /// Reads the log into the feed, until the adapter is closed.
     async fn read(&self, destination: &impl Destination) {
         let Some(mut reader) = self.with_outbox(|outbox, now| Reader::new(outbox, now)) else { return };
-        let feed = destination.feed();
+        let feed = &*self.feed;
         loop {
             let step = reader.poll_step(feed, Instant::now());
             reader.take_losses().iter().for_each(|loss| tracing::warn!("{loss}"));
@@ -252,7 +321,10 @@ impl Driver {
                     continue;
                 }
                 ReadStep::Fill => {
-                    self.with_outbox(Outbox::request_entry);
+                    match feed.first_note(self.max_entry_bytes(), now(), random()) {
+                        Some(note) => self.with_outbox(|outbox, _| outbox.push_note(note)),
+                        None => self.with_outbox(Outbox::request_entry),
+                    };
                     self.filled.notify_one();
                     continue;
                 }
@@ -277,8 +349,17 @@ impl Driver {
                     reader.handle_failure(Instant::now());
                 }
             }
-            self.has_been_live.fetch_or(reader.is_live(), Ordering::Relaxed);
-            self.is_live.send_if_modified(|is_live| std::mem::replace(is_live, reader.is_live()) != reader.is_live());
+            self.has_read.store(reader.is_live(), Ordering::Relaxed);
+            if self.may_settle() && !feed.is_settled() {
+                // The other task may be waiting for a broker that refuses its entries.
+                feed.handle_time(Instant::now());
+            }
+            self.note_liveness();
+            self.filled.notify_one();
         }
     }
+}
+
+fn random() -> u64 {
+    u64::from_be_bytes(random_bytes())
 }

@@ -10,6 +10,7 @@ use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::SendError;
 
 use super::bundle;
+use super::nodes::Nodes;
 use super::subsystem::{Inboxes, Subsystem};
 use crate::delivery::Broadcast;
 use crate::envelope::{Envelope, EnvelopeError};
@@ -20,13 +21,13 @@ use crate::worker::Local;
 pub struct Inbound {
     pub(super) local: Arc<Local>,
     pub(super) inboxes: Arc<Inboxes>,
-    pub(super) is_kept: IsKept,
+    pub(super) nodes: Arc<Nodes>,
     pub(super) node: Arc<str>,
     pub(super) max_bytes: usize,
 }
 
-/// Whether a history keeps the broadcasts with this topic and event.
-pub(super) type IsKept = Arc<dyn Fn(&str, &str) -> bool + Send + Sync>;
+/// The origin of the copy that a node without the shared log gets of a message in the log.
+pub(super) const COPY_ORIGIN: &str = "\0";
 
 /// A broadcast of another node was not delivered, or not to all members.
 #[derive(Debug, thiserror::Error)]
@@ -72,13 +73,14 @@ impl Inbound {
     /// Decodes an envelope of another node. Adds its broadcasts to `broadcasts`, or handles it if it is something else.
     fn receive(&self, envelope: &[u8], broadcasts: &mut Vec<Broadcast>) -> Result<(), InboundError> {
         let envelope = Envelope::decode(envelope, self.max_bytes)?;
-        if envelope.origin() == &*self.node {
+        // A node with the log gets copies if it has the name of an earlier node without one.
+        if envelope.origin() == &*self.node || (envelope.origin() == COPY_ORIGIN && self.nodes.feed().is_some()) {
             return Ok(());
         }
         if bundle::is_bundle(&envelope) {
             let messages = bundle::decode(&envelope)?.into_iter();
             broadcasts
-                .extend(messages.map(|it| self.local.broadcast(it.topic, &it.event, Payload::Json(it.payload), None)));
+                .extend(messages.map(|it| self.broadcast(&envelope, it.topic, &it.event, Payload::Json(it.payload))));
             return Ok(());
         }
         if let Some(subsystem) = Subsystem::of(envelope.event()) {
@@ -87,8 +89,14 @@ impl Inbound {
         }
         let payload: Payload = envelope.payload().clone();
         let topic = Topic::from(envelope.topic());
-        broadcasts.push(self.local.broadcast(topic, envelope.event(), payload, None));
+        broadcasts.push(self.broadcast(&envelope, topic, envelope.event(), payload));
         Ok(())
+    }
+
+    /// Makes a broadcast that has come in `envelope`.
+    fn broadcast(&self, envelope: &Envelope, topic: Topic, event: &str, payload: Payload) -> Broadcast {
+        self.nodes.handle_broadcast(envelope.origin(), &topic, event);
+        self.local.broadcast(topic, event, payload, None)
     }
 }
 

@@ -6,10 +6,11 @@
 //! ```
 //!
 //! An [`Adapter`] carries envelopes. A node never waits for it, and has no cost without one. An adapter may also offer a
-//! [`SharedLog`] for histories, [`Leases`] for rooms, and a [`Bridge`] to Phoenix nodes. Presence, surveys and rooms send
-//! messages of their own, each as a [`Subsystem`].
+//! [`SharedLog`] for histories, [`Leases`] for rooms, and a [`Bridge`] to Phoenix nodes. Presence, surveys, rooms and
+//! the announcements of nodes have messages of their own, each as a [`Subsystem`].
 
 mod adapter;
+mod announcer;
 mod bridge;
 pub(crate) mod bundle;
 mod driver;
@@ -17,6 +18,7 @@ mod extension;
 mod hub;
 mod inbound;
 mod leases;
+mod nodes;
 mod outage;
 mod outbound;
 mod shared_log;
@@ -32,9 +34,9 @@ pub use hub::{Hub, HubNode};
 pub use inbound::{Inbound, InboundError};
 pub use leases::{Claim, Leases};
 pub(crate) use outbound::Cluster;
-pub use shared_log::{LogLimits, SharedLog};
+pub use shared_log::SharedLog;
 pub(crate) use subsystem::Subsystem;
 pub(crate) use survey::Surveys;
 
 pub use crate::envelope::{Envelope, EnvelopeError, TooLarge};
-pub use crate::history::{LogBounds, LogEntry};
+pub use crate::history::{LogBounds, LogEntry, LogLimits};

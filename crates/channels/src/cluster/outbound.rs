@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::PayloadRef;
 
 use super::adapter::{Adapter, AdapterError};
 use super::bridge;
-use super::inbound::{Inbound, IsKept};
+use super::inbound::{COPY_ORIGIN, Inbound};
+use super::nodes::{Nodes, Profile};
 use super::subsystem::{Inboxes, Subsystem};
 use crate::delivery::{Broker, Confirmation};
 use crate::envelope::{Envelope, TooLarge};
@@ -18,23 +20,42 @@ pub(crate) struct Cluster {
     adapter: Arc<dyn Adapter>,
     local: Arc<Local>,
     inboxes: Arc<Inboxes>,
+    nodes: Arc<Nodes>,
 }
 
 impl Cluster {
     pub(crate) fn new(adapter: Arc<dyn Adapter>, local: Arc<Local>) -> Self {
-        Self { adapter, local, inboxes: Arc::default() }
+        let nodes = Arc::new(Nodes::new(local.clone()));
+        let cluster = Self { adapter, local, inboxes: Arc::default(), nodes: nodes.clone() };
+        cluster.register(Subsystem::Nodes, move |envelope| nodes.handle_envelope(&envelope));
+        cluster
+    }
+
+    pub(crate) fn nodes(&self) -> &Arc<Nodes> {
+        &self.nodes
     }
 
     pub(crate) fn adapter(&self) -> &Arc<dyn Adapter> {
         &self.adapter
     }
 
-    /// Starts the adapter, which then passes the envelopes of other nodes to this node.
-    pub(crate) fn start(&self, is_kept: IsKept) -> Result<(), AdapterError> {
+    /// Starts the adapter, which then passes the envelopes of other nodes to this node. `secret` is the fingerprint of
+    /// a configured secret.
+    pub(crate) fn start(&self, secret: Option<String>) -> Result<(), AdapterError> {
+        let feed = self.nodes.feed();
+        self.nodes.set_own(Profile {
+            version: env!("CARGO_PKG_VERSION").into(),
+            histories: feed.iter().flat_map(|feed| feed.patterns().summaries()).cloned().collect(),
+            reads_log: feed.is_some(),
+            sends_by_topic: self.adapter.routes_by_topic(),
+            subscribes_by_topic: self.adapter.subscribes_by_topic(),
+            secret,
+            has_caught_up: false,
+        });
         self.adapter.start(Inbound {
             local: self.local.clone(),
             inboxes: self.inboxes.clone(),
-            is_kept,
+            nodes: self.nodes.clone(),
             node: self.adapter.node_name().into(),
             max_bytes: self.adapter.max_envelope_bytes(),
         })
@@ -69,6 +90,20 @@ impl Cluster {
     pub(crate) fn max_payload_bytes(&self, subsystem: Subsystem, topic: &str) -> usize {
         let head = self.envelope(topic, subsystem.event(), PayloadRef::Binary(&[]));
         head.map_or(0, |head| self.adapter.max_envelope_bytes().saturating_sub(head.len()))
+    }
+
+    /// Sends a broadcast that goes to the shared log to all who do not read it: nodes without histories, and Phoenix.
+    /// The log gets the broadcast even if these do not, so the caller must not repeat it, and gets no error.
+    pub(crate) fn send_copies(&self, topic: &str, event: &str, payload: PayloadRef<'_>) {
+        let _ = self.forward(topic, event, payload);
+        for node in self.nodes.without_log() {
+            let copy = Envelope::encode(COPY_ORIGIN, topic, event, payload, self.adapter.max_envelope_bytes());
+            if let Err(error) =
+                copy.map_err(Into::into).and_then(|copy| self.adapter.direct_broadcast(&node, topic, copy))
+            {
+                warn_throttled!(node, topic, %error, "a node without histories misses a broadcast");
+            }
+        }
     }
 
     /// Gives a broadcast to the [bridge], if there is one. Counts it if it is lost.

@@ -1,12 +1,10 @@
 //! The interface with which a broker keeps the messages of topics with history. Applications can implement it for their
 //! own brokers, so a new method needs a default.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 
 use super::adapter::{AdapterError, BoxFuture};
-use crate::history::{LogBounds, LogEntry};
+use crate::history::{LogBounds, LogEntry, LogLimits};
 
 /// A log in a broker: every node reads what any node appends, in the same order. It carries the messages of topics with
 /// [history](crate::Endpoint::with_history).
@@ -48,22 +46,13 @@ pub trait SharedLog: Send + Sync + 'static {
     /// the next ones of the old. The caller then checks the [bounds](Self::bounds), and reads its newest entry again to
     /// compare it. It also checks the bounds after an empty list.
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>>;
-}
 
-/// How much of a log a broker has to keep. Its own overhead comes on top.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct LogLimits {
-    /// For how long entries are kept.
-    pub max_age: Duration,
-    /// The size of all entries, in bytes. Beyond it the broker drops the oldest ones.
-    pub max_bytes: usize,
-}
-
-impl LogLimits {
-    /// Only needed to test adapters. An endpoint computes the limits from its histories.
-    #[must_use]
-    pub const fn new(max_age: Duration, max_bytes: usize) -> Self {
-        Self { max_age, max_bytes }
+    /// Replaces the limits with which this node [opened](crate::Adapter::log) the log. Must not block.
+    ///
+    /// Other nodes may need higher limits than this one. So a node first sets `None`, with which it must not make the
+    /// log drop anything that the limits of other nodes keep. Once it has read the log, it sets the limits that all
+    /// nodes need together. The default ignores the call, so all nodes then need the same histories.
+    fn set_limits(&self, limits: Option<LogLimits>) {
+        let _ = limits;
     }
 }

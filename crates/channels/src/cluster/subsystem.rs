@@ -13,19 +13,21 @@ pub(crate) enum Subsystem {
     Presence,
     Survey,
     Rooms,
+    Nodes,
 }
 
 impl Subsystem {
-    const ALL: [Self; 3] = [Self::Presence, Self::Survey, Self::Rooms];
+    const ALL: [Self; 4] = [Self::Presence, Self::Survey, Self::Rooms, Self::Nodes];
 
     /// The event of the subsystem's envelopes. Nodes of all releases must agree on it.
     pub(crate) const fn event(self) -> &'static str {
         match self {
             Self::Presence => "phx_presence",
             Self::Survey => "phx_survey",
-            // Every release reserves this event, so none lets an application broadcast it. A release without rooms
-            // delivers it to a topic that nobody has joined.
+            // Every release reserves these events, so none lets an application broadcast them. A release without the
+            // subsystem delivers them to a topic that nobody has joined.
             Self::Rooms => events::JOIN,
+            Self::Nodes => events::LEAVE,
         }
     }
 

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use std::sync::LazyLock;
 
 /// The place of a message: its entry, and its number within the entry. Later messages have greater places.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Place {
     pub(crate) offset: u64,
     pub(crate) index: u32,
@@ -28,6 +28,18 @@ impl Place {
 pub(crate) struct Position {
     pub(crate) mark: u32,
     pub(crate) place: Place,
+}
+
+impl Position {
+    /// A position after which the message at this one is the next.
+    pub(crate) fn just_before(self) -> Self {
+        let place = match self.place {
+            // Only the log of a single node has messages with the index 0, and all its entries have the same mark.
+            Place { offset, index: 0 } => Place::end_of(offset.saturating_sub(1)),
+            Place { offset, index } => Place { offset, index: index - 1 },
+        };
+        Self { place, ..self }
+    }
 }
 
 impl fmt::Display for Position {

@@ -57,6 +57,8 @@ pub struct Endpoint<A = ()> {
     intercepting: Vec<TopicPattern>,
     /// The rooms, if there are any.
     pub(crate) extension: Option<Arc<dyn Extension>>,
+    /// Whether the secret is configured, and not random.
+    has_secret: bool,
 }
 
 /// Every type implements this for itself: the endpoint's state must have the type that the socket names as its `State`.
@@ -83,6 +85,7 @@ pub(crate) type SocketPaths = Vec<(TypeId, String)>;
 impl Endpoint {
     /// An endpoint without sockets. It serves the browser client at `/wingbeat.js`.
     pub fn new(config: Config) -> Self {
+        let has_secret = config.secret_key_base.is_some();
         let (tokens, secret) = tokens(config.secret_key_base);
         let faults = secret.map_err(Error::from).err().into_iter().collect();
         let telemetry = Telemetry::new(config.transport.redaction.clone());
@@ -102,6 +105,7 @@ impl Endpoint {
             histories,
             intercepting,
             extension: None,
+            has_secret,
         }
     }
 }
@@ -126,8 +130,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         let handle = self.shared.handle.clone();
         let rate_limits = self.shared.rate_limits.clone();
         let shared = Arc::new(EndpointState { state, handle, rate_limits });
-        let Self { server, faults, observers, sockets, histories, intercepting, extension, .. } = self;
-        Endpoint { server, shared, faults, observers, sockets, histories, intercepting, extension }
+        let Self { server, faults, observers, sockets, histories, intercepting, extension, has_secret, .. } = self;
+        Endpoint { server, shared, faults, observers, sockets, histories, intercepting, extension, has_secret }
     }
 
     /// Mounts a socket at `path` with the default options: clients connect to `path` + `/websocket`. The path may have
@@ -363,9 +367,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         S: HttpService<B>,
         B: http_body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
     {
-        self.prepare()?;
+        let secret = self.prepare()?;
         let handle = self.shared.handle.clone();
-        let running = handle.pubsub().with_adapter_started(|| self.server.start(app).map_err(Error::from))?;
+        let running = handle.pubsub().with_adapter_started(secret, || self.server.start(app).map_err(Error::from))?;
         handle.serve_from(running.workers(), true);
         Ok(running)
     }
@@ -376,10 +380,10 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// # Errors
     /// The secret is too short, a path cannot be mounted, the adapter cannot start, or the build has `panic = "abort"`.
     pub fn into_service(mut self) -> Result<(Mounted, Running), Error> {
-        self.prepare()?;
+        let secret = self.prepare()?;
         let handle = self.shared.handle.clone();
         let (mounted, running) =
-            handle.pubsub().with_adapter_started(|| self.server.into_service().map_err(Error::from))?;
+            handle.pubsub().with_adapter_started(secret, || self.server.into_service().map_err(Error::from))?;
         handle.serve_from(running.workers(), true);
         Ok((mounted, running))
     }
@@ -415,15 +419,16 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// Starts a worker that runs only while it is polled. Also returns the path of each socket type.
     #[cfg(feature = "testing")]
     pub(crate) fn into_local(mut self) -> Result<(LocalWorker, Running, SocketPaths), Error> {
-        self.prepare()?;
+        let secret = self.prepare()?;
         let handle = self.shared.handle.clone();
         let (worker, running) =
-            handle.pubsub().with_adapter_started(|| self.server.into_local().map_err(Error::from))?;
+            handle.pubsub().with_adapter_started(secret, || self.server.into_local().map_err(Error::from))?;
         handle.serve_from(running.workers(), false);
         Ok((worker, running, self.sockets))
     }
 
-    fn prepare(&mut self) -> Result<(), Error> {
+    /// Returns the fingerprint of the secret, if there is an adapter and the secret is configured.
+    fn prepare(&mut self) -> Result<Option<String>, Error> {
         if cfg!(panic = "abort") {
             return Err(Error::PanicAbort);
         }
@@ -448,7 +453,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         if pubsub.cluster().is_some() {
             self.server.set_last_task(self.shared.handle.leave_cluster());
         }
-        Ok(())
+        Ok((self.has_secret && pubsub.cluster().is_some()).then(|| self.shared.handle.tokens().fingerprint()))
     }
 
     /// Serves until Ctrl-C or SIGTERM. Then it [drains](Running::drain) for up to 30 s, which lets callbacks and

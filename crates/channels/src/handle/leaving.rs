@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::EndpointHandle;
 
 impl EndpointHandle {
-    /// Returns the task that tells the other nodes that this node's presences are gone, and flushes the adapter. The
-    /// server runs it after the workers have ended, when no callback or room can broadcast any more. Until then it is
+    /// Returns the task that tells the other nodes that this node and its presences are gone, and flushes the adapter.
+    /// The server runs it after the workers have ended, when no callback or room can broadcast any more. Until then it is
     /// no handle, so it does not keep the adapter running.
     pub(crate) fn leave_cluster(&self) -> impl Future<Output = ()> + Send + use<> {
         let endpoint = Arc::downgrade(&self.0);
@@ -14,8 +14,10 @@ impl EndpointHandle {
             let Some(endpoint) = endpoint.upgrade() else { return };
             let mut flush = Flush { is_done: false };
             endpoint.presence.end_replication().await;
+            endpoint.pubsub.cluster().inspect(|cluster| cluster.say_goodbye());
             endpoint.pubsub.flush().await;
             flush.finish();
+            endpoint.pubsub.finish_notes().await;
         }
     }
 }

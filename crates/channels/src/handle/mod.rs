@@ -351,7 +351,8 @@ impl EndpointHandle {
 
     /// Subscribes to `topic` until the returned [`Subscription`] is dropped. Subscriptions are independent: two to the
     /// same topic both get every message. If the adapter routes by topic, broadcasts of other nodes arrive once the
-    /// broker has the subscription; [`flush`](Self::flush) waits for that.
+    /// broker has the subscription; [`flush`](Self::flush) waits for that. Later broadcasts of this node wait for it, too,
+    /// so the subscription gets the answers to them.
     ///
     /// ```
     /// # use serde_json::json;

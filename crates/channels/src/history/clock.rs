@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use tokio::time::Instant;
 
-use super::feed::Moment;
+use super::moment::Moment;
 
 /// The time now. Tests can pause it.
 pub(crate) fn now() -> Moment {

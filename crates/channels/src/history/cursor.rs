@@ -70,6 +70,15 @@ impl Cursor {
         self.last - u64::from(self.verifies)
     }
 
+    /// Continues at `offset` if the entries before it are missing. Returns whether they were.
+    pub(crate) fn skip_to(&mut self, offset: u64) -> bool {
+        let skips = offset > self.after() + 1;
+        if skips {
+            *self = Self::new(LogBounds { first: offset, last: self.last_at_start });
+        }
+        skips
+    }
+
     /// Compares the entry with what the node has read.
     pub(crate) fn take(&mut self, LogEntry { offset, entry }: &LogEntry) -> Taken {
         let mark = Entry::read_mark(entry);

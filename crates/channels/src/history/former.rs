@@ -43,7 +43,8 @@ mod tests {
     use wingbeat_phoenix::TopicPattern;
 
     use super::super::entry::Entry;
-    use super::super::feed::{Feed, Moment};
+    use super::super::feed::{Feed, Source};
+    use super::super::moment::Moment;
     use super::super::options::History;
     use super::super::outbox::{Outbox, SendStep};
     use super::super::queue::{Item, Serial};
@@ -55,7 +56,7 @@ mod tests {
         let patterns = Patterns::new(vec![(TopicPattern::parse("log:*").expect("a pattern"), History::new())]);
         (
             Reader::new(&Outbox::<()>::new(Duration::ZERO, Instant::now()), Instant::now()),
-            Feed::new(patterns, None, Arc::default()),
+            Feed::new(patterns, Source::Shared { min_window: 0 }, Arc::default(), Instant::now()),
         )
     }
 

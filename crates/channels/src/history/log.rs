@@ -1,4 +1,6 @@
-//! The entries and the bounds of a broker's shared log.
+//! The entries, the bounds and the limits of a broker's shared log.
+
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -18,4 +20,36 @@ pub struct LogEntry {
     pub offset: u64,
     /// The bytes that were appended.
     pub entry: Bytes,
+}
+
+/// How much of a log a broker has to keep. Its own overhead comes on top.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogLimits {
+    /// For how long entries are kept.
+    pub max_age: Duration,
+    /// The size of all entries, in bytes. Beyond it the broker drops the oldest ones.
+    pub max_bytes: usize,
+}
+
+impl LogLimits {
+    /// Only needed to test adapters. An endpoint computes the limits from its histories.
+    #[must_use]
+    pub const fn new(max_age: Duration, max_bytes: usize) -> Self {
+        Self { max_age, max_bytes }
+    }
+
+    /// The higher of each limit.
+    pub(crate) fn at_least(self, other: Self) -> Self {
+        Self::new(self.max_age.max(other.max_age), self.max_bytes.max(other.max_bytes))
+    }
+}
+
+/// The shortest and the longest time between two entries of a node with nothing to send.
+const MIN_QUIET: Duration = Duration::from_secs(10);
+const MAX_QUIET: Duration = Duration::from_secs(600);
+
+/// The time between two entries of a node with nothing to send, in a log that keeps its entries for `max_age`.
+pub(super) fn max_quiet(max_age: Duration) -> Duration {
+    (max_age / 3).clamp(MIN_QUIET, MAX_QUIET)
 }

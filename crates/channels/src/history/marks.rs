@@ -4,10 +4,10 @@
 
 use std::collections::VecDeque;
 
+use super::runs::Runs;
 use crate::delivery::{Place, Position};
 
-/// The number of marks that are kept of a shared log; they take 4 MiB. A client with an older position is told of a
-/// gap.
+/// The number of marks that are kept one by one; they take 4 MiB. For older entries, the node has only [`Runs`].
 const MAX_MARKS: usize = 1 << 20;
 
 /// The mark of positions whose entry the node has not read, because it was dropped before. No entry has this mark.
@@ -24,13 +24,13 @@ pub(crate) enum Marks {
     /// The log of a single node. It ends with the process, so all entries have the same mark.
     Same { mark: u32, last: u64 },
     /// A log in a broker. Each entry has its own mark, because the broker may lose the newest entries and add others.
-    Each { marks: VecDeque<u32>, last: u64 },
+    Each { marks: VecDeque<u32>, runs: Runs, last: u64 },
 }
 
 impl Marks {
     /// The marks of a log that the node reads from the entry after `last`.
     pub(crate) fn shared(last: u64) -> Self {
-        Self::Each { marks: VecDeque::new(), last }
+        Self::Each { marks: VecDeque::new(), runs: Runs::default(), last }
     }
 
     /// The newest entry.
@@ -44,8 +44,9 @@ impl Marks {
     pub(crate) fn push(&mut self, mark: u32) {
         match self {
             Self::Same { last, .. } => *last += 1,
-            Self::Each { marks, last } => {
+            Self::Each { marks, runs, last } => {
                 *last += 1;
+                runs.push(*last, mark);
                 marks.push_back(mark);
                 if marks.len() > MAX_MARKS {
                     marks.pop_front();
@@ -58,7 +59,7 @@ impl Marks {
     pub(crate) fn get(&self, offset: u64) -> Option<u32> {
         match self {
             Self::Same { mark, last } => (offset <= *last).then_some(*mark),
-            Self::Each { marks, last } => {
+            Self::Each { marks, last, .. } => {
                 let back = usize::try_from(last.checked_sub(offset)?).ok()?;
                 marks.get(marks.len().checked_sub(back + 1)?).copied()
             }
@@ -70,9 +71,12 @@ impl Marks {
         match (self, self.get(offset)) {
             (_, Some(known)) if known == mark => Check::Known,
             (Self::Each { last, .. }, None) if offset > *last => Check::Later,
+            (Self::Each { runs, .. }, None) if runs.contains(offset, mark) => Check::Known,
             // The position comes from a node of an older release that had not read this entry, so it has no mark. This
             // node has read all later entries, which are all that the client can have missed.
-            (Self::Each { marks, last }, _) if mark == NO_MARK && offset + marks.len() as u64 >= *last => Check::Known,
+            (Self::Each { marks, last, .. }, _) if mark == NO_MARK && offset + marks.len() as u64 >= *last => {
+                Check::Known
+            }
             _ => Check::Unknown,
         }
     }
@@ -82,11 +86,9 @@ impl Marks {
         Position { mark: self.get(place.offset).unwrap_or(NO_MARK), place }
     }
 
-    /// As [`position`](Self::position). The end of an entry that the node has not read becomes the start of the next
-    /// one, because a position without a mark would fit any log.
-    pub(crate) fn position_after(&self, place: Place) -> Position {
-        let is_unread = place == Place::end_of(place.offset) && self.get(place.offset).is_none();
-        self.position(if is_unread { Place { offset: place.offset + 1, index: 0 } } else { place })
+    /// `None` for the log of a single node.
+    pub(super) fn runs(&mut self) -> Option<&mut Runs> {
+        if let Self::Each { runs, .. } = self { Some(runs) } else { None }
     }
 }
 
@@ -111,8 +113,8 @@ mod tests {
         assert_eq!((marks.last(), marks.get(40), marks.get(41)), (40, None, None));
         [7, 8, 9].into_iter().for_each(|mark| marks.push(mark));
         assert_eq!([40, 41, 42, 43, 44].map(|offset| marks.get(offset)), [None, Some(7), Some(8), Some(9), None]);
-        (0..MAX_MARKS).for_each(|_| marks.push(1));
-        assert_eq!((marks.get(43), marks.get(44)), (None, Some(1)));
+        (0..MAX_MARKS as u32).for_each(|mark| marks.push(100 + mark));
+        assert_eq!((marks.get(43), marks.get(44)), (None, Some(100)));
         let mut same = Marks::Same { mark: 5, last: 0 };
         same.push(0);
         assert_eq!([0, 1, 2].map(|offset| same.get(offset)), [Some(5), Some(5), None]);
@@ -122,8 +124,12 @@ mod tests {
             [Check::Known, Check::Unknown, Check::Unknown]
         );
         let last = marks.last();
-        assert_eq!([check(&marks, 1, last), check(&marks, 2, last)], [Check::Known, Check::Unknown]);
-        assert_eq!([check(&marks, 7, 41), check(&marks, 7, last + 1)], [Check::Unknown, Check::Later]);
+        assert_eq!(
+            [check(&marks, 99 + MAX_MARKS as u32, last), check(&marks, 2, last)],
+            [Check::Known, Check::Unknown]
+        );
+        assert_eq!([check(&marks, 7, 41), check(&marks, 6, 41)], [Check::Known, Check::Unknown]);
+        assert_eq!(check(&marks, 7, last + 1), Check::Later);
         let fresh = Marks::shared(40);
         assert_eq!(
             [40, 39, 41].map(|offset| check(&fresh, NO_MARK, offset)),

@@ -15,43 +15,58 @@
 //! it out of the messages of histories until the replay has sent it all that the worker has delivered. So no message is
 //! lost, duplicated or out of order, and the server needs no buffer for the client.
 //!
+//! The broker drops old entries of the log, whatever their topic. The `carrier` appends checkpoints of the memory, so that a
+//! node that starts later gets the same messages as the others have.
+//!
 //! These parts make all decisions, including when to retry and when to give up. They do no IO, and get the time as an
 //! argument, so that a simulation can run them with thousands of random schedules. `worker/deliveries.rs` connects them
 //! to the workers, `cluster/driver.rs` to the broker, and `multiplexer/recovery.rs` to clients.
 
 mod authors;
+mod carrier;
 mod clock;
 mod cursor;
 mod entry;
 mod feed;
 mod former;
+#[cfg(feature = "testing")]
+mod fuzzing;
 mod log;
 mod marks;
 mod memory;
+mod moment;
+mod note;
 mod options;
 mod outbox;
 mod progress;
 mod queue;
 mod reader;
 mod replay;
+mod replayed;
 mod request;
+mod runs;
 #[cfg(test)]
 mod simulation;
 mod state;
+mod strays;
+mod summary;
 mod unkept;
 mod unread;
 
+pub(crate) use carrier::MIN_WINDOW;
 pub(crate) use clock::now;
 pub(crate) use entry::Message;
 pub use entry::log_entry;
-pub(crate) use feed::{Feed, Kept};
-pub use log::{LogBounds, LogEntry};
+pub(crate) use feed::{Feed, Kept, Source};
+#[cfg(feature = "testing")]
+pub use fuzzing::read_notes;
+pub use log::{LogBounds, LogEntry, LogLimits};
 pub use options::History;
-pub(crate) use options::limits;
 pub(crate) use outbox::{Outbox, SendStep};
 pub(crate) use progress::{Excluded, Members, Progress};
 pub(crate) use queue::Serial;
 pub(crate) use reader::{ReadStep, Reader};
 pub(crate) use replay::{Answer, Client, Replay};
-pub(crate) use request::{HistoryRequest, RecoveryState, gap};
+pub(crate) use request::{HistoryRequest, RecoveryState, gap, not_kept};
 pub(crate) use state::{HistoryId, Patterns};
+pub(crate) use summary::Summary;

@@ -61,11 +61,6 @@ impl History {
     }
 }
 
-/// For how long a log has to keep the messages of these histories, and how many bytes they take.
-pub(crate) fn limits(histories: impl Iterator<Item = History>) -> (Duration, usize) {
-    histories.fold((Duration::ZERO, 0), |(age, bytes), it| (age.max(it.max_age), bytes.saturating_add(it.max_bytes)))
-}
-
 impl Default for History {
     fn default() -> Self {
         Self::new()

@@ -4,6 +4,9 @@
 //! keep their order, and entries grow with the load. An entry keeps its id until the broker confirms it: the broker
 //! ignores an id that it knows, so a retry appends nothing twice.
 //!
+//! The node's [notes](super::note) have entries of their own, which take turns with those of messages. So a checkpoint
+//! neither holds up the messages, nor waits behind them.
+//!
 //! A node with nothing to send appends an entry without messages now and then. Only the marks of its entries identify a
 //! log, so the log must not become empty when old entries expire.
 
@@ -16,6 +19,7 @@ use parking_lot::Mutex;
 
 use super::entry::{Entry, Message};
 use super::feed::Full;
+use super::log::max_quiet;
 use super::marks::to_mark;
 use super::unread::Unread;
 
@@ -45,10 +49,6 @@ pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// of an entry, or a retry could append the entry twice.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(45);
 
-/// The shortest and the longest time between two entries of a node with nothing to send.
-const MIN_QUIET: Duration = Duration::from_secs(10);
-const MAX_QUIET: Duration = Duration::from_secs(600);
-
 /// Messages that wait for the log. A `C` reports the result to the sender of a message.
 #[derive(Debug)]
 pub(crate) struct Outbox<C> {
@@ -57,6 +57,11 @@ pub(crate) struct Outbox<C> {
     entry: Option<Sending<C>>,
     /// The id of a [notice](Message::notice) that the broker has not confirmed. It is never given up.
     notice: Option<u64>,
+    note: Option<Message>,
+    /// Whether the last entry had a note.
+    has_sent_note: bool,
+    /// The mark of the last entry. The first is random, and the others follow it, so they form a [run](super::runs).
+    mark: Option<u32>,
     /// Shared with the [`Reader`](super::Reader).
     pub(super) unread: Arc<Mutex<Unread>>,
     retry_at: Instant,
@@ -104,12 +109,15 @@ struct Sending<C> {
 impl<C> Outbox<C> {
     /// An outbox for a log that keeps its entries for `max_age`.
     pub(crate) fn new(max_age: Duration, now: Instant) -> Self {
-        let max_quiet = (max_age / 3).clamp(MIN_QUIET, MAX_QUIET);
+        let max_quiet = max_quiet(max_age);
         Self {
             waiting: VecDeque::new(),
             bytes: 0,
             entry: None,
             notice: None,
+            note: None,
+            has_sent_note: false,
+            mark: None,
             unread: Arc::default(),
             retry_at: now,
             entry_due_at: now + max_quiet,
@@ -167,6 +175,16 @@ impl<C> Outbox<C> {
         self.notice = Some(id);
     }
 
+    /// Whether no note waits.
+    pub(crate) fn takes_note(&self) -> bool {
+        self.note.is_none()
+    }
+
+    /// Adds a note, unless one waits already.
+    pub(crate) fn push_note(&mut self, note: Message) {
+        self.note.get_or_insert(note);
+    }
+
     /// The next step. `random` returns the id of a new entry.
     pub(crate) fn poll_step(&mut self, now: Instant, random: impl FnOnce() -> u64) -> SendStep<C> {
         let expired = self.take_expired(now);
@@ -176,13 +194,8 @@ impl<C> Outbox<C> {
         if now < self.retry_at {
             return SendStep::Wait(self.retry_at);
         }
-        if let (None, Some(id)) = (&self.entry, self.notice) {
-            // A notice that is lost can come again with the same id, and then needs another mark.
-            let entry = Entry { mark: to_mark(random()), messages: vec![Message::notice()] };
-            self.entry =
-                Some(Sending { id, may_be_known: false, bytes: entry.encode(), since: now, confirms: Vec::new() });
-        } else if self.entry.is_none() && (!self.waiting.is_empty() || now >= self.entry_due_at) {
-            self.entry = Some(self.take_entry(random(), now));
+        if self.entry.is_none() {
+            self.entry = self.next_entry(now, random);
         }
         match &self.entry {
             Some(Sending { id, bytes, .. }) => {
@@ -238,6 +251,26 @@ impl<C> Outbox<C> {
         expired
     }
 
+    fn next_entry(&mut self, now: Instant, random: impl FnOnce() -> u64) -> Option<Sending<C>> {
+        let (id, message) = if let Some(id) = self.notice {
+            (Some(id), Message::notice())
+        } else if let Some(note) = self.note.take_if(|_| self.waiting.is_empty() || !self.has_sent_note) {
+            self.has_sent_note = true;
+            (None, note)
+        } else {
+            self.has_sent_note = false;
+            return (!self.waiting.is_empty() || now >= self.entry_due_at).then(|| self.take_entry(random(), now));
+        };
+        let random = random();
+        let bytes = Entry { mark: self.next_mark(random), messages: vec![message] }.encode();
+        Some(Sending { id: id.unwrap_or(random), may_be_known: false, bytes, since: now, confirms: Vec::new() })
+    }
+
+    /// An id cannot serve as the mark: the same id can come again in a log that has lost its entries.
+    fn next_mark(&mut self, random: u64) -> u32 {
+        *self.mark.insert(to_mark(self.mark.map_or(random, |mark| u64::from(mark) + 1)))
+    }
+
     fn take_entry(&mut self, random: u64, now: Instant) -> Sending<C> {
         let (first, id) = self.waiting.front().map_or((now, None), |first| (first.since, first.id));
         let (mut messages, mut confirms, mut bytes, mut last) = (Vec::new(), Vec::new(), 0, first);
@@ -252,8 +285,7 @@ impl<C> Outbox<C> {
             confirms.push(confirm);
         }
         self.bytes -= bytes;
-        // A given id cannot serve as the mark: it can come again in a log that has lost its entries.
-        let entry = Entry { mark: to_mark(random), messages };
+        let entry = Entry { mark: self.next_mark(random), messages };
         if !entry.messages.is_empty() {
             self.unread.lock().add(entry.mark);
         }
@@ -316,7 +348,7 @@ mod tests {
             let SendStep::Append { id, entry, .. } = outbox.poll_step(now, || 1) else { panic!("expected an entry") };
             (id, Entry::read_mark(&entry), outbox.handle_confirmed(now).len())
         });
-        assert_eq!(entries, [(1, 1, 2), (7, 1, 2), (7, 1, 2), (1, 1, 4)]);
+        assert_eq!(entries, [(1, 1, 2), (7, 2, 2), (7, 3, 2), (1, 4, 4)]);
     }
 
     #[test]
@@ -347,6 +379,19 @@ mod tests {
     }
 
     #[test]
+    fn notes_and_messages_take_turns() {
+        let now = Instant::now();
+        let mut outbox = Outbox::new(60 * SECOND, now);
+        (0..2).for_each(|_| outbox.push_together(group(2, MAX_ENTRY_BYTES), None, now).expect("there is space"));
+        let confirmed = [(); 6].map(|()| {
+            outbox.push_note(group(1, 1).remove(0).0);
+            assert!(matches!(outbox.poll_step(now, || 1), SendStep::Append { .. }));
+            outbox.handle_confirmed(now).len()
+        });
+        assert_eq!(confirmed, [0, 2, 0, 2, 0, 0]);
+    }
+
+    #[test]
     fn only_a_few_entries_with_an_id_wait() {
         let now = Instant::now();
         let mut outbox = Outbox::new(60 * SECOND, now);
@@ -368,10 +413,10 @@ mod tests {
     fn a_quiet_node_appends_an_entry_before_the_last_one_expires() {
         let start = Instant::now();
         let mut outbox = Outbox::<()>::new(60 * SECOND, start);
-        for due in [start + 20 * SECOND, start + 40 * SECOND] {
+        for (due, mark) in [(start + 20 * SECOND, 7), (start + 40 * SECOND, 8)] {
             assert!(matches!(outbox.poll_step(due - SECOND, || 7), SendStep::Wait(until) if until == due));
             let SendStep::Append { entry, .. } = outbox.poll_step(due, || 7) else { panic!("expected an entry") };
-            assert_eq!(Entry::decode(&entry), Ok(Entry { mark: 7, messages: Vec::new() }));
+            assert_eq!(Entry::decode(&entry), Ok(Entry { mark, messages: Vec::new() }));
             outbox.handle_confirmed(due);
         }
     }

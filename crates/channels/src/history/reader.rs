@@ -20,9 +20,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::cursor::{Cursor, Taken};
-use super::feed::{Feed, Moment, Unreadable};
+use super::feed::{Feed, Unreadable};
 use super::former::FormerLog;
 use super::log::{LogBounds, LogEntry};
+use super::moment::Moment;
 use super::outbox::{Outbox, RETRY_DELAY};
 use super::unread::Unread;
 use crate::delivery::Broadcast;
@@ -76,7 +77,7 @@ pub(crate) enum ReadStep {
     Bounds,
     /// Read the entries after this offset, and call [`Reader::handle_entries`] or [`Reader::handle_failure`].
     Entries { after: u64 },
-    /// Call [`Outbox::request_entry`](super::Outbox::request_entry).
+    /// Make the outbox append an entry: the [first note](Feed::first_note), or one without messages.
     Fill,
     /// Call [`Outbox::request_notice`](super::Outbox::request_notice).
     Notice { id: u64 },
@@ -187,6 +188,11 @@ impl Reader {
         for entry in entries {
             let Some(cursor) = &mut self.cursor else { return };
             let offset = entry.offset;
+            // A full log drops an entry for each new one. A node that started again each time would never get ready.
+            if !self.is_live && cursor.skip_to(offset) {
+                feed.restart(cursor.after());
+                self.unread.lock().forget_confirmed_before(now.instant);
+            }
             match cursor.take(entry) {
                 Taken::Next(entry, mark) => {
                     self.former.iter_mut().for_each(|former| former.handle_entry(offset, mark));

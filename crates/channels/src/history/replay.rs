@@ -8,13 +8,11 @@ use std::time::Instant;
 use wingbeat_phoenix::Topic;
 
 use super::feed::Feed;
+use super::memory::Record;
 use super::progress::{Progress, Standing};
 use super::request::{HistoryRequest, Recovery, RecoveryState};
 use super::state::HistoryId;
 use crate::delivery::{Author, Broadcast, Interest, Member, MemberIndex, Position, Registry, SubscriberId};
-
-/// The number of missed messages that are fetched at once.
-const MESSAGES_PER_STEP: usize = 64;
 
 /// The connection of the member that a [`Replay`] is for.
 pub(crate) trait Client {
@@ -66,7 +64,8 @@ impl Replay<'_> {
             progress.note_author(author, member.id, now);
         }
         let answer = progress.delivered(feed).and_then(|delivered| {
-            let may_get = |broadcast: &Broadcast| self.may_get(broadcast, request.author);
+            let request = if feed.has_stray(history, topic) { &request.with_gap() } else { request };
+            let may_get = |record: &Record| self.may_get(record, request.author);
             Some((delivered, feed.state().answer(history, topic, request, delivered, may_get, now)?))
         });
         let Some((delivered, Recovery { state, after, missed })) = answer else {
@@ -94,7 +93,8 @@ impl Replay<'_> {
         let Some(history) = feed.patterns().find(topic) else { return };
         let standing = 'replay: loop {
             let Some(delivered) = progress.delivered(feed) else { break Some(Standing::Paused) };
-            let missed = feed.state().between(history, topic, heard.place, delivered, MESSAGES_PER_STEP);
+            let may_get = |record: &Record| self.may_get(record, author);
+            let missed = feed.state().next_missed(history, topic, heard.place, delivered, may_get);
             match missed {
                 Some(missed) if missed.is_empty() => break None,
                 _ if client.is_congested() => break Some(Standing::Behind { heard, author }),
@@ -105,7 +105,7 @@ impl Replay<'_> {
                             break 'replay Some(Standing::Behind { heard, author });
                         }
                         heard = broadcast.stamp().map_or(delivered, |stamp| stamp.position);
-                        if self.may_get(broadcast, author) && !client.send(broadcast) {
+                        if !client.send(broadcast) {
                             break 'replay Some(Standing::Paused);
                         }
                     }
@@ -120,11 +120,13 @@ impl Replay<'_> {
         progress.set(topic, member, standing);
     }
 
-    /// Whether the client gets `broadcast`: it did not send it, and its channel does not exclude the event.
-    fn may_get(&self, broadcast: &Broadcast, own: Option<Author>) -> bool {
-        let author = broadcast.stamp().and_then(|stamp| stamp.author);
-        let is_own = (author.is_some() && author == own)
-            || [broadcast.except(), self.progress.find_author(author)].contains(&Some(self.member.id));
-        !is_own && self.registry.hears(self.member.lane, broadcast.event())
+    /// Whether the client gets this message: it did not send it, and its channel does not exclude the event.
+    fn may_get(&self, record: &Record, own: Option<Author>) -> bool {
+        let is_own = |author| {
+            Some(author) == own
+                || record.sender() == Some(SubscriberId::author_of(self.member.id))
+                || self.progress.find_author(Some(author)) == Some(self.member.id)
+        };
+        !record.author().is_some_and(is_own) && self.registry.hears(self.member.lane, record.event())
     }
 }

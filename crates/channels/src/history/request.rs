@@ -6,8 +6,8 @@ use serde_json::value::RawValue;
 use wingbeat_phoenix::{PayloadRef, events, from_json};
 
 use super::marks::{Check, Marks};
-use super::memory::Memory;
-use crate::delivery::{Author, Broadcast, Place, Position};
+use super::memory::{Memory, Record};
+use crate::delivery::{Author, Position};
 
 /// The value of `phx_history` in the payload of a join.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -76,28 +76,31 @@ impl HistoryRequest {
         memory: &Memory,
         marks: &Marks,
         topic: &str,
-        delivered: Place,
-        hears: impl Fn(&Broadcast) -> bool,
+        delivered: Position,
+        hears: impl Fn(&Record) -> bool,
     ) -> Recovery {
-        let count = |after| {
-            let missed = memory.between(topic, after, delivered)?;
-            Some(missed.filter(|(_, broadcast)| hears(broadcast)).count())
+        // A client that is ahead of this worker has missed none, and the worker will not send it those messages again.
+        let count = |after: Position| {
+            Some(memory.between(topic, after.place, delivered.place)?.filter(|record| hears(record)).count())
         };
-        if let Heard::Upto(position) = self.heard {
-            let after = position.place;
-            let missed = match marks.check(position) {
-                Check::Known if after < delivered => count(after),
-                // The client is ahead of this worker, which will not send it those messages again.
-                Check::Known | Check::Later => Some(0),
-                Check::Unknown => None,
-            };
-            if let Some(missed) = missed {
-                return Recovery { state: RecoveryState::Recovered, after: position, missed };
-            }
+        if let Heard::Upto(after) = self.heard
+            && marks.check(after) != Check::Unknown
+            && after.place >= memory.bypassed().of(topic)
+            && let Some(missed) = count(after)
+        {
+            return Recovery { state: RecoveryState::Recovered, after, missed };
         }
-        let state = if self.heard == Heard::Nothing { RecoveryState::New } else { RecoveryState::Gap };
-        let after = memory.before_last(topic, self.last, delivered);
-        Recovery { state, after: marks.position_after(after), missed: count(after).unwrap_or_default() }
+        let after = memory.before_last(topic, self.last, delivered.place).unwrap_or(delivered);
+        Recovery { state: self.state_without_recovery(), after, missed: count(after).unwrap_or_default() }
+    }
+
+    /// The same request of a client that has missed messages which no history has.
+    pub(super) fn with_gap(&self) -> Self {
+        Self { heard: if self.heard == Heard::Nothing { Heard::Nothing } else { Heard::Unknown }, ..*self }
+    }
+
+    fn state_without_recovery(&self) -> RecoveryState {
+        if self.heard == Heard::Nothing { RecoveryState::New } else { RecoveryState::Gap }
     }
 }
 
@@ -125,6 +128,12 @@ pub(crate) enum RecoveryState {
 /// Tells a client that it has missed messages, and continues after `at`.
 pub(crate) fn gap(at: Position) -> serde_json::Value {
     serde_json::json!({ "state": RecoveryState::Gap.name(), "at": at.to_string() })
+}
+
+/// The answer for a topic without a history. The client sends `at` back with its next join. No server takes that for
+/// a position, so the client then gets a gap, also from a node that has the history.
+pub(crate) fn not_kept(request: &HistoryRequest) -> serde_json::Value {
+    serde_json::json!({ "state": request.state_without_recovery().name(), "missed": 0, "at": "none", "kept": false })
 }
 
 impl RecoveryState {

@@ -1,15 +1,24 @@
 //! What a node has read of the log: the recent messages of all topics with history, and their order. Offsets are
 //! counted here, so [`LogState::begin_entry`] must be called for every entry of the log, even for one that cannot be read.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use wingbeat_phoenix::{Topic, TopicPattern, events};
 
+use super::carrier::{Carrier, Reading};
 use super::marks::{Check, Marks};
-use super::memory::Memory;
+use super::memory::{Losses, Memory, Record};
+use super::note::Note;
 use super::options::History;
+use super::replayed::Replayed;
 use super::request::{HistoryRequest, Recovery};
-use crate::delivery::{Broadcast, Place, Position};
+use super::summary::Summary;
+use crate::delivery::{Broadcast, BroadcastContext, Place, Position};
+
+/// How many missed messages are fetched at once, and after how many bytes no more are.
+const MESSAGES_PER_STEP: usize = 64;
+const BYTES_PER_STEP: usize = 64 << 10;
 
 /// Identifies one of the histories of an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,21 +26,42 @@ pub(crate) struct HistoryId(usize);
 
 /// Which topics have a history; the first pattern that matches counts.
 #[derive(Clone, Debug)]
-pub(crate) struct Patterns(Box<[(TopicPattern, History)]>);
+pub(crate) struct Patterns {
+    histories: Box<[(TopicPattern, History)]>,
+    summaries: Box<[Summary]>,
+}
 
 impl Patterns {
     pub(crate) fn new(histories: Vec<(TopicPattern, History)>) -> Self {
-        Self(histories.into())
+        Self { summaries: Summary::of_all(&histories), histories: histories.into() }
+    }
+
+    pub(crate) fn summaries(&self) -> &[Summary] {
+        &self.summaries
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (HistoryId, &Summary)> {
+        (0..).map(HistoryId).zip(&self.summaries)
+    }
+
+    /// The longest time for which a history keeps messages.
+    pub(crate) fn max_age(&self) -> Duration {
+        self.histories.iter().map(|(_, history)| history.max_age).max().unwrap_or_default()
+    }
+
+    /// The pattern of a history, as text.
+    pub(super) fn text(&self, HistoryId(index): HistoryId) -> &str {
+        &self.summaries[index].pattern
     }
 
     /// Which history `topic` has, if it has one.
     pub(crate) fn find(&self, topic: &str) -> Option<HistoryId> {
-        self.0.iter().position(|(pattern, _)| pattern.matches(topic)).map(HistoryId)
+        self.histories.iter().position(|(pattern, _)| pattern.matches(topic)).map(HistoryId)
     }
 
     /// The history that keeps broadcasts of `event` to `topic`, if there is one. None keeps a `disconnect`.
     pub(crate) fn find_keeping(&self, topic: &str, event: &str) -> Option<HistoryId> {
-        let keeps = |HistoryId(index): &HistoryId| !self.0[*index].1.without_events.contains(&event);
+        let keeps = |HistoryId(index): &HistoryId| !self.histories[*index].1.without_events.contains(&event);
         self.find(topic).filter(|history| keeps(history) && event != events::DISCONNECT)
     }
 }
@@ -44,14 +74,23 @@ pub(crate) struct LogState {
     memories: Box<[Memory]>,
     /// The newest message, or the newest entry if it has no messages.
     last: Place,
+    replayed: Replayed,
+    pub(super) carrier: Carrier,
 }
 
 impl LogState {
     /// An empty state. Entries up to the newest one of `marks` count as dropped.
-    pub(crate) fn new(patterns: &Patterns, marks: Marks) -> Self {
+    pub(crate) fn new(
+        patterns: &Patterns,
+        marks: Marks,
+        min_window: u64,
+        context: Arc<BroadcastContext>,
+        epoch: Instant,
+    ) -> Self {
         let last = Place::end_of(marks.last());
-        let memories = patterns.0.iter().map(|(_, limits)| Memory::new(*limits, last)).collect();
-        Self { marks, memories, last }
+        let memories = patterns.histories.iter().map(|(_, limits)| Memory::new(*limits, last, epoch)).collect();
+        let carrier = Carrier::new(&patterns.summaries, last.offset, min_window);
+        Self { marks, memories, last, replayed: Replayed::new(context), carrier }
     }
 
     /// Drops all but the marks.
@@ -75,15 +114,44 @@ impl LogState {
     pub(crate) fn add(
         &mut self,
         history: Option<HistoryId>,
-        broadcast: Broadcast,
+        broadcast: &Broadcast,
         age: Duration,
         place: Place,
         now: Instant,
     ) {
         self.last = place;
         if let Some(HistoryId(index)) = history {
-            self.memories[index].add(broadcast, age, place, now);
+            self.memories[index].add(broadcast, age, now);
         }
+        self.replayed.handle_message();
+    }
+
+    /// Call this instead of [`add`](Self::add) for a note. `None` stands for one that this release does not know.
+    pub(super) fn add_note(&mut self, note: Option<Note>, patterns: &Patterns, reading: Reading) {
+        self.last = reading.place;
+        let Self { marks, memories, carrier, .. } = self;
+        match note.zip(marks.runs()) {
+            Some((Note::Histories(holdings), _)) => carrier.handle_histories(&holdings, reading),
+            Some((Note::Claim { id, seen, of }, _)) => carrier.handle_claim(id, seen, of, memories, reading),
+            Some((Note::Part(part), runs)) => carrier.handle_part(&part, memories, runs, reading),
+            Some((Note::Strays { broadcasts, patterns: of_strays, .. }, _)) => {
+                for (memory, history) in memories.iter_mut().zip(patterns.summaries()) {
+                    if of_strays.iter().any(|pattern| history.overlaps(pattern)) {
+                        memory.bypassed_mut().raise_floor(reading.place);
+                    }
+                    for (topic, _) in broadcasts.iter().filter(|(topic, event)| history.keeps(topic, event)) {
+                        memory.bypassed_mut().add(Losses::key(topic), reading.place);
+                    }
+                    memory.shrink();
+                }
+            }
+            None => {}
+        }
+    }
+
+    /// The next part of this node's checkpoint, with up to `max_bytes`.
+    pub(super) fn poll_part(&mut self, max_bytes: usize) -> Option<Note> {
+        self.carrier.poll_part(&self.memories, self.marks.runs()?, max_bytes)
     }
 
     /// Call this instead of [`add`](Self::add) if messages up to `place` cannot be read. They may belong to any topic,
@@ -112,28 +180,34 @@ impl LogState {
         topic: &str,
         request: &HistoryRequest,
         delivered: Position,
-        hears: impl Fn(&Broadcast) -> bool,
+        hears: impl Fn(&Record) -> bool,
         now: Instant,
     ) -> Option<Recovery> {
         self.memories[index].expire(now);
-        self.knows(delivered).then(|| request.answer(&self.memories[index], &self.marks, topic, delivered.place, hears))
+        self.knows(delivered).then(|| request.answer(&self.memories[index], &self.marks, topic, delivered, hears))
     }
 
-    /// The first `most` messages of `topic` after the place `after` and up to `delivered`. `None` if some may have been
-    /// dropped.
-    pub(crate) fn between(
-        &self,
+    /// The first few messages of `topic` after the place `after` and up to `delivered` that a client `hears`. `None` if
+    /// some may have been dropped.
+    pub(crate) fn next_missed(
+        &mut self,
         HistoryId(index): HistoryId,
-        topic: &str,
+        topic: &Topic,
         after: Place,
         delivered: Position,
-        most: usize,
+        hears: impl Fn(&Record) -> bool,
     ) -> Option<Vec<Broadcast>> {
         if after >= delivered.place {
             return Some(Vec::new());
         }
-        let messages = self.memories[index].between(topic, after, delivered.place).filter(|_| self.knows(delivered))?;
-        Some(messages.take(most).map(|(_, broadcast)| broadcast.clone()).collect())
+        let records = self.memories[index].between(topic, after, delivered.place).filter(|_| self.knows(delivered))?;
+        let mut bytes = 0;
+        let fits = |record: &&Record| {
+            bytes += record.len();
+            bytes - record.len() < BYTES_PER_STEP
+        };
+        let records = records.filter(|record| hears(record)).take(MESSAGES_PER_STEP).take_while(fits);
+        Some(records.map(|record| self.replayed.broadcast(topic, record)).collect())
     }
 
     /// All kept messages of `topic`, oldest first.
@@ -141,8 +215,8 @@ impl LogState {
         let memory = &mut self.memories[index];
         memory.expire(now);
         let after = memory.before_last(topic, usize::MAX, self.last);
-        let kept = memory.between(topic, after, self.last);
-        kept.map(|kept| kept.map(|(_, broadcast)| broadcast.clone()).collect()).unwrap_or_default()
+        let records = after.and_then(|after| memory.between(topic, after.place, self.last));
+        records.into_iter().flatten().map(|record| self.replayed.broadcast(topic, record)).collect()
     }
 
     /// Whether `position`, which a client has sent, belongs to this log.

@@ -12,11 +12,12 @@ use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, shorten};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
+use super::recovery::Asked;
 use super::slots::{Activity, JoinRef, Joining, Stage, Subscribing};
 use crate::callback::poll_once;
 use crate::channel::{Activation, Actor, Done, JoinRequest, TimeLimit};
 use crate::delivery::BrokerSubscription;
-use crate::history::{HistoryId, HistoryRequest};
+use crate::history::HistoryRequest;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::{Entry, JoinChannel};
@@ -206,13 +207,17 @@ impl OpenSocket<'_> {
         topic: &Topic,
         message: &Message<'_>,
         cx: &mut transport::Context<'_>,
-    ) -> Result<Option<Box<(HistoryId, HistoryRequest)>>, Halt> {
-        let Some(histories) = self.pubsub().histories() else { return Ok(None) };
-        let request = histories.read_request(topic, message.payload).map_err(|reason| Halt::Refused(reason.into()))?;
-        if request.is_some() && !self.can_recover(cx) {
-            return Err(Halt::Refused("not ready".into()));
-        }
-        Ok(request.map(Box::new))
+    ) -> Result<Option<Box<Asked>>, Halt> {
+        let Some(request) = HistoryRequest::read(message.payload).transpose() else { return Ok(None) };
+        let history = self.pubsub().histories().and_then(|histories| histories.feed().patterns().find(topic));
+        let request = match (history, request) {
+            // Without a history, the application may use the name for something else.
+            (None, Err(_)) => return Ok(None),
+            (Some(_), Err(reason)) => return Err(Halt::Refused(reason.into())),
+            (Some(_), Ok(_)) if !self.can_recover(cx) => return Err(Halt::Refused("not ready".into())),
+            (_, Ok(request)) => request,
+        };
+        Ok(Some(Box::new(Asked { history, request })))
     }
 
     /// Gives the join its number, and makes the broadcasts of `topic` come to this worker from now on.
@@ -220,7 +225,7 @@ impl OpenSocket<'_> {
         &mut self,
         topic: &Topic,
         attempt: &mut Attempt<'_>,
-        history: Option<Box<(HistoryId, HistoryRequest)>>,
+        history: Option<Box<Asked>>,
         at_broker: BrokerSubscription,
     ) -> Joining {
         let Message { join_ref, message_ref, .. } = attempt.message;
@@ -249,7 +254,7 @@ impl OpenSocket<'_> {
             join_ref: joining.join_ref.stamp().clone(),
             instance: joining.instance,
             payload: message.payload.to_payload(),
-            author: joining.history.as_ref().and_then(|history| history.1.author),
+            author: joining.history.as_ref().and_then(|asked| asked.request.author),
         });
         if let Poll::Ready(done) = poll_once(&mut activation) {
             return Ok((joining, done));

@@ -30,7 +30,7 @@ impl OpenSocket<'_> {
         let lane = deliveries.lane(intercepts, deaf_to, self.client.mounted.routes.slow(self.socket.unscope(topic)));
         let member = Member { id, serializer: self.client.serializer, lane };
         let index = match history {
-            Some(history) => self.recover(Positioned { topic, join_ref: &join_ref, member }, &history, interest, cx),
+            Some(asked) => self.recover(Positioned { topic, join_ref: &join_ref, member }, &asked, interest, cx),
             None => deliveries.add_member(topic, member, interest),
         };
         at_broker.keep();

@@ -2,14 +2,22 @@
 
 use serde_json::json;
 use tokio::time::Instant;
+use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{IntoPayload as _, Outgoing, Payload, Topic, events};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
 use super::slots::JoinRef;
 use crate::delivery::{Broadcast, Interest, Member, MemberIndex, Position};
-use crate::history::{Answer, Client, Feed, HistoryId, HistoryRequest, RecoveryState, gap};
+use crate::history::{Answer, Client, Feed, HistoryId, HistoryRequest, RecoveryState, gap, not_kept};
 use crate::worker::Deliveries;
+
+/// What a client asks for when it joins.
+pub(super) struct Asked {
+    /// `None` if the topic has no history.
+    pub(super) history: Option<HistoryId>,
+    pub(super) request: HistoryRequest,
+}
 
 /// A channel whose client gets positions.
 #[derive(Clone, Copy)]
@@ -23,11 +31,20 @@ impl OpenSocket<'_> {
     /// Adds a member to its topic, and answers its history request.
     pub(super) fn recover(
         &self,
-        Positioned { topic, join_ref, mut member }: Positioned<'_>,
-        (history, request): &(HistoryId, HistoryRequest),
+        channel @ Positioned { topic, join_ref, mut member }: Positioned<'_>,
+        Asked { history, request }: &Asked,
         interest: Interest,
         cx: &mut transport::Context<'_>,
     ) -> MemberIndex {
+        let Some(history) = history else {
+            warn_throttled!(
+                topic = topic.as_str(),
+                "a client asks for the history of a topic that has none; see Endpoint::with_history"
+            );
+            let index = Deliveries::of(cx.turn()).add_member(topic, member, interest);
+            Connection { socket: self, channel, cx }.send_history(not_kept(request));
+            return index;
+        };
         let (histories, serializers) =
             (self.pubsub().histories().expect("the topic has a history"), &self.client.mounted.serializers);
         member.serializer = serializers.with_positions(member.serializer).unwrap_or(member.serializer);
@@ -41,10 +58,10 @@ impl OpenSocket<'_> {
     }
 
     /// Whether clients can recover messages now. In a cluster, the node must have read the old entries of the shared
-    /// log first.
+    /// log first, and the checkpoints of what the log has dropped.
     pub(super) fn can_recover(&self, cx: &mut transport::Context<'_>) -> bool {
         let Some(feed) = self.feed() else { return true };
-        Deliveries::of(cx.turn()).catch_up(feed, cx.turn()).delivered(feed).is_some()
+        feed.is_settled() && Deliveries::of(cx.turn()).catch_up(feed, cx.turn()).delivered(feed).is_some()
     }
 
     /// Continues to send missed messages, because the client has read the earlier ones.

@@ -9,9 +9,9 @@ use std::ops::{Index, IndexMut};
 use wingbeat_phoenix::{MessageBuf, Ref, RefBuf, Topic};
 
 use super::mailbox::Mailbox;
+use super::recovery::Asked;
 use crate::channel::{Actor, QueuedWork, Raw, Task};
 use crate::delivery::{BrokerSubscription, Interest, MemberIndex};
-use crate::history::{HistoryId, HistoryRequest};
 use crate::reason::Reason;
 
 /// The memory of a message in a mailbox besides its text, roughly.
@@ -173,7 +173,7 @@ pub(super) struct Joining {
     pub(super) replaces: Option<JoinRef>,
     pub(super) instance: u32,
     /// The client's request for the history of the topic.
-    pub(super) history: Option<Box<(HistoryId, HistoryRequest)>>,
+    pub(super) history: Option<Box<Asked>>,
     pub(super) interest: Interest,
     pub(super) at_broker: BrokerSubscription,
 }

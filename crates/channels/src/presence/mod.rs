@@ -105,9 +105,8 @@ pub trait Presence: Send + Sync + 'static {
     /// their order. Clients that join at the same time may share one list. A node makes no diffs for a topic in which
     /// it has no member, subscription, dispatcher or tracker.
     ///
-    /// At most 64 calls for lists and 64 calls for diffs run at a time, in all topics of the pattern together. Further
-    /// calls wait. If a call waits or runs longer than [`PresenceOptions::callback_timeout`], or panics, clients get the
-    /// metas without added data.
+    /// Calls beyond [`PresenceOptions::max_fetches`] wait. If a call waits or runs longer than
+    /// [`PresenceOptions::callback_timeout`], or panics, the list or the diff has the metas without added data.
     fn fetch(&self, topic: &Topic, presences: &mut Presences) -> impl Future<Output = ()> + Send {
         let _ = (topic, presences);
         async {}

@@ -20,9 +20,6 @@ use crate::callback::{catch, within};
 /// The longest time that an option can have, 30 years. Adding it to the current time cannot overflow.
 const LONGEST: Duration = Duration::from_secs(30 * 365 * 24 * 60 * 60);
 
-/// How many calls of one [`Presence::fetch`] run at a time for lists, and how many for diffs.
-const MAX_FETCHES: usize = 64;
-
 /// What clients get about the presences of a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -76,6 +73,9 @@ pub struct PresenceOptions {
     /// Beyond it they are dropped at their `await`, and clients get the metas without the data of `fetch`. A call of
     /// `fetch` may first wait as long again for other calls to end.
     pub callback_timeout: Duration,
+    /// How many calls of [`Presence::fetch`] may run at a time for lists, and how many for diffs, in all topics of the
+    /// pattern together. Default: 64. Further calls wait; see [`callback_timeout`](Self::callback_timeout).
+    pub max_fetches: usize,
     pub(crate) dispatcher: Option<Dispatcher>,
 }
 
@@ -94,6 +94,7 @@ impl Default for PresenceOptions {
             max_metas_per_topic: 100_000,
             max_metas_per_key: 1_000,
             callback_timeout: Duration::from_secs(5),
+            max_fetches: 64,
             dispatcher: None,
         }
     }
@@ -160,8 +161,15 @@ impl PresenceOptions {
         Self { callback_timeout, ..self }
     }
 
-    /// Limits all times to [`LONGEST`].
+    /// Sets how many calls of [`Presence::fetch`] may run at a time for lists, and how many for diffs.
+    #[must_use]
+    pub fn with_max_fetches(self, max_fetches: usize) -> Self {
+        Self { max_fetches, ..self }
+    }
+
+    /// Limits all times to [`LONGEST`], and the calls of `fetch` to what a semaphore can count.
     pub(super) fn within_reason(mut self) -> Self {
+        self.max_fetches = self.max_fetches.clamp(1, Semaphore::MAX_PERMITS);
         for time in [&mut self.window, &mut self.linger, &mut self.callback_timeout] {
             *time = LONGEST.min(*time);
         }
@@ -236,7 +244,7 @@ impl Rules {
     pub(crate) fn add<P: Presence>(&self, pattern: &str, presence: P) {
         let adds_nothing = TypeId::of::<P>() == TypeId::of::<PresenceOptions>();
         let options = presence.options().within_reason();
-        let (lists, diffs) = (Semaphore::new(MAX_FETCHES), Semaphore::new(MAX_FETCHES));
+        let (lists, diffs) = (Semaphore::new(options.max_fetches), Semaphore::new(options.max_fetches));
         let presence = (!adds_nothing).then(|| Fetcher { presence: Box::new(presence), lists, diffs });
         let rule = (parse(pattern), Arc::new(Rule { options, presence }));
         self.declared.write().rules.push(rule);

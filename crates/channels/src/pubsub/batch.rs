@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use wingbeat_phoenix::{Payload, PayloadRef};
+use wingbeat_phoenix::{Payload, PayloadRef, Topic};
 use wingbeat_transport::SendError;
 
 use super::{Histories, PubSub};
@@ -66,8 +66,11 @@ impl PubSub {
         self.check_queues(histories)?;
         if let Some(cluster) = self.cluster() {
             let (topic, envelope) = bundle::encode(cluster, &messages)?;
+            let is_routed = |message: &BatchMessage, topic: &Topic| {
+                message.topic == *topic && !cluster.nodes().need_all(topic, &message.event)
+            };
             match &messages[..] {
-                [first, others @ ..] if others.iter().all(|other| other.topic == first.topic) => {
+                [first, ..] if messages.iter().all(|message| is_routed(message, &first.topic)) => {
                     cluster.adapter().topic_broadcast(&first.topic, envelope)?;
                 }
                 _ => cluster.adapter().broadcast(topic, envelope)?,
@@ -125,8 +128,8 @@ impl PubSub {
         if attempt.is_retry {
             return Ok(confirmed);
         }
-        forward(cluster, &messages);
         for BatchMessage { topic, event, payload } in messages {
+            cluster.send_copies(&topic, &event, PayloadRef::Json(&payload));
             self.telemetry().note_broadcast(&topic, &event, &Payload::Json(payload));
         }
         Ok(confirmed)

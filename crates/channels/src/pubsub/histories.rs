@@ -8,12 +8,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::time::Instant;
 use wingbeat_base::random_bytes;
-use wingbeat_phoenix::{PayloadRef, Topic, TopicPattern};
+use wingbeat_phoenix::{Topic, TopicPattern};
 use wingbeat_transport::SendError;
 
-use crate::cluster::{Cluster, Destination, Driver, LogLimits};
+use crate::cluster::{Cluster, Destination, Driver};
 use crate::delivery::{Broadcast, SubscriberId};
-use crate::history::{Feed, History, HistoryId, HistoryRequest, Kept, Message, Patterns, limits, now};
+use crate::history::{Feed, History, Kept, MIN_WINDOW, Message, Patterns, Source, now};
 use crate::worker::Local;
 
 /// The recent messages of all topics with history.
@@ -35,19 +35,16 @@ impl Histories {
         local: Arc<Local>,
     ) -> Result<Self, NoSharedLog> {
         let has_unkept = cluster.is_some_and(|cluster| cluster.adapter().has_messages_in_log());
-        let connect = |cluster: &Cluster| {
-            // The broker's own messages need space until all nodes have read them, also if no history keeps them.
-            let of_broker = has_unkept.then(History::new);
-            let (max_age, max_bytes) = limits(histories.iter().map(|(_, history)| *history).chain(of_broker));
-            let shared = cluster.adapter().log(LogLimits { max_age, max_bytes }).ok_or(NoSharedLog)?;
-            Ok(Arc::new(Driver::new(shared, max_age, cluster.adapter(), local.context.telemetry.clone())))
+        let source = match cluster {
+            Some(_) => Source::Shared { min_window: MIN_WINDOW },
+            // The mark is random, so positions of an earlier run are not valid.
+            None => Source::Own { mark: u32::from_be_bytes(random_bytes()) },
         };
-        let driver = cluster.map(connect).transpose()?;
-        // The mark is random, so positions of an earlier run are not valid.
-        let own_mark = driver.is_none().then(|| u32::from_be_bytes(random_bytes()));
-        let feed = Feed::new(Patterns::new(histories), own_mark, local.context.clone())
-            .with_unkept_since(has_unkept.then(|| now().wall));
-        Ok(Self { feed: Arc::new(feed), local, driver })
+        let feed = Feed::new(Patterns::new(histories), source, local.context.clone(), now().instant);
+        let feed = Arc::new(feed.with_unkept_since(has_unkept.then(|| now().wall)));
+        let open = |cluster: &Cluster| Driver::open(feed.clone(), cluster, local.context.telemetry.clone());
+        let driver = cluster.map(|cluster| open(cluster).map(Arc::new).ok_or(NoSharedLog)).transpose()?;
+        Ok(Self { feed, local, driver })
     }
 
     /// Begins to read and write the shared log, if there is one. Called once, after the workers have their queues.
@@ -64,20 +61,6 @@ impl Histories {
     /// The way to the shared log, if this node is in a cluster.
     pub(crate) fn driver(&self) -> Option<&Driver> {
         self.driver.as_deref()
-    }
-
-    /// Reads the history request in the payload of a join. Returns `None` if the payload has no request, or if
-    /// `topic` has no history.
-    ///
-    /// # Errors
-    /// The request is malformed. The text says why, for the client.
-    pub(crate) fn read_request(
-        &self,
-        topic: &str,
-        join: PayloadRef<'_>,
-    ) -> Result<Option<(HistoryId, HistoryRequest)>, String> {
-        let Some(history) = self.feed.patterns().find(topic) else { return Ok(None) };
-        Ok(HistoryRequest::read(join)?.map(|request| (history, request)))
     }
 
     /// Makes a message for the [driver](Self::driver), and remembers that `except` must not get it.
@@ -106,10 +89,6 @@ impl Histories {
 
 /// Takes what the driver reads.
 impl Destination for Arc<Histories> {
-    fn feed(&self) -> &Feed {
-        &self.feed
-    }
-
     fn deliver_to_tasks(&self, broadcast: &Broadcast) {
         self.local.disconnects.note(broadcast.topic(), broadcast.event());
         self.local.subscribers.deliver(broadcast);

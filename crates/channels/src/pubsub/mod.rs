@@ -96,16 +96,19 @@ impl PubSub {
         extension.connect(cluster.adapter())
     }
 
-    /// Starts the adapter and then calls `start`. Shuts the adapter down if `start` fails.
-    pub(crate) fn with_adapter_started<R, E>(&self, start: impl FnOnce() -> Result<R, E>) -> Result<R, E>
+    /// Starts the adapter and then calls `start`. Shuts the adapter down if `start` fails. `secret` is the fingerprint of
+    /// a configured secret.
+    pub(crate) fn with_adapter_started<R, E>(
+        &self,
+        secret: Option<String>,
+        start: impl FnOnce() -> Result<R, E>,
+    ) -> Result<R, E>
     where
         E: From<AdapterError>,
     {
         let Some(cluster) = self.cluster() else { return start() };
-        let patterns = self.histories().map(|histories| histories.feed().patterns().clone());
-        cluster.start(Arc::new(move |topic, event| {
-            patterns.as_ref().is_some_and(|patterns| patterns.find_keeping(topic, event).is_some())
-        }))?;
+        cluster.start(secret)?;
+        cluster.announce();
         start().inspect_err(|_| cluster.adapter().shutdown())
     }
 
@@ -114,6 +117,11 @@ impl PubSub {
         let histories = self.histories();
         if self.local.start(workers, histories.map(|histories| &**histories.feed())) {
             histories.inspect(|histories| histories.start());
+            if let Some(cluster) = self.cluster() {
+                let announcing = Cluster::keep_announcing(Arc::downgrade(cluster), cluster.nodes().clone());
+                // An error only means that the worker has ended.
+                let _ = post::job(workers, post::first(workers), move |_| drop(tokio::spawn(announcing)));
+            }
         }
         if self.telemetry().start(workers) {
             for (worker, telemetry) in workers.ids().map(|worker| (worker, self.telemetry().clone())) {

@@ -41,6 +41,13 @@ impl PubSub {
         }
     }
 
+    /// Waits until the shared log has the notes that this node has begun to write for other nodes.
+    pub(crate) async fn finish_notes(&self) {
+        if let Some(driver) = self.driver() {
+            driver.finish_notes().await;
+        }
+    }
+
     fn driver(&self) -> Option<&Driver> {
         self.histories()?.driver()
     }

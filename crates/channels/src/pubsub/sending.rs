@@ -133,8 +133,7 @@ impl PubSub {
             return Ok(None);
         };
         let confirmed = driver.push(histories.prepare(cluster.envelope(topic, event, payload.borrow())?, except))?;
-        // The driver sends the message even if the broker is away now, so the caller must not repeat it.
-        let _ = cluster.forward(topic, event, payload.borrow());
+        cluster.send_copies(topic, event, payload.borrow());
         Ok(Some(confirmed))
     }
 
@@ -152,7 +151,7 @@ impl PubSub {
         let copy = (adapter.bridge().is_some() && event != events::KICK).then(|| payload.clone());
         let delivered = self.deliver(topic, event, payload, except);
         // Other nodes get the broadcast even if a local worker failed.
-        let carried = match route {
+        let carried = match route.filter(|_| !cluster.nodes().need_all(topic, event)) {
             Some(route) => adapter.topic_broadcast(route, envelope),
             None => adapter.broadcast(topic, envelope),
         };

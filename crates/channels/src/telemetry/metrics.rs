@@ -40,6 +40,7 @@ pub(super) fn describe() {
     }
     describe_gauge!("wingbeat_channels_joined", Unit::Count, "Channels that are joined now");
     describe_gauge!("wingbeat_channels_history_bytes", Unit::Bytes, "Memory that histories take");
+    describe_gauge!("wingbeat_channels_nodes", Unit::Count, "Nodes that this node knows, including itself");
 }
 
 /// Makes the worker of this turn publish these metrics together with those of the transport.
@@ -107,5 +108,6 @@ fn record(before: &ChannelStats, after: &ChannelStats) {
     // The number of one worker may wrap around, so compute the difference with integers.
     let history_bytes = after.history_bytes.wrapping_sub(before.history_bytes);
     gauge!("wingbeat_channels_history_bytes").increment(history_bytes as i64 as f64);
+    gauge!("wingbeat_channels_nodes").increment(after.nodes.wrapping_sub(before.nodes) as i64 as f64);
     gauge!("wingbeat_channels_joined").increment(after.channels.wrapping_sub(before.channels) as i64 as f64);
 }

@@ -118,4 +118,6 @@ figures! {
     broadcasts_given_up,
     /// Packets from Phoenix nodes that were dropped, and broadcasts that could not be sent to them. The log says why.
     phoenix_dropped,
+    /// The nodes that this node knows now, including itself. 0 without an adapter.
+    nodes,
 }

@@ -83,6 +83,13 @@ impl Tokens {
     fn key(&self, salt: &str) -> Arc<[u8]> {
         self.keys.derive(salt, self.key_options)
     }
+
+    /// Shows whether two nodes have the same secret. It is four bytes of a key that nothing else uses, so it reveals less
+    /// than any token does.
+    pub(crate) fn fingerprint(&self) -> String {
+        let key = self.keys.derive("\0fingerprint", KeyOptions::DEFAULT);
+        key[..4].iter().map(|byte| format!("{byte:02x}")).collect()
+    }
 }
 
 /// Does not show the secret.

@@ -58,8 +58,10 @@ fn a_client_from_a_longer_log_is_told_of_a_gap_although_nobody_sends() {
 fn a_position_from_before_the_first_message_fits_no_other_log() {
     let (one, other) = (ready_node(&Broker::default()), ready_node(&Broker::default()));
     let first = position(&one);
-    one.say(1);
-    block_on(one.handle.flush());
+    for server in [&one, &other] {
+        server.say(1);
+        eventually("the node has read its message", || server.handle.history("chat:1").pop());
+    }
     let before_last = join(&mut one.connect("2.0.0"), &json!({ "last": 5 }))["at"].clone();
     for at in [first, before_last] {
         let state = |server: &TestServer| join(&mut server.connect("2.0.0"), &json!({ "at": at }))["state"].clone();
@@ -134,7 +136,7 @@ fn a_node_that_starts_does_not_renew_the_age_of_messages() {
     });
     broker.change(|state| {
         // Sets the time of the first message to 1970.
-        let entry = state.entries.iter_mut().find(|entry| entry.len() > 25).expect("one with messages");
+        let entry = state.entries.iter_mut().find(|entry| entry.ends_with(br#"{"n":1}"#)).expect("the first message");
         *entry = [&entry[..17], &[0; 8], &entry[25..]].concat().into();
     });
     let kept = ready_node(&broker).handle.history("chat:1");

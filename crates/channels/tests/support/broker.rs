@@ -61,8 +61,8 @@ impl Adapter for Broker {
     fn broadcast(&self, topic: &str, _: Bytes) -> Result<(), AdapterError> {
         self.check()?;
         let mut is_full = false;
-        // Presence sends envelopes at times of its own.
-        if !topic.starts_with("phx_presence") {
+        // Presence and the announcements of nodes send envelopes at times of their own.
+        if !topic.starts_with("phx_presence") && !topic.starts_with("phx_node") {
             self.change(|state| {
                 (is_full, state.room) = (state.room == Some(0), state.room.map(|it| it.saturating_sub(1)));
             });

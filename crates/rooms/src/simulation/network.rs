@@ -29,8 +29,8 @@ impl Adapter for Network {
     }
 
     fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        // Presence sends at times that no seed determines. Without these broadcasts it knows no other node.
-        if topic.starts_with("phx_presence") {
+        // Presence and the announcements of nodes send at times that no seed determines. Rooms need neither.
+        if topic.starts_with("phx_presence") || topic.starts_with("phx_node") {
             return Ok(());
         }
         world(|world| world.send(self.node, None, &envelope))

@@ -89,7 +89,8 @@ impl Link {
         let find =
             |text: &str| envelope[..envelope.len().min(400)].windows(text.len()).position(|it| it == text.as_bytes());
         let mut traffic = self.traffic();
-        if topic.starts_with("phx_presence") || !self.passes() || traffic.loses.and_then(find).is_some() {
+        let is_of_rooms = !topic.starts_with("phx_presence") && !topic.starts_with("phx_node");
+        if !is_of_rooms || !self.passes() || traffic.loses.and_then(find).is_some() {
             return Ok(());
         }
         if find(r#"{"broadcast":"#).is_some() {

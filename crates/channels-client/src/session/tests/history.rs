@@ -47,6 +47,15 @@ fn a_join_requests_what_the_application_wants() {
 }
 
 #[test]
+fn a_topic_without_a_history_takes_no_position_of_other_topics() {
+    let mut client = joined_with_history();
+    client.receive(r#"["1",null,"room:1","phx_history",{"state":"gap","missed":0,"at":"none","kept":false}]"#);
+    client.expect(&["1 Gap { missed: 0 } at none", "1 NotKept at none"]);
+    client.session.handle_heartbeat_response(&Payload::Json(serde_json::from_str(r#"{"at":"@a.6"}"#).unwrap()));
+    assert_eq!(rejoin(&mut client), r#"{"phx_history":{"at":"none","self":"me"}}"#);
+}
+
+#[test]
 fn the_rest_of_the_join_payload_stays_unchanged() {
     let cursor = || HistoryCursor::new(HistoryOptions::default());
     for (payload, asked) in [

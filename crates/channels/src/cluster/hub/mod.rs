@@ -18,7 +18,8 @@ use self::shared_log::{Entries, HubLog};
 use super::adapter::{Adapter, AdapterError};
 use super::inbound::Inbound;
 use super::leases::Leases;
-use super::shared_log::{LogLimits, SharedLog};
+use super::shared_log::SharedLog;
+use crate::history::LogLimits;
 
 /// Connects endpoints of one process. Each gets a [`node`](Self::node) as its adapter.
 ///
@@ -123,9 +124,10 @@ impl Adapter for HubNode {
         }
     }
 
-    /// Always keeps 65,536 entries, whatever the limits.
-    fn log(&self, _: LogLimits) -> Option<Arc<dyn SharedLog>> {
-        Some(Arc::new(HubLog { entries: self.hub.log.clone(), is_connected: self.is_connected.clone() }))
+    /// The log has the limit of size, but none of age.
+    fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
+        let (entries, is_connected) = (self.hub.log.clone(), self.is_connected.clone());
+        Some(Arc::new(HubLog { entries, is_connected, max_bytes: limits.max_bytes.into() }))
     }
 
     fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {

@@ -3,7 +3,7 @@
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,10 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::cluster::{AdapterError, BoxFuture, LogBounds, LogEntry, SharedLog};
-
-/// The number of entries that are kept.
-const MAX_ENTRIES: usize = 65_536;
+use crate::cluster::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
 
 /// How long the id of an entry is known, as [`SharedLog::append`] requires.
 const KNOWN_FOR: Duration = Duration::from_secs(120);
@@ -29,6 +26,8 @@ pub(super) struct Entries {
 #[derive(Debug, Default)]
 struct Kept {
     entries: VecDeque<Bytes>,
+    /// The size of the entries.
+    bytes: usize,
     /// The ids of the latest entries.
     ids: HashSet<u64>,
     /// The same ids with the time of their entries, oldest first.
@@ -50,9 +49,14 @@ impl Kept {
         }
         self.known.push_back((now, id));
         self.last += 1;
+        self.bytes += entry.len();
         self.entries.push_back(entry);
-        if self.entries.len() > MAX_ENTRIES {
-            self.entries.pop_front();
+    }
+
+    /// Drops the oldest entries beyond `max_bytes`. The newest always stays.
+    fn trim(&mut self, max_bytes: usize) {
+        while self.bytes > max_bytes && self.entries.len() > 1 {
+            self.bytes -= self.entries.pop_front().map_or(0, |entry| entry.len());
         }
     }
 }
@@ -62,6 +66,7 @@ pub(super) struct HubLog {
     pub(super) entries: Arc<Entries>,
     /// Whether the node is connected to the hub.
     pub(super) is_connected: Arc<AtomicBool>,
+    pub(super) max_bytes: AtomicUsize,
 }
 
 impl Entries {
@@ -74,9 +79,8 @@ impl Entries {
         let kept = self.kept.lock();
         let first = kept.last + 1 - kept.entries.len() as u64;
         let read = (after + 1).saturating_sub(first) as usize;
-        (first..)
-            .zip(&kept.entries)
-            .skip(read)
+        (first + read as u64..)
+            .zip(kept.entries.range(read.min(kept.entries.len())..))
             .map(|(offset, entry)| LogEntry { offset, entry: entry.clone() })
             .collect()
     }
@@ -92,7 +96,10 @@ impl SharedLog for HubLog {
     fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>> {
         Box::pin(async move {
             self.check()?;
-            self.entries.kept.lock().append(id, entry, Instant::now());
+            let mut kept = self.entries.kept.lock();
+            kept.append(id, entry, Instant::now());
+            kept.trim(self.max_bytes.load(Ordering::Relaxed));
+            drop(kept);
             self.entries.wake();
             Ok(())
         })
@@ -119,6 +126,10 @@ impl SharedLog for HubLog {
                 appended.await;
             }
         })
+    }
+
+    fn set_limits(&self, limits: Option<LogLimits>) {
+        self.max_bytes.store(limits.map_or(usize::MAX, |limits| limits.max_bytes), Ordering::Relaxed);
     }
 }
 

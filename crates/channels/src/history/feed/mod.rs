@@ -3,7 +3,11 @@
 //! Under one lock, a message gets its position and is added to the queues. If the lock were released in between,
 //! workers could deliver in different orders.
 
+mod noting;
+mod reading;
+
 use std::collections::VecDeque;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -11,20 +15,24 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use wingbeat_phoenix::{Payload, Topic};
 
+pub(crate) use self::reading::Unreadable;
 use super::authors::Authors;
-use super::entry::{Entry, EntryError, Message};
+use super::entry::Message;
 use super::marks::Marks;
+use super::moment::Moment;
 use super::queue::{Item, Queues, Serial};
 use super::state::{HistoryId, LogState, Patterns};
+use super::strays::Strays;
 use super::unkept::Unkept;
-use crate::delivery::{Broadcast, BroadcastContext, Place, Position, Stamp, SubscriberId, WorkerSet};
-use crate::envelope::{Envelope, EnvelopeError};
+use crate::delivery::{Broadcast, BroadcastContext, Position, Stamp, SubscriberId, WorkerSet};
 
 /// See the [module](self).
 pub(crate) struct Feed {
     patterns: Patterns,
     context: Arc<BroadcastContext>,
-    is_shared: bool,
+    source: Source,
+    /// When the feed was created.
+    epoch: Instant,
     state: Mutex<LogState>,
     /// Set when the endpoint has workers.
     started: OnceLock<Started>,
@@ -32,6 +40,32 @@ pub(crate) struct Feed {
     senders: Mutex<Authors<SubscriberId>>,
     /// Set if the broker adds messages of its own to the log.
     unkept: Option<Mutex<Unkept>>,
+    strays: Mutex<Strays>,
+    /// When the node had first read the old entries of the shared log.
+    live_since: OnceLock<Instant>,
+    /// Set once the node waits for no checkpoint any more.
+    is_settled: AtomicBool,
+}
+
+/// Where the entries of a feed come from.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Source {
+    /// From this node alone. All entries have this mark.
+    Own { mark: u32 },
+    /// From the shared log, through a [`Reader`](super::Reader). A history gets a checkpoint after no fewer bytes than
+    /// `min_window`.
+    Shared { min_window: u64 },
+}
+
+impl Source {
+    /// An empty state. In a shared log, the next entry is the one after the offset `after`.
+    fn new_state(self, patterns: &Patterns, after: u64, context: &Arc<BroadcastContext>, epoch: Instant) -> LogState {
+        let (marks, min_window) = match self {
+            Self::Own { mark } => (Marks::Same { mark, last: 0 }, 0),
+            Self::Shared { min_window } => (Marks::shared(after), min_window),
+        };
+        LogState::new(patterns, marks, min_window, context.clone(), epoch)
+    }
 }
 
 struct Started {
@@ -48,32 +82,25 @@ pub(crate) struct Kept<'a> {
     pub(crate) payload: Payload,
 }
 
-/// The time, on both clocks.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Moment {
-    pub(crate) instant: Instant,
-    pub(crate) wall: SystemTime,
-}
-
 /// The queue of a worker, or the outbox, is full.
 #[derive(Debug)]
 pub(crate) struct Full;
 
-/// Something in the log cannot be decoded.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Unreadable {
-    #[error("cannot read an entry in the shared log ({0})")]
-    Entry(EntryError),
-    #[error("cannot read a message in the shared log ({0})")]
-    Message(EnvelopeError),
-}
-
 impl Feed {
-    /// The log of a single node, whose entries all have `own_mark`. With `None`, a [`Reader`](super::Reader) fills it.
-    pub(crate) fn new(patterns: Patterns, own_mark: Option<u32>, context: Arc<BroadcastContext>) -> Self {
-        let marks = own_mark.map_or_else(|| Marks::shared(0), |mark| Marks::Same { mark, last: 0 });
-        let (state, is_shared) = (Mutex::new(LogState::new(&patterns, marks)), own_mark.is_none());
-        Self { patterns, context, is_shared, state, started: OnceLock::new(), senders: Mutex::default(), unkept: None }
+    pub(crate) fn new(patterns: Patterns, source: Source, context: Arc<BroadcastContext>, now: Instant) -> Self {
+        Self {
+            state: Mutex::new(source.new_state(&patterns, 0, &context, now)),
+            patterns,
+            context,
+            source,
+            epoch: now,
+            started: OnceLock::new(),
+            senders: Mutex::default(),
+            unkept: None,
+            strays: Mutex::default(),
+            live_since: OnceLock::new(),
+            is_settled: matches!(source, Source::Own { .. }).into(),
+        }
     }
 
     /// Delivers the [unkept](super::unkept) messages from `start` on, also while the node reads old entries.
@@ -142,7 +169,7 @@ impl Feed {
         let position = state.begin_entry(0);
         let stamp = Stamp { position, author: except.map(SubscriberId::author), sent_at: now.wall };
         let broadcast = Broadcast::stamped(self.context.clone(), topic.clone(), event, payload, except, stamp);
-        state.add(Some(history), broadcast.clone(), Duration::ZERO, position.place, now.instant);
+        state.add(Some(history), &broadcast, Duration::ZERO, position.place, now.instant);
         self.note_bytes(&state);
         publish(&broadcast);
         self.post(&Item::Message(broadcast));
@@ -159,7 +186,8 @@ impl Feed {
 
     /// The position at which workers start. `None` in a cluster, where an [`Item::Resume`] tells them.
     pub(super) fn first_position(&self) -> Option<Position> {
-        (!self.is_shared).then(|| self.started.get().map_or_else(|| self.state().last(), |started| started.start))
+        matches!(self.source, Source::Own { .. })
+            .then(|| self.started.get().map_or_else(|| self.state().last(), |started| started.start))
     }
 
     pub(super) fn take_items(&self, worker: usize, last: Serial) -> VecDeque<(Serial, Item)> {
@@ -179,96 +207,6 @@ impl Feed {
     /// Whether the queue of a worker is full.
     pub(crate) fn is_full(&self) -> bool {
         self.queues().is_some_and(|queues| queues.is_full())
-    }
-
-    /// Forgets all messages. The next entry is the one after the offset `after`. Returns the marks that it had.
-    pub(super) fn restart(&self, after: u64) -> Marks {
-        let mut state = self.state();
-        let former = std::mem::replace(&mut *state, LogState::new(&self.patterns, Marks::shared(after)));
-        self.note_bytes(&state);
-        self.unkept.iter().for_each(|unkept| unkept.lock().handle_restart());
-        self.post(&Item::Pause);
-        former.into_marks()
-    }
-
-    /// The node has read all old entries.
-    pub(super) fn resume(&self) {
-        let state = self.state();
-        self.post(&Item::Resume(state.last()));
-    }
-
-    /// Adds the next entry of the shared log. Without `is_live` it is an old one, which workers do not deliver. With
-    /// `is_first`, there are no old entries, and workers resume before this one.
-    pub(super) fn add_entry(
-        &self,
-        entry: Result<Entry, EntryError>,
-        mark: u32,
-        is_first: bool,
-        is_live: bool,
-        now: Moment,
-        publish: impl Fn(&Broadcast),
-    ) -> Option<Unreadable> {
-        let post = |item: Item| {
-            if is_live {
-                self.post(&item);
-            }
-        };
-        let mut state = self.state();
-        let mut position = state.begin_entry(mark);
-        if is_first {
-            post(Item::Resume(position));
-        }
-        let messages = match entry {
-            Ok(Entry { messages, .. }) => messages,
-            Err(error) => {
-                position.place = Place::end_of(position.place.offset);
-                state.skip(position.place);
-                post(Item::Gap(position));
-                return Some(Unreadable::Entry(error));
-            }
-        };
-        if messages.is_empty() {
-            post(Item::Passed(position));
-        }
-        let mut unreadable = None;
-        for message in messages {
-            position.place.index += 1;
-            match self.decode(&message, position) {
-                Ok(broadcast) => {
-                    // The clocks of nodes differ, so they count only where the node has not seen the message arrive.
-                    let age = now.wall.duration_since(message.sent_at).ok().filter(|_| !is_live);
-                    let history = self.patterns.find_keeping(broadcast.topic(), broadcast.event());
-                    state.add(history, broadcast.clone(), age.unwrap_or_default(), position.place, now.instant);
-                    let unkept = self.unkept.as_ref().filter(|_| history.is_none());
-                    let broadcast = match unkept.is_some_and(|unkept| unkept.lock().handle_message(message.sent_at)) {
-                        _ if is_live => broadcast,
-                        // A position would let a client skip the gap that it is about to be told of.
-                        true => broadcast.without_position(),
-                        false => continue,
-                    };
-                    publish(&broadcast);
-                    self.post(&Item::Message(broadcast));
-                }
-                Err(error) => {
-                    state.skip(position.place);
-                    post(Item::Gap(position));
-                    if !message.is_notice() {
-                        unreadable = Some(Unreadable::Message(error));
-                    }
-                }
-            }
-        }
-        self.note_bytes(&state);
-        unreadable
-    }
-
-    fn decode(&self, message: &Message, position: Position) -> Result<Broadcast, EnvelopeError> {
-        let Message { author, sent_at, envelope } = message;
-        let envelope = Envelope::decode(envelope, usize::MAX)?;
-        let except = author.and_then(|author| self.senders.lock().get(author));
-        let stamp = Stamp { position, author: *author, sent_at: *sent_at };
-        let (context, topic) = (self.context.clone(), Topic::from(envelope.topic()));
-        Ok(Broadcast::stamped(context, topic, envelope.event(), envelope.payload().clone(), except, stamp))
     }
 
     fn queues(&self) -> Option<MutexGuard<'_, Queues>> {

@@ -1,190 +1,273 @@
 //! The recent messages of the topics that one pattern matches, within the limits of their [`History`]. It also keeps
 //! the place up to which messages of a topic were dropped: a client that has missed one of these must be told of a gap.
 
-use std::collections::{HashMap, VecDeque};
+mod losses;
+mod recent;
+mod record;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
-use wingbeat_phoenix::Topic;
+use hashbrown::HashTable;
+use slab::Slab;
 
+pub(super) use self::losses::Losses;
+use self::recent::Recent;
+pub(super) use self::record::Record;
 use super::options::History;
-use crate::delivery::{Broadcast, Place};
+use crate::delivery::{Broadcast, Place, Position};
 
-/// An upper estimate of the extra memory of a kept message: its places in the lists, the buffer of its frame, and the
-/// overhead of each allocation.
-const MESSAGE_BYTES: usize = 512;
-
-/// The same for a topic with messages. Its table may be half empty.
-const TOPIC_BYTES: usize = 256;
+/// Each list of [`Losses`] may take one part in this many of the memory.
+const LOSSES_SHARE: usize = 8;
 
 /// The kept messages by topic.
 #[derive(Debug)]
 pub(crate) struct Memory {
     limits: History,
-    topics: HashMap<Topic, Recent>,
-    /// All kept messages, oldest first, and some that have been dropped.
-    order: VecDeque<(Place, Topic)>,
-    messages: usize,
+    /// The expiry of a record counts from here.
+    epoch: Instant,
+    /// The node has read the log itself only after this place. Older messages come from a checkpoint.
+    start: Place,
+    topics: Slab<Recent>,
+    /// The slots of `topics`, by name. A map with names as keys would take half as much memory again.
+    slots: HashTable<u32>,
+    hasher: RandomState,
+    /// One item for each topic.
+    oldest: BinaryHeap<Reverse<Oldest>>,
+    /// The memory of `topics`, in bytes.
     bytes: usize,
-    /// For topics without kept messages: no message after this place has been dropped.
-    dropped: Place,
+    /// The topics that have lost all their messages.
+    dropped: Losses,
+    /// The topics whose broadcasts have [bypassed the log](super::strays). They keep their other messages.
+    bypassed: Losses,
 }
 
-/// The kept messages of one topic, at least one.
-#[derive(Debug)]
-struct Recent {
-    messages: VecDeque<Kept>,
-    /// No message of the topic after this place has been dropped.
-    dropped: Place,
+/// The topic in `slot` has no message before this place. A [`Place`] as a field would waste four bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Oldest {
+    offset: u64,
+    index: u32,
+    slot: u32,
 }
 
-#[derive(Debug)]
-struct Kept {
-    broadcast: Broadcast,
-    place: Place,
-    /// `None` if that is too far in the future.
-    expires_at: Option<Instant>,
+impl Oldest {
+    fn new(Place { offset, index }: Place, slot: u32) -> Reverse<Self> {
+        Reverse(Self { offset, index, slot })
+    }
 }
 
 impl Memory {
     /// An empty memory. Messages up to `start` count as dropped.
-    pub(crate) fn new(limits: History, start: Place) -> Self {
-        let (topics, order) = (HashMap::new(), VecDeque::new());
-        Self { limits, topics, order, messages: 0, bytes: 0, dropped: start }
+    pub(crate) fn new(limits: History, start: Place, epoch: Instant) -> Self {
+        Self {
+            limits,
+            epoch,
+            start,
+            topics: Slab::new(),
+            slots: HashTable::new(),
+            hasher: RandomState::new(),
+            oldest: BinaryHeap::new(),
+            bytes: 0,
+            dropped: Losses::new(start, limits.max_bytes / LOSSES_SHARE),
+            bypassed: Losses::new(Place::default(), limits.max_bytes / LOSSES_SHARE),
+        }
     }
 
     /// The approximate size of the kept messages, in bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.bytes + self.messages * MESSAGE_BYTES + self.topics.len() * TOPIC_BYTES
+        self.bytes + self.dropped.bytes() + self.bypassed.bytes()
     }
 
     /// Drops all messages. All others up to `place` count as dropped, too.
     pub(crate) fn clear(&mut self, place: Place) {
-        *self = Self::new(self.limits, place);
+        *self = Self::new(self.limits, self.start, self.epoch);
+        self.dropped.raise_floor(place);
     }
 
     /// Adds the newest message, which has the age `age` already. Drops old messages that exceed the limits.
-    pub(crate) fn add(&mut self, broadcast: Broadcast, age: Duration, place: Place, now: Instant) {
-        let topic = broadcast.topic().clone();
-        self.bytes += broadcast.memory_bytes();
-        self.messages += 1;
-        self.order.push_back((place, topic.clone()));
-        let dropped = self.dropped;
-        let recent = self
-            .topics
-            .entry(topic.clone())
-            .or_insert_with(|| Recent { messages: VecDeque::with_capacity(1), dropped });
-        let expires_at = now.checked_add(self.limits.max_age.saturating_sub(age));
-        recent.messages.push_back(Kept { broadcast, place, expires_at });
-        if recent.messages.len() > self.limits.max_messages {
-            self.drop_oldest_of(&topic);
-        }
-        while self.bytes() > self.limits.max_bytes && self.drop_oldest() {}
+    pub(crate) fn add(&mut self, broadcast: &Broadcast, age: Duration, now: Instant) {
+        let Some(stamp) = broadcast.stamp() else { return };
+        self.push(broadcast.topic(), Record::new(broadcast, stamp, self.expiry(age, now)));
+        self.shrink();
         self.expire(now);
+    }
+
+    /// Drops the messages of `topic` up to `place`. All its other messages up to there count as dropped, too.
+    pub(crate) fn drop_upto(&mut self, topic: &str, place: Place) {
+        let slot = self.slot(topic).unwrap_or_else(|| self.insert(Recent::new(topic, None), place));
+        self.change(slot, |recent| recent.drop_upto(place));
+    }
+
+    pub(super) fn bypassed(&self) -> &Losses {
+        &self.bypassed
+    }
+
+    pub(super) fn bypassed_mut(&mut self) -> &mut Losses {
+        &mut self.bypassed
     }
 
     /// Drops messages that are too old.
     pub(crate) fn expire(&mut self, now: Instant) {
-        while let Some((place, topic)) = self.order.front() {
-            let kept = self.topics.get(topic).and_then(|recent| recent.messages.front());
-            let is_young = |kept: &Kept| kept.expires_at.is_none_or(|at| now <= at);
-            if kept.is_some_and(|kept| kept.place == *place && is_young(kept)) {
-                break;
-            }
-            self.drop_oldest();
-        }
-        // A busy topic leaves many items in `order` whose messages have been dropped.
-        if self.order.len() > 2 * self.messages + 64 {
-            let is_kept = |(place, topic): &(Place, Topic)| {
-                let first = self.topics.get(topic).and_then(|recent| recent.messages.front());
-                first.is_some_and(|first| first.place <= *place)
-            };
-            self.order.retain(is_kept);
-            self.order.shrink_to(2 * self.messages + 64);
-        }
+        let now = now.saturating_duration_since(self.epoch);
+        while self.drop_oldest_if(|record| record.expiry() < now) {}
     }
 
-    /// Drops the first message of `order`, if it is still kept. Returns `false` if `order` is empty.
-    fn drop_oldest(&mut self) -> bool {
-        let Some((place, topic)) = self.order.pop_front() else { return false };
-        let first = self.topics.get(&topic).and_then(|recent| recent.messages.front());
-        if first.is_some_and(|first| first.place == place) {
-            self.drop_oldest_of(&topic);
-        }
-        true
+    /// Drops the oldest messages until the others fit the limit of memory.
+    pub(crate) fn shrink(&mut self) {
+        while self.bytes() > self.limits.max_bytes && self.drop_oldest_if(|_| true) {}
     }
 
-    fn drop_oldest_of(&mut self, topic: &Topic) {
-        let Some(recent) = self.topics.get_mut(topic) else { return };
-        if let Some(oldest) = recent.messages.pop_front() {
-            self.bytes -= oldest.broadcast.memory_bytes();
-            self.messages -= 1;
-            recent.dropped = oldest.place;
-        }
-        if recent.messages.is_empty() {
-            self.dropped = self.dropped.max(recent.dropped);
-            self.topics.remove(topic);
-        } else if recent.messages.capacity() > 4 * recent.messages.len() {
-            recent.messages.shrink_to(2 * recent.messages.len());
-        }
-    }
-
-    /// The messages of `topic` after the place `after` and up to `upto`, oldest first. `None` if some may have been
-    /// dropped.
+    /// The messages of `topic` after the place `after` and up to `upto`, oldest first. `None` if some after `after` may
+    /// have been dropped.
     pub(crate) fn between(
         &self,
         topic: &str,
         after: Place,
         upto: Place,
-    ) -> Option<impl ExactSizeIterator<Item = (Place, &Broadcast)> + use<'_>> {
-        let recent = self.topics.get(topic);
-        if after < recent.map_or(self.dropped, |recent| recent.dropped) {
-            return None;
-        }
-        Some(
-            recent
-                .map(|recent| recent.range(after, upto))
-                .unwrap_or_default()
-                .map(|kept| (kept.place, &kept.broadcast)),
-        )
+    ) -> Option<impl Iterator<Item = &Record> + use<'_>> {
+        let recent = self.recent(topic);
+        let records = recent.into_iter().flat_map(move |recent| recent.between(after, upto));
+        (after >= self.dropped_of(topic, recent)).then_some(records)
     }
 
-    /// The place before the last `count` messages of `topic` up to `upto`.
-    pub(crate) fn before_last(&self, topic: &str, count: usize, upto: Place) -> Place {
-        let Some(recent) = self.topics.get(topic) else { return upto };
-        let end = recent.messages.partition_point(|kept| kept.place <= upto);
-        match end.checked_sub(count) {
-            _ if count == 0 => upto,
-            None | Some(0) => recent.dropped,
-            Some(first) => recent.messages[first - 1].place,
+    /// The position just before the last `count` messages of `topic` up to `upto`. `None` if there are none.
+    pub(crate) fn before_last(&self, topic: &str, count: usize, upto: Place) -> Option<Position> {
+        let recent = self.recent(topic)?;
+        let (start, end) = (recent.count_upto(self.dropped_of(topic, Some(recent))), recent.count_upto(upto));
+        let first = start.max(end.saturating_sub(count));
+        recent.get(first).filter(|_| first < end).map(|record| record.position().just_before())
+    }
+
+    fn recent(&self, topic: &str) -> Option<&Recent> {
+        self.slot(topic).map(|slot| &self.topics[slot as usize])
+    }
+
+    fn dropped_of(&self, topic: &str, recent: Option<&Recent>) -> Place {
+        self.dropped.of(topic).max(recent.map(Recent::dropped).unwrap_or_default())
+    }
+
+    fn expiry(&self, age: Duration, now: Instant) -> Duration {
+        now.saturating_duration_since(self.epoch).saturating_add(self.limits.max_age).saturating_sub(age)
+    }
+
+    fn slot(&self, topic: &str) -> Option<u32> {
+        self.slots.find(self.hasher.hash_one(topic), |slot| self.topics[*slot as usize].name() == topic).copied()
+    }
+
+    /// Adds the newest message of `topic`, within the limit of messages.
+    fn push(&mut self, topic: &str, record: Record) {
+        let (place, max_messages) = (record.place(), self.limits.max_messages);
+        match self.slot(topic) {
+            Some(slot) => self.change(slot, |recent| recent.push(record, max_messages)),
+            None if max_messages == 0 => self.dropped.add(Losses::key(topic), place),
+            None => drop(self.insert(Recent::new(topic, Some(record)), place)),
         }
+    }
+
+    /// Adds a topic that has no message before `place`. Returns its slot.
+    fn insert(&mut self, recent: Recent, place: Place) -> u32 {
+        self.bytes += recent.bytes();
+        let slot = self.topics.insert(recent) as u32;
+        let hash = |slot: &u32| self.hasher.hash_one(self.topics[*slot as usize].name());
+        self.slots.insert_unique(hash(&slot), slot, hash);
+        self.oldest.push(Oldest::new(place, slot));
+        slot
+    }
+
+    fn change(&mut self, slot: u32, change: impl FnOnce(&mut Recent)) {
+        let recent = &mut self.topics[slot as usize];
+        self.bytes -= recent.bytes();
+        change(recent);
+        self.bytes += recent.bytes();
+    }
+
+    /// Takes one step towards dropping the oldest message. Returns `false` if there is none, or it is not due.
+    fn drop_oldest_if(&mut self, is_due: impl Fn(&Record) -> bool) -> bool {
+        let Some(&top @ Reverse(Oldest { slot, .. })) = self.oldest.peek() else { return false };
+        let recent = &self.topics[slot as usize];
+        match recent.get(0).map(|first| (first, first.place())) {
+            None => self.remove_oldest_topic(recent.dropped()),
+            Some((_, place)) if Oldest::new(place, slot) != top => {
+                *self.oldest.peek_mut().expect("it has a top") = Oldest::new(place, slot);
+            }
+            Some((first, _)) if !is_due(first) => return false,
+            Some((_, place)) if recent.len() == 1 => self.remove_oldest_topic(place),
+            Some((_, place)) => self.change(slot, |recent| recent.drop_upto(place)),
+        }
+        true
+    }
+
+    fn remove_oldest_topic(&mut self, dropped: Place) {
+        let Some(Reverse(Oldest { slot, .. })) = self.oldest.pop() else { return };
+        let recent = self.topics.remove(slot as usize);
+        if let Ok(entry) = self.slots.find_entry(self.hasher.hash_one(recent.name()), |other| *other == slot) {
+            entry.remove();
+        }
+        self.bytes -= recent.bytes();
+        self.dropped.add(Losses::key(recent.name()), dropped);
     }
 }
 
-impl Recent {
-    fn range(&self, after: Place, upto: Place) -> std::collections::vec_deque::Iter<'_, Kept> {
-        let end = self.messages.partition_point(|kept| kept.place <= upto);
-        let start = self.messages.partition_point(|kept| kept.place <= after);
-        self.messages.range(start.min(end)..end)
+/// What the writer and the loader of a checkpoint need.
+impl Memory {
+    pub(super) fn start(&self) -> Place {
+        self.start
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
+    /// The first topic in `slot` or a later one. A topic keeps its slot while it has messages.
+    pub(super) fn topic_from(&self, slot: usize) -> Option<(usize, &Recent)> {
+        (slot..self.topics.capacity()).find_map(|slot| Some((slot, self.topics.get(slot)?)))
+    }
 
-    use wingbeat_phoenix::Payload;
+    pub(super) fn dropped(&self) -> &Losses {
+        &self.dropped
+    }
 
-    use super::*;
+    pub(super) fn dropped_mut(&mut self) -> &mut Losses {
+        &mut self.dropped
+    }
 
-    /// A topic with one short message takes up to 1 KiB of resident memory.
-    #[test]
-    fn the_limit_counts_what_small_topics_take_besides_their_messages() {
-        let (mut memory, now) = (Memory::new(History::new().with_max_bytes(1 << 20), Place::default()), Instant::now());
-        for offset in 1..5_000 {
-            let broadcast =
-                Broadcast::new(Arc::default(), format!("log:{offset}").into(), "said", Payload::empty(), None);
-            memory.add(broadcast, Duration::ZERO, Place { offset, index: 0 }, now);
+    /// An empty memory for the messages up to the [start](Self::start) of this one.
+    pub(super) fn for_older_messages(&self) -> Self {
+        Self::new(self.limits, Place::default(), self.epoch)
+    }
+
+    /// Adds a message of a checkpoint. The messages of each topic must come in order.
+    pub(super) fn add_older(&mut self, topic: &str, mut record: Record, age: Duration, now: Instant) {
+        record.set_expiry(self.expiry(age, now));
+        self.push(topic, record);
+    }
+
+    /// Replaces all that this memory knows of the log up to its [start](Self::start) with `older`.
+    pub(super) fn continue_from(&mut self, older: Self, now: Instant) {
+        let start = self.start;
+        if self.dropped.floor() > start {
+            return;
         }
-        assert!((900..1_200).contains(&memory.topics.len()), "{} topics", memory.topics.len());
+        let Self { topics, dropped, bypassed, .. } = std::mem::replace(self, Self { start, ..older });
+        self.bypassed.raise_floor(bypassed.floor());
+        bypassed.topics().for_each(|(key, place)| self.bypassed.add(key, place));
+        for (_, recent) in &mut self.topics {
+            if let Some(place) = Some(dropped.of(recent.name())).filter(|place| *place > start) {
+                self.bytes -= recent.bytes();
+                recent.drop_upto(place);
+                self.bytes += recent.bytes();
+            }
+        }
+        dropped.topics().filter(|(_, place)| *place > start).for_each(|(key, place)| self.dropped.add(key, place));
+        for (_, mut recent) in topics {
+            if recent.dropped() > start {
+                self.drop_upto(recent.name(), recent.dropped());
+            }
+            for record in recent.take_records().into_iter().filter(|record| record.place() > start) {
+                self.push(recent.name(), record);
+            }
+        }
+        self.shrink();
+        self.expire(now);
     }
 }

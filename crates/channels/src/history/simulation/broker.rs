@@ -8,6 +8,8 @@ use bytes::Bytes;
 
 use super::*;
 use crate::envelope::Envelope;
+use crate::history::carrier::ENTRY_OVERHEAD;
+use crate::history::note::{Note, Part};
 use crate::history::{LogBounds, LogEntry};
 
 #[derive(Default)]
@@ -31,8 +33,8 @@ pub(super) struct Session {
 }
 
 impl Broker {
-    /// Appends an entry. Returns whether the node gets the confirmation.
-    pub(super) fn append(&mut self, id: u64, bytes: &Bytes, world: &mut World) -> bool {
+    /// Appends an entry, and drops the oldest ones beyond `limits`. Returns whether the node gets the confirmation.
+    pub(super) fn append(&mut self, id: u64, bytes: &Bytes, limits: Option<LogLimits>, world: &mut World) -> bool {
         if self.is_away {
             return false;
         }
@@ -41,12 +43,32 @@ impl Broker {
             let Entry { mark, messages } = Entry::decode(bytes).expect("a node wrote it");
             let number = |message: &Message| {
                 let envelope = Envelope::decode(&message.envelope, usize::MAX).expect("a node wrote it");
-                envelope.event().parse::<u64>().expect("a number")
+                let note = Note::payload_of(&envelope).and_then(|payload| Note::decode(payload.clone()));
+                world.reach.checkpoints += u64::from(matches!(note, Some(Note::Part(Part { is_last: true, .. }))));
+                world.reach.checkpoint_bytes +=
+                    if matches!(note, Some(Note::Part(_))) { bytes.len() as u64 } else { 0 };
+                note.is_none().then(|| envelope.event().parse::<u64>().expect("a number"))
             };
-            let numbers = messages.iter().filter(|message| !message.is_notice()).map(number);
+            let numbers = Vec::from_iter(messages.iter().filter(|message| !message.is_notice()).filter_map(number));
             world.truth.add(mark, self.entries.len() as u64, (1..).zip(numbers).collect());
+            limits.into_iter().for_each(|limits| self.trim(limits.max_bytes));
         }
         !world.has_faults || world.random.chance(80)
+    }
+
+    /// Drops the oldest entries beyond `max_bytes`. The newest always stays.
+    pub(super) fn trim(&mut self, max_bytes: usize) {
+        let mut bytes = 0;
+        let kept = self.entries[self.dropped as usize..].iter().rev().take_while(|entry| {
+            bytes += entry.len() + ENTRY_OVERHEAD;
+            bytes <= max_bytes
+        });
+        self.dropped = self.dropped.max(self.entries.len().saturating_sub(kept.count().max(1)) as u64);
+    }
+
+    /// The size of all entries that it ever had.
+    pub(super) fn written(&self) -> u64 {
+        self.entries.iter().map(|entry| (entry.len() + ENTRY_OVERHEAD) as u64).sum()
     }
 
     pub(super) fn bounds(&self) -> Option<LogBounds> {

@@ -1,6 +1,7 @@
 //! Runs the state machines of this folder with clients that connect, disconnect and read slowly while messages are
 //! sent, on one node or on several that share the log of a broker. The broker loses answers, connections, its newest
-//! entries or all of them. Nodes read late and restart, and nodes of an older release cannot read all entries.
+//! entries or all of them. Its log is full at times. Nodes read late, restart, and have other limits, and nodes of an
+//! older release cannot read all entries.
 //!
 //! Each client must get each message of its topic once and in order, or be told of a gap, at the latest [`QUIET`] after
 //! the last fault. A seed determines the whole schedule: `HISTORY_SEED=n` runs only the schedule with this seed,
@@ -8,6 +9,7 @@
 
 mod broker;
 mod client;
+mod deploys;
 mod node;
 mod truth;
 
@@ -20,7 +22,8 @@ use wingbeat_phoenix::{Payload, Topic, TopicPattern};
 use wingbeat_transport::ConnectionId;
 
 use super::entry::Entry;
-use super::feed::{Feed, Moment};
+use super::feed::Feed;
+use super::moment::Moment;
 use super::outbox::{Outbox, SendStep};
 use super::progress::{Excluded, Members};
 use super::reader::{ReadStep, Reader};
@@ -64,6 +67,8 @@ enum Fault {
     NoNotice,
     /// A worker does not move past the messages that it has skipped before it answers a client.
     NoCatchUp,
+    /// No node appends checkpoints. Clients then get gaps, which only the schedules of [`deploys`] forbid.
+    NoNotes,
 }
 
 const FAULTS: [Fault; 10] = [
@@ -82,13 +87,14 @@ const FAULTS: [Fault; 10] = [
 /// State that all parts of the simulation share.
 struct World {
     random: SeededRandom,
+    start: Instant,
     now: Instant,
     fault: Option<Fault>,
     /// Whether the broker still loses answers.
     has_faults: bool,
     connection: ConnectionId,
     instances: u32,
-    topics: [Topic; 2],
+    topics: Vec<Topic>,
     /// By number: the topic, and the client that does not get the message.
     messages: Vec<(usize, Option<usize>)>,
     truth: Truth,
@@ -106,10 +112,12 @@ struct Reach {
     flushes: u64,
     announced_while_congested: u64,
     caught_up: u64,
+    checkpoints: u64,
+    checkpoint_bytes: u64,
 }
 
 impl Reach {
-    fn counts(self) -> [u64; 8] {
+    fn counts(self) -> [u64; 9] {
         [
             self.heard,
             self.recovered,
@@ -119,20 +127,23 @@ impl Reach {
             self.flushes,
             self.announced_while_congested,
             self.caught_up,
+            self.checkpoints,
         ]
     }
 }
 
 impl World {
     fn new(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Self {
+        let start = Instant::now();
         Self {
             random: SeededRandom::new(seed),
-            now: Instant::now(),
+            start,
+            now: start,
             fault,
             has_faults: true,
             connection,
             instances: 0,
-            topics: TOPICS.map(Topic::from),
+            topics: TOPICS.map(Topic::from).into(),
             messages: Vec::new(),
             truth: Truth::default(),
             reach: Reach::default(),
@@ -144,7 +155,7 @@ impl World {
     }
 
     fn moment(&self) -> Moment {
-        Moment { instant: self.now, wall: SystemTime::UNIX_EPOCH }
+        Moment { instant: self.now, wall: SystemTime::UNIX_EPOCH + (self.now - self.start) }
     }
 
     fn new_member(&mut self) -> MemberId {
@@ -159,9 +170,13 @@ fn run(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Result<Reac
     let has_broker = world.random.chance(70);
     let mut broker = has_broker.then(Broker::default);
     let count = if has_broker { world.random.within(1..4) } else { 1 };
-    let history = History::new().with_max_messages(world.random.within(3..40) as usize);
-    let history = history.with_max_age(Duration::from_secs(if world.random.chance(20) { 5 } else { 300 }));
-    let mut nodes: Vec<_> = (0..count).map(|_| Node::new(history, has_broker, world)).collect();
+    let (usual, has_small_log) = (random_history(world), world.random.chance(30));
+    let new_node = |world: &mut World| {
+        let history = if world.random.chance(20) { random_history(world) } else { usual };
+        let max_bytes = if has_small_log { world.random.within(500..2_000) as usize } else { history.max_bytes };
+        Node::new(history.with_max_bytes(max_bytes), has_broker, world)
+    };
+    let mut nodes: Vec<_> = (0..count).map(|_| new_node(world)).collect();
     let mut clients: Vec<_> = (0..world.random.within(1..6) as usize).map(Client::new).collect();
     for _ in 0..STEPS {
         let most = if world.random.chance(2) { 3_000 } else { 100 };
@@ -182,7 +197,7 @@ fn run(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Result<Reac
             96..98 => broker.iter_mut().for_each(|broker| broker.fail(world)),
             _ if world.random.chance(20) && has_broker => {
                 clients.iter_mut().filter(|client| client.is_at(node)).for_each(|client| client.cut(&nodes, world));
-                nodes[node] = Node::new(history, true, world);
+                nodes[node] = new_node(world);
             }
             _ => {}
         }
@@ -198,6 +213,11 @@ fn run(seed: u64, fault: Option<Fault>, connection: ConnectionId) -> Result<Reac
         }
     }
     Ok(world.reach)
+}
+
+fn random_history(world: &mut World) -> History {
+    let max_age = Duration::from_secs(if world.random.chance(20) { 5 } else { 300 });
+    History::new().with_max_messages(world.random.within(3..40) as usize).with_max_age(max_age)
 }
 
 /// Returns a client, whose worker has caught up in order to answer it.
@@ -245,16 +265,18 @@ fn each_client_hears_each_message_once_and_in_order_or_is_told_of_a_gap() {
     }
     let schedules = env("HISTORY_SCHEDULES").unwrap_or(SCHEDULES);
     let threads = thread::available_parallelism().map_or(1, |count| count.get() as u64);
-    let add = |sum: [u64; 8], counts: [u64; 8]| std::array::from_fn(|index| sum[index] + counts[index]);
+    let add = |sum: [u64; 9], counts: [u64; 9]| std::array::from_fn(|index| sum[index] + counts[index]);
     let one = |seed| run(seed, None, connection).unwrap_or_else(|broken| panic!("HISTORY_SEED={seed}: {broken}"));
     let some =
-        |thread: u64| (thread..schedules).step_by(threads as usize).map(|seed| one(seed).counts()).fold([0; 8], add);
+        |thread: u64| (thread..schedules).step_by(threads as usize).map(|seed| one(seed).counts()).fold([0; 9], add);
     let reach = thread::scope(|scope| {
         let running: Vec<_> = (0..threads).map(|thread| scope.spawn(move || some(thread))).collect();
         let results = running.into_iter().map(thread::ScopedJoinHandle::join);
-        results.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).fold([0; 8], add)
+        results.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).fold([0; 9], add)
     });
-    println!("heard, recovered, gaps, ahead, lost ends, flushes, announced while congested, caught up: {reach:?}");
+    println!(
+        "heard, recovered, gaps, ahead, lost ends, flushes, announced while congested, caught up, checkpoints: {reach:?}"
+    );
     assert!(reach.iter().all(|count| *count * 50 > schedules), "something hardly ever happens: {reach:?}");
 }
 

@@ -7,6 +7,9 @@ use super::*;
 use crate::delivery::Interests;
 use crate::envelope::Envelope;
 
+/// The largest entry of a note, in bytes. It is small, so that checkpoints have several parts.
+const MAX_NOTE_BYTES: usize = 1_500;
+
 /// How long a read waits for an entry.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -28,11 +31,13 @@ pub(super) struct Node {
     /// The messages that the broker has confirmed while this node was ready.
     pub(super) confirmed: Vec<u64>,
     reader: Reader,
+    /// The limits with which it appends.
+    limits: Option<LogLimits>,
     session: Session,
     reads_since: Option<Instant>,
     has_broker: bool,
     /// The node has an older release, which cannot read all entries.
-    is_old: bool,
+    pub(super) is_old: bool,
 }
 
 /// Returns an entry as a node of an older release gets it: one in eight has a version that it does not know.
@@ -49,7 +54,8 @@ impl Node {
         let patterns = Patterns::new(vec![(TopicPattern::parse("log:*").expect("a pattern"), history)]);
         let context = BroadcastContext::default();
         let interests = context.interests.clone();
-        let feed = Feed::new(patterns, own_mark, Arc::new(context));
+        let source = own_mark.map_or(Source::Shared { min_window: 0 }, |mark| Source::Own { mark });
+        let feed = Feed::new(patterns, source, Arc::new(context), world.now);
         let workers: Vec<_> = (0..world.random.within(1..4)).map(|_| Worker::default()).collect();
         feed.start(workers.len());
         let outbox = Outbox::new(history.max_age, world.now);
@@ -59,6 +65,7 @@ impl Node {
             workers,
             reader: Reader::new(&outbox, world.now),
             outbox,
+            limits: None,
             confirmed: Vec::new(),
             session: Session::default(),
             reads_since: None,
@@ -102,9 +109,24 @@ impl Node {
         broker.is_some_and(|broker| self.send(broker, world) | self.read(broker, world))
     }
 
+    /// Whether the node accepts clients.
+    pub(super) fn is_ready(&self) -> bool {
+        self.reader.is_live() && self.feed.is_settled()
+    }
+
     fn send(&mut self, broker: &mut Broker, world: &mut World) -> bool {
+        if self.reader.is_live() {
+            self.limits = Some(self.feed.log_limits(world.now));
+            self.feed.handle_time(world.now);
+            if self.outbox.takes_note()
+                && !world.has(Fault::NoNotes)
+                && let Some(note) = self.feed.poll_note(MAX_NOTE_BYTES, world.moment(), || world.random.next_u64())
+            {
+                self.outbox.push_note(note);
+            }
+        }
         match self.outbox.poll_step(world.now, || world.random.next_u64()) {
-            SendStep::Append { id, entry, .. } => match broker.append(id, &entry, world) {
+            SendStep::Append { id, entry, .. } => match broker.append(id, &entry, self.limits, world) {
                 true => {
                     let confirmed = self.outbox.handle_confirmed(world.now);
                     self.confirmed.extend(confirmed.into_iter().filter(|_| self.reader.is_live()));
@@ -117,11 +139,14 @@ impl Node {
         true
     }
 
-    fn read(&mut self, broker: &Broker, world: &mut World) -> bool {
+    pub(super) fn read(&mut self, broker: &Broker, world: &mut World) -> bool {
         let now = world.now;
         match self.reader.poll_step(&self.feed, now) {
             ReadStep::Wait(_) => return false,
-            ReadStep::Fill => self.outbox.request_entry(now),
+            ReadStep::Fill => match self.feed.first_note(MAX_NOTE_BYTES, world.moment(), world.random.next_u64()) {
+                Some(note) => self.outbox.push_note(note),
+                None => self.outbox.request_entry(now),
+            },
             ReadStep::Notice { .. } if world.has(Fault::NoNotice) => {}
             ReadStep::Notice { id } => self.outbox.request_notice(id),
             ReadStep::Bounds => match broker.bounds() {

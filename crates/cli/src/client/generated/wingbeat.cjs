@@ -830,6 +830,9 @@ var Channel = class {
 		};
 		return follows;
 	}
+	followHeartbeat(place) {
+		if (this.history?.at !== "none") this.follow(place);
+	}
 	expect(ref, push) {
 		this._pending.set(ref, push);
 	}
@@ -1388,7 +1391,7 @@ var Socket = class {
 		this._logMessage("receive", message);
 		const finishPing = this._heartbeat.handleReply(message.ref);
 		for (const channel of this.channels) {
-			if (message.topic === "phoenix") channel.follow(message.payload?.response ?? {});
+			if (message.topic === "phoenix") channel.followHeartbeat(message.payload?.response ?? {});
 			callSafely(() => channel.handleMessage(message));
 		}
 		this._callbacks.call("message", message);

@@ -49,6 +49,7 @@ export type HistoryEvents = {
         state?: "new" | "recovered" | "gap";
         missed?: number;
         at: string;
+        kept?: false;
     };
 };
 export type OwnEvents = HistoryEvents & {
@@ -110,8 +111,9 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  */
 /**
  * The event that a channel with `history` gets after each join, before the messages that it has missed. `gap` means
- * that it has missed more than the server keeps, so the application has to load its data again.
- * @typedef {{phx_history: {state?: "new" | "recovered" | "gap", missed?: number, at: string}}} HistoryEvents
+ * that it has missed more than the server keeps, so the application has to load its data again. `kept` is `false` if the
+ * topic has no history.
+ * @typedef {{phx_history: {state?: "new" | "recovered" | "gap", missed?: number, at: string, kept?: false}}} HistoryEvents
  */
 /**
  * The events that the server itself sends on any topic.

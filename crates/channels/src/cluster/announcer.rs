@@ -1,0 +1,80 @@
+//! Tells the other nodes of this one: when it connects, when another node connects, every ten seconds, and when it shuts
+//! down. [`Nodes`] takes the announcements of the others.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+use wingbeat_base::random_u64;
+use wingbeat_phoenix::Payload;
+
+use super::nodes::{Announcement, Nodes};
+use super::outbound::Cluster;
+use super::subsystem::Subsystem;
+
+const TICK: Duration = Duration::from_secs(1);
+const TICKS_PER_ANNOUNCEMENT: u32 = 10;
+
+/// How long the answers to a hello may take. A new node with a shared log is not ready before that.
+const ANSWERS_WITHIN: Duration = Duration::from_millis(400);
+
+impl Cluster {
+    /// Tells the other nodes of this one. If they may not know it, it also asks for their announcements.
+    pub(crate) fn announce(&self) {
+        let nodes = self.nodes();
+        if !nodes.has_left.load(Ordering::Relaxed) {
+            let own = nodes.own();
+            let is_known = nodes.is_known.load(Ordering::Relaxed);
+            let is_sent =
+                self.send_announcement(&if is_known { Announcement::Alive(own) } else { Announcement::Hello(own) });
+            nodes.is_known.store(is_sent, Ordering::Relaxed);
+        }
+    }
+
+    /// Tells the other nodes that this one shuts down.
+    pub(crate) fn say_goodbye(&self) {
+        self.nodes().has_left.store(true, Ordering::Relaxed);
+        self.send_announcement(&Announcement::Goodbye(()));
+    }
+
+    /// Announces this node, and forgets silent ones, for as long as the cluster exists.
+    pub(crate) async fn keep_announcing(cluster: Weak<Self>, nodes: Arc<Nodes>) {
+        let (mut ticks, mut count) = (interval(TICK), 0);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // Set from a hello until its answers are there.
+        let mut answered_at = nodes.is_known.load(Ordering::Relaxed).then(|| Instant::now() + ANSWERS_WITHIN);
+        loop {
+            let is_due = tokio::select! {
+                () = sleep_until(answered_at.unwrap_or_else(Instant::now)), if answered_at.is_some() => {
+                    answered_at = None;
+                    nodes.handle_answered();
+                    false
+                }
+                () = nodes.asked.notified() => true,
+                _ = ticks.tick() => {
+                    nodes.handle_tick();
+                    count = (count + 1) % TICKS_PER_ANNOUNCEMENT;
+                    count == 0
+                }
+            };
+            let Some(cluster) = cluster.upgrade() else { return };
+            if !cluster.adapter().is_connected() {
+                nodes.handle_disconnected();
+            } else if !nodes.is_known.load(Ordering::Relaxed) {
+                cluster.announce();
+                answered_at = Some(Instant::now() + ANSWERS_WITHIN);
+            } else if is_due {
+                cluster.announce();
+            }
+        }
+    }
+
+    /// Returns whether the adapter has taken it.
+    fn send_announcement(&self, announcement: &Announcement) -> bool {
+        // An older release delivers the envelope to the members of its topic, so no client may guess that.
+        let topic = format!("phx_node:{:016x}", random_u64());
+        let payload = Payload::json(announcement).expect("strings and numbers");
+        self.send(Subsystem::Nodes, None, &topic, payload.borrow()).is_ok()
+    }
+}

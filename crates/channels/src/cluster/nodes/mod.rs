@@ -1,0 +1,185 @@
+//! What a node knows of the other nodes from their announcements. It warns of each difference, and
+//! bridges those that would lose a broadcast:
+//!
+//! | the other node | this node |
+//! |---|---|
+//! | does not read the shared log | sends it a copy of each broadcast that goes to the log |
+//! | lacks a history of this node | reports a gap for each broadcast that the history should have kept |
+//! | keeps a broadcast that this node does not | sends that to all nodes, so that the other can report the gap |
+//! | does not subscribe by topic | does not send by topic |
+//!
+//! Older releases announce nothing, so a node does not know of them.
+
+mod profile;
+mod roster;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::RwLock;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
+use wingbeat_base::warn_throttled;
+use wingbeat_phoenix::{Topic, events};
+
+pub(super) use self::profile::Profile;
+use self::roster::Roster;
+use crate::envelope::Envelope;
+use crate::history::Feed;
+use crate::worker::{Local, post};
+
+/// The payload of an envelope.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Announcement {
+    /// The node has just connected, and asks the others to announce themselves.
+    Hello(Profile),
+    Alive(Profile),
+    Goodbye(()),
+}
+
+/// See the [module](self).
+pub(crate) struct Nodes {
+    local: Arc<Local>,
+    roster: RwLock<Roster>,
+    /// Set if this node reads the shared log: its feed, and what wakes the task that appends.
+    log: OnceLock<(Arc<Feed>, Arc<Notify>)>,
+    /// A copy of [`Roster::has_differences`], so that a broadcast takes no lock while all nodes are alike.
+    has_differences: AtomicBool,
+    have_answered: AtomicBool,
+    /// Whether the other nodes know this one, as far as it can tell.
+    pub(super) is_known: AtomicBool,
+    /// Whether this node has said goodbye.
+    pub(super) has_left: AtomicBool,
+    /// Notified when another node says hello.
+    pub(super) asked: Notify,
+}
+
+impl Nodes {
+    pub(super) fn new(local: Arc<Local>) -> Self {
+        let [has_differences, have_answered, is_known, has_left] = Default::default();
+        let (roster, log, asked) = Default::default();
+        Self { local, roster, log, has_differences, have_answered, is_known, has_left, asked }
+    }
+
+    /// Call this before the adapter starts, if this node reads the shared log.
+    pub(super) fn set_log(&self, feed: Arc<Feed>, wake: Arc<Notify>) {
+        self.log.get_or_init(|| (feed, wake));
+    }
+
+    /// The feed of the shared log, if this node reads it.
+    pub(super) fn feed(&self) -> Option<&Feed> {
+        Some(&self.log.get()?.0)
+    }
+
+    /// Call this before the adapter starts.
+    pub(super) fn set_own(&self, own: Profile) {
+        self.change(|roster| *roster = Roster::new(own));
+    }
+
+    pub(super) fn own(&self) -> Profile {
+        self.roster.read().own().clone()
+    }
+
+    /// Whether the other nodes have had time to answer this node's first hello.
+    pub(super) fn have_answered(&self) -> bool {
+        self.have_answered.load(Ordering::Acquire)
+    }
+
+    /// Whether a broadcast that does not go to the shared log must go to all nodes, whichever have subscribed to it.
+    pub(crate) fn need_all(&self, topic: &str, event: &str) -> bool {
+        let needs = |(_, node): (&str, &Profile)| !node.subscribes_by_topic || node.keeps(topic, event);
+        self.has_differences.load(Ordering::Relaxed) && self.roster.read().others().any(needs)
+    }
+
+    /// The nodes that do not read the shared log.
+    pub(super) fn without_log(&self) -> Vec<String> {
+        if !self.has_differences.load(Ordering::Relaxed) {
+            return Vec::new();
+        }
+        self.roster.read().others().filter(|(_, node)| !node.reads_log).map(|(name, _)| name.to_owned()).collect()
+    }
+
+    /// Call this before a broadcast of `node` is delivered that has not come through the shared log. If a history of this
+    /// node should have kept it, clients that are away get a gap.
+    pub(super) fn handle_broadcast(&self, node: &str, topic: &Topic, event: &str) {
+        let Some((feed, wake)) = self.log.get().filter(|_| event != events::KICK) else { return };
+        let Some(history) = feed.patterns().find_keeping(topic, event) else { return };
+        let keeps = self.roster.read().get(node).map(|node| node.keeps(topic, event));
+        // A node with the history has used `direct_broadcast`. And a node that shuts down must finish its reports.
+        if keeps == Some(true) || self.has_left.load(Ordering::Relaxed) {
+            return;
+        }
+        feed.handle_stray(history, Some((topic, event)));
+        wake.notify_one();
+        if keeps.is_none() {
+            warn_throttled!(
+                node,
+                topic = topic.as_str(),
+                "an unknown or older node has broadcast past the history of a topic: clients that were away are told \
+                 of a gap. Check that all nodes have the same histories"
+            );
+        }
+    }
+
+    /// The other nodes have had time to answer a hello. While this node was away, one of them may have broadcast past a
+    /// history that it lacks. If no third node has reported that, all clients that were away get a gap.
+    pub(super) fn handle_answered(&self) {
+        if let Some(feed) = self.feed() {
+            let histories = feed.patterns().iter().filter(|(_, history)| self.roster.read().has_unseen_strays(history));
+            histories.for_each(|(history, _)| feed.handle_stray(history, None));
+        }
+        self.roster.write().set_caught_up(true);
+        self.have_answered.store(true, Ordering::Release);
+        self.log.get().inspect(|(_, wake)| wake.notify_one());
+    }
+
+    pub(super) fn handle_disconnected(&self) {
+        self.is_known.store(false, Ordering::Relaxed);
+        self.roster.write().set_caught_up(false);
+    }
+
+    /// Call this once a second.
+    pub(super) fn handle_tick(&self) {
+        self.change(Roster::handle_tick);
+    }
+
+    pub(super) fn handle_envelope(&self, envelope: &Envelope) {
+        let node = envelope.origin();
+        let profile = match envelope.payload().parse() {
+            Ok(Announcement::Hello(profile)) => {
+                // An adapter may deliver on the sender's thread, so this must not send.
+                self.asked.notify_one();
+                profile
+            }
+            Ok(Announcement::Alive(profile)) => profile,
+            Ok(Announcement::Goodbye(())) => return self.change(|roster| roster.handle_goodbye(node)),
+            Err(error) => return warn_throttled!(node, %error, "ignoring a malformed announcement of another node"),
+        };
+        for difference in self.change(|roster| roster.handle_announcement(node, profile)) {
+            tracing::warn!(node, "{difference}");
+        }
+    }
+
+    fn change<R>(&self, change: impl FnOnce(&mut Roster) -> R) -> R {
+        let mut roster = self.roster.write();
+        let before = roster.count();
+        let result = change(&mut roster);
+        self.has_differences.store(roster.has_differences(), Ordering::Relaxed);
+        self.local.context.telemetry.shared_tally().nodes.set(roster.count() as u64);
+        self.local.workers().filter(|_| roster.count() != before).into_iter().for_each(post::wake_for_metrics);
+        result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_json() {
+        let hello = r#"{"hello":{"version":"","histories":[],"reads_log":false,"sends_by_topic":false,"subscribes_by_topic":false,"secret":null,"has_caught_up":false}}"#;
+        let announcements = [Announcement::Hello(Profile::default()), Announcement::Goodbye(())];
+        assert_eq!(announcements.map(|it| serde_json::to_string(&it).unwrap()), [hello, r#"{"goodbye":null}"#]);
+    }
+}

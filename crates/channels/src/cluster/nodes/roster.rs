@@ -1,0 +1,123 @@
+//! The other nodes that this node has heard of lately. This file does no IO.
+
+use std::collections::{HashMap, HashSet};
+
+use super::profile::Profile;
+use crate::history::Summary;
+
+/// A node is forgotten after this many ticks without an announcement. It has then missed three.
+const MAX_SILENT_TICKS: u32 = 35;
+
+/// The number of nodes that are remembered. Further ones count as unknown.
+const MAX_NODES: usize = 4_096;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct Roster {
+    own: Profile,
+    /// The profile of each node, and the number of ticks since its last announcement.
+    nodes: HashMap<String, (Profile, u32)>,
+    /// The differences to the current nodes. Each is reported once, however many nodes have it.
+    differences: HashSet<String>,
+}
+
+impl Roster {
+    pub(super) fn new(own: Profile) -> Self {
+        Self { own, ..Self::default() }
+    }
+
+    pub(super) fn own(&self) -> &Profile {
+        &self.own
+    }
+
+    /// The number of nodes, including this one.
+    pub(super) fn count(&self) -> usize {
+        self.nodes.len() + 1
+    }
+
+    pub(super) fn has_differences(&self) -> bool {
+        !self.differences.is_empty()
+    }
+
+    pub(super) fn get(&self, node: &str) -> Option<&Profile> {
+        self.nodes.get(node).map(|(profile, _)| profile)
+    }
+
+    pub(super) fn others(&self) -> impl Iterator<Item = (&str, &Profile)> {
+        self.nodes.iter().map(|(node, (profile, _))| (&**node, profile))
+    }
+
+    /// Whether a node lacks `history`, and no other node has been there to report its broadcasts.
+    pub(super) fn has_unseen_strays(&self, history: &Summary) -> bool {
+        self.others().any(|(_, node)| !node.has(history))
+            && !self.others().any(|(_, node)| node.has(history) && node.has_caught_up)
+    }
+
+    pub(super) fn set_caught_up(&mut self, has_caught_up: bool) {
+        self.own.has_caught_up = has_caught_up;
+    }
+
+    /// Returns the differences that are new.
+    pub(super) fn handle_announcement(&mut self, node: &str, profile: Profile) -> Vec<String> {
+        if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(node) {
+            return Vec::new();
+        }
+        let mut new = self.own.differences(&profile);
+        new.retain(|difference| self.differences.insert(difference.clone()));
+        if self.nodes.insert(node.to_owned(), (profile.clone(), 0)).is_some_and(|(former, _)| former != profile) {
+            self.find_differences();
+        }
+        new
+    }
+
+    pub(super) fn handle_goodbye(&mut self, node: &str) {
+        self.nodes.remove(node);
+        self.find_differences();
+    }
+
+    pub(super) fn handle_tick(&mut self) {
+        self.nodes.values_mut().for_each(|(_, silent_ticks)| *silent_ticks += 1);
+        if self.nodes.extract_if(|_, (_, silent_ticks)| *silent_ticks > MAX_SILENT_TICKS).count() > 0 {
+            self.find_differences();
+        }
+    }
+
+    fn find_differences(&mut self) {
+        self.differences = self.others().flat_map(|(_, profile)| self.own.differences(profile)).collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_difference_is_reported_once_while_any_node_has_it() {
+        let mut roster = Roster::new(Profile::default());
+        let other = || Profile { secret: Some("0a1b2c3d".into()), sends_by_topic: true, ..Profile::default() };
+        assert_eq!(roster.handle_announcement("same", Profile::default()), [""; 0]);
+        let warnings = roster.handle_announcement("a", other());
+        assert!(
+            warnings[0].starts_with("nodes differ in their routing: this node has all-nodes, another has by-topic.")
+        );
+        assert!(warnings[1].contains("this node has a random one, another has one with the fingerprint 0a1b2c3d."));
+        assert_eq!(["a", "b"].map(|node| roster.handle_announcement(node, other()).len()), [0, 0]);
+        roster.handle_goodbye("a");
+        assert_eq!((roster.count(), roster.has_differences()), (3, true));
+        roster.handle_announcement("b", Profile::default());
+        assert!(!roster.has_differences());
+        assert_eq!(roster.handle_announcement("a", other()), warnings);
+    }
+
+    #[test]
+    fn a_silent_node_is_forgotten() {
+        let mut roster = Roster::new(Profile::default());
+        roster.handle_announcement("silent", Profile { version: "9".into(), ..Profile::default() });
+        for tick in 0..=MAX_SILENT_TICKS {
+            assert_eq!(roster.count(), if tick == 0 { 2 } else { 3 });
+            roster.handle_announcement("alive", Profile::default());
+            roster.handle_tick();
+        }
+        assert_eq!((roster.count(), roster.has_differences()), (2, false));
+    }
+}

@@ -1,0 +1,157 @@
+//! Reads a checkpoint for one history of this node. It takes only what lies before the first entry that the node has read
+//! itself, and changes the node's memory only if the checkpoint is complete.
+
+use std::time::Instant;
+
+use bytes::BytesMut;
+
+use super::format::Item;
+use crate::delivery::Place;
+use crate::history::memory::{Memory, Record};
+use crate::history::moment::Moment;
+use crate::history::runs::{Run, Runs};
+use crate::history::summary::Summary;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Loader {
+    start: Place,
+    older: Memory,
+    runs: Vec<Run>,
+    /// The start of an item that continues in the next part.
+    input: BytesMut,
+    /// The topic of the next messages.
+    topic: String,
+    has_ended: bool,
+}
+
+/// The checkpoint is malformed.
+#[derive(Debug)]
+pub(super) struct Malformed;
+
+impl Loader {
+    pub(super) fn new(memory: &Memory) -> Self {
+        let (start, older) = (memory.start(), memory.for_older_messages());
+        Self { start, older, runs: Vec::new(), input: BytesMut::new(), topic: String::new(), has_ended: false }
+    }
+
+    /// Reads the next part. The checkpoint may be of a history that has more topics or events than `history`.
+    pub(super) fn handle_part(&mut self, part: &[u8], history: &Summary, now: Moment) -> Result<(), Malformed> {
+        self.input.extend_from_slice(part);
+        while let Some(item) = Item::split_off(&mut self.input) {
+            self.handle_item(Item::decode(&item).ok_or(Malformed)?, history, now)?;
+            self.older.shrink();
+        }
+        Ok(())
+    }
+
+    /// Call this after the last part.
+    pub(super) fn finish(self, memory: &mut Memory, runs: &mut Runs, now: Instant) -> Result<(), Malformed> {
+        if !self.has_ended {
+            return Err(Malformed);
+        }
+        memory.continue_from(self.older, now);
+        runs.add_older(self.runs);
+        Ok(())
+    }
+
+    /// What the writer has dropped after `start`, this node knows better: its limits may be higher.
+    fn handle_item(&mut self, item: Item<'_>, history: &Summary, now: Moment) -> Result<(), Malformed> {
+        match item {
+            Item::Topic { name, dropped } => {
+                name.clone_into(&mut self.topic);
+                if dropped > Place::default() && history.has_topic(name) {
+                    self.older.drop_upto(name, dropped.min(self.start));
+                }
+            }
+            Item::Message(stored) => {
+                let record = Record::decode(stored).ok_or(Malformed)?;
+                if record.place() <= self.start && history.keeps(&self.topic, record.event()) {
+                    let age = now.wall.duration_since(record.sent_at()).unwrap_or_default();
+                    self.older.add_older(&self.topic, record, age, now.instant);
+                }
+            }
+            Item::Dropped { key, place } => self.older.dropped_mut().add(key, place.min(self.start)),
+            Item::Run(run) if run.first_offset <= self.start.offset => self.runs.push(run),
+            Item::Bypassed { key, place } => self.older.bypassed_mut().add(key, place.min(self.start)),
+            Item::End { dropped, bypassed } => {
+                self.older.dropped_mut().raise_floor(dropped.min(self.start));
+                self.older.bypassed_mut().raise_floor(bypassed.min(self.start));
+                self.has_ended = true;
+            }
+            Item::Run(_) | Item::Unknown => {}
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::{Duration, SystemTime};
+
+    use proptest::prelude::*;
+    use wingbeat_phoenix::{Payload, TopicPattern};
+
+    use super::super::writer::Writer;
+    use super::*;
+    use crate::delivery::{Broadcast, Position, Stamp};
+    use crate::history::History;
+
+    const TOPICS: [&str; 3] = ["a:1", "a:2", "b:1"];
+
+    fn add(memory: &mut Memory, topic: usize, offset: u64, now: Moment) {
+        let position = Position { mark: 7, place: Place { offset, index: 1 } };
+        let stamp = Stamp { position, author: None, sent_at: now.wall };
+        let broadcast = Broadcast::stamped(Arc::default(), TOPICS[topic].into(), "e", Payload::empty(), None, stamp);
+        memory.add(&broadcast, Duration::ZERO, now.instant);
+    }
+
+    fn missed(memory: &Memory, topic: &str, after: u64) -> Option<Vec<u64>> {
+        let records = memory.between(topic, Place::end_of(after), Place::end_of(u64::MAX))?;
+        Some(records.map(|record| record.place().offset).collect())
+    }
+
+    proptest! {
+        #[test]
+        fn a_checkpoint_gives_a_late_node_the_same_answers_and_a_damaged_one_breaks_nothing(
+            topics in prop::collection::vec(0..TOPICS.len(), 1..30),
+            start: prop::sample::Index,
+            part_bytes in 1..200_usize,
+            damage: (prop::sample::Index, u8),
+        ) {
+            let now = Moment { instant: Instant::now(), wall: SystemTime::UNIX_EPOCH };
+            let (history, start) = (History::new().with_max_messages(3), start.index(topics.len()) as u64);
+            let summary = &Summary::of_all(&[(TopicPattern::parse("a:*").unwrap(), history)])[0];
+            let read_after = |start, keeps: fn(usize) -> bool| {
+                let mut memory = Memory::new(history, Place::end_of(start), now.instant);
+                let messages = (1..).zip(&topics).filter(|(offset, topic)| *offset > start && keeps(**topic));
+                messages.for_each(|(offset, topic)| add(&mut memory, *topic, offset, now));
+                memory
+            };
+            let (early, mut writer) = (read_after(0, |_| true), Writer::new(1, Place::end_of(u64::MAX), 0));
+            let parts = Vec::from_iter(std::iter::from_fn(|| writer.take_part(&early, &Runs::default(), part_bytes)));
+            prop_assert_eq!(parts.iter().position(|part| part.is_last), Some(parts.len() - 1));
+            let load = |parts: &mut dyn Iterator<Item = &[u8]>| {
+                let mut late = read_after(start, |topic| topic < 2);
+                let mut loader = Loader::new(&late);
+                for part in parts {
+                    loader.handle_part(part, summary, now)?;
+                }
+                loader.finish(&mut late, &mut Runs::default(), now.instant).map(|()| late)
+            };
+
+            let late = load(&mut parts.iter().map(|part| &part.bytes[..])).unwrap();
+            for (topic, after) in TOPICS[..2].iter().flat_map(|topic| (0..30).map(move |after| (topic, after))) {
+                prop_assert_eq!(missed(&late, topic, after), missed(&early, topic, after));
+            }
+            prop_assert_eq!(missed(&late, "b:1", 0), Some(Vec::new()));
+
+            let mut bytes = Vec::from_iter(parts.iter().flat_map(|part| part.bytes.iter().copied()));
+            let at = damage.0.index(bytes.len());
+            prop_assert!(load(&mut [&bytes[..at]].into_iter()).is_err());
+            bytes[at] = damage.1;
+            let _ = load(&mut [&bytes[..]].into_iter());
+        }
+    }
+}

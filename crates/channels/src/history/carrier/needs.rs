@@ -1,0 +1,112 @@
+//! How much the shared log must keep for the histories of all nodes. If each node trimmed the log by its own limits, the
+//! node with the lowest ones would cut what the others keep.
+//!
+//! Nodes name their histories in the log itself. So a node knows them before it first trims, even if the other nodes are
+//! just restarting.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use crate::history::log::{LogLimits, max_quiet};
+use crate::history::summary::Summary;
+
+/// The size of the log, in windows. One window each is for the last checkpoints, the messages since then, the next
+/// checkpoints, and the messages that are appended while these are written.
+const WINDOWS_IN_LOG: u64 = 4;
+
+/// The position of a client can be older than its last connection, by the time between two heartbeats.
+const HEARTBEAT: Duration = Duration::from_secs(60);
+
+/// A history that no node names any more still counts for its own age limit and this time. Its nodes may come back.
+const GRACE: Duration = Duration::from_secs(30 * 60);
+
+/// The number of different histories that are remembered.
+const MAX_HISTORIES: usize = 1_024;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Needs {
+    /// Each history, and until when it counts; `None` for ever.
+    histories: Vec<(Summary, Option<Instant>)>,
+    min_window: u64,
+    window: u64,
+    max_age: Duration,
+}
+
+impl Needs {
+    pub(super) fn new(own: &[Summary], min_window: u64) -> Self {
+        let histories = own.iter().map(|history| (history.clone(), None)).collect();
+        let mut needs = Self { histories, min_window, window: 0, max_age: Duration::ZERO };
+        needs.add_up();
+        needs
+    }
+
+    /// The bytes of messages after which a history gets its next checkpoint. The checkpoints of all histories together are no
+    /// larger, so they at most double what is written to the log.
+    pub(super) fn window(&self) -> u64 {
+        self.window
+    }
+
+    pub(super) fn limits(&self) -> LogLimits {
+        // The entry of a client's position is older than the messages that the client has missed.
+        let max_age = self.max_age.saturating_add(max_quiet(self.max_age) + HEARTBEAT);
+        LogLimits::new(max_age, self.window.saturating_mul(WINDOWS_IN_LOG).try_into().unwrap_or(usize::MAX))
+    }
+
+    /// A node has named `history` in a note with this age.
+    pub(super) fn add(&mut self, history: &Summary, age: Duration, now: Instant) {
+        let until = now.checked_add(history.max_age().saturating_add(GRACE).saturating_sub(age));
+        if let Some((_, known)) = self.histories.iter_mut().find(|(known, _)| known == history) {
+            *known = known.zip(until).map(|(known, until)| known.max(until));
+        } else if self.histories.len() < MAX_HISTORIES {
+            self.histories.push((history.clone(), until));
+            self.add_up();
+        }
+    }
+
+    pub(super) fn expire(&mut self, now: Instant) {
+        if self.histories.extract_if(.., |(_, until)| until.is_some_and(|until| until <= now)).count() > 0 {
+            self.add_up();
+        }
+    }
+
+    fn add_up(&mut self) {
+        let mut by_pattern = HashMap::<&str, u64>::new();
+        for (history, _) in &self.histories {
+            let bytes = by_pattern.entry(&history.pattern).or_default();
+            *bytes = history.max_bytes.max(*bytes);
+        }
+        self.window = by_pattern.into_values().fold(0, u64::saturating_add).max(self.min_window);
+        self.max_age = self.histories.iter().map(|(history, _)| history.max_age()).max().unwrap_or_default();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wingbeat_phoenix::TopicPattern;
+
+    use super::*;
+    use crate::history::History;
+
+    const HOUR: Duration = Duration::from_secs(3_600);
+
+    fn summary(pattern: &str, hours: u32, max_bytes: usize) -> Summary {
+        let history = History::new().with_max_age(hours * HOUR).with_max_bytes(max_bytes);
+        Summary::of_all(&[(TopicPattern::parse(pattern).unwrap(), history)])[0].clone()
+    }
+
+    #[test]
+    fn the_highest_limits_of_each_pattern_count_until_no_node_has_named_them_for_long() {
+        let (mut needs, now) = (Needs::new(&[summary("a:*", 1, 100)], 0), Instant::now());
+        let own = LogLimits::new(HOUR + Duration::from_secs(660), 400);
+        assert_eq!(needs.limits(), own);
+        for history in [summary("a:*", 1, 100), summary("a:*", 24, 1_000), summary("b:*", 1, 10)] {
+            needs.add(&history, Duration::ZERO, now);
+        }
+        assert_eq!(needs.limits(), LogLimits::new(24 * HOUR + Duration::from_secs(660), 4_040));
+        needs.expire(now + 24 * HOUR);
+        assert_eq!(needs.limits().max_bytes, 4_000);
+        needs.expire(now + 25 * HOUR);
+        assert_eq!(needs.limits(), own);
+    }
+}

@@ -1,0 +1,80 @@
+//! Writes the checkpoint of one history, a part at a time, so that the node neither copies its memory nor locks it for
+//! long.
+//!
+//! The memory changes between two parts. New messages are not part of the checkpoint. A message that is dropped meanwhile
+//! may be missing, and so the checkpoint ends with what has been dropped by then.
+
+use bytes::BytesMut;
+
+use super::format::{Item, RUN_BYTES};
+use crate::delivery::Place;
+use crate::history::memory::Memory;
+use crate::history::note::Part;
+use crate::history::runs::Runs;
+
+/// The runs of marks may add one part in this many to a history's limit of memory.
+const RUNS_SHARE: u64 = 16;
+
+/// The number of runs that a checkpoint may contain, however small its history is.
+const MIN_RUNS: usize = 256;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Writer {
+    id: u64,
+    /// The checkpoint has the messages up to this place.
+    upto: Place,
+    max_runs: usize,
+    /// The slot of the topic that comes next, and its last message that has been written. `None` after the last item.
+    next: Option<(usize, Place)>,
+    output: BytesMut,
+    parts: u32,
+}
+
+impl Writer {
+    /// `max_bytes` is the limit of the history.
+    pub(super) fn new(id: u64, upto: Place, max_bytes: u64) -> Self {
+        let max_runs = usize::try_from(max_bytes / RUNS_SHARE).unwrap_or(usize::MAX) / RUN_BYTES;
+        let next = Some((0, Place::default()));
+        Self { id, upto, max_runs: max_runs.max(MIN_RUNS), next, output: BytesMut::new(), parts: 0 }
+    }
+
+    /// The next part, with up to `max_bytes` of the checkpoint. `None` after the last one.
+    pub(super) fn take_part(&mut self, memory: &Memory, runs: &Runs, max_bytes: usize) -> Option<Part> {
+        while let Some((slot, after)) = self.next.filter(|_| self.output.len() < max_bytes) {
+            self.next = self.write_topic(memory, slot, after, max_bytes);
+            if self.next.is_none() {
+                self.write_end(memory, runs);
+            }
+        }
+        let bytes = self.output.split_to(max_bytes.min(self.output.len())).freeze();
+        let (number, is_last) = (self.parts, self.next.is_none() && self.output.is_empty());
+        self.parts += 1;
+        (!bytes.is_empty()).then_some(Part { id: self.id, number, is_last, bytes })
+    }
+
+    /// Writes the next topic, until the output has `max_bytes`. Returns where to continue; `None` if there is no topic.
+    fn write_topic(&mut self, memory: &Memory, slot: usize, after: Place, max_bytes: usize) -> Option<(usize, Place)> {
+        let (found, recent) = memory.topic_from(slot)?;
+        let after = if found == slot { after } else { Place::default() };
+        let mut records = recent.between(after, self.upto).peekable();
+        if records.peek().is_some() || recent.dropped() > after {
+            Item::Topic { name: recent.name(), dropped: recent.dropped() }.encode(&mut self.output);
+        }
+        for record in records {
+            Item::Message(record.stored()).encode(&mut self.output);
+            if self.output.len() >= max_bytes {
+                return Some((found, record.place()));
+            }
+        }
+        Some((found + 1, Place::default()))
+    }
+
+    fn write_end(&mut self, memory: &Memory, runs: &Runs) {
+        let dropped = memory.dropped().topics().map(|(key, place)| Item::Dropped { key, place });
+        let runs = runs.newest().take(self.max_runs).map(Item::Run);
+        let bypassed = memory.bypassed().topics().map(|(key, place)| Item::Bypassed { key, place });
+        let end = Item::End { dropped: memory.dropped().floor(), bypassed: memory.bypassed().floor() };
+        dropped.chain(bypassed).chain(runs).chain([end]).for_each(|item| item.encode(&mut self.output));
+    }
+}

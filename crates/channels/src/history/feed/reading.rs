@@ -1,0 +1,148 @@
+//! Adds the entries of the shared log to the feed.
+
+use std::time::Duration;
+
+use wingbeat_phoenix::Topic;
+
+use super::Feed;
+use crate::delivery::{Broadcast, Place, Position, Stamp};
+use crate::envelope::{Envelope, EnvelopeError};
+use crate::history::carrier::{ENTRY_OVERHEAD, Reading};
+use crate::history::entry::{Entry, EntryError, Message};
+use crate::history::marks::Marks;
+use crate::history::moment::Moment;
+use crate::history::note::Note;
+use crate::history::queue::Item;
+use crate::history::state::LogState;
+
+/// Something in the log cannot be decoded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unreadable {
+    #[error("cannot read an entry in the shared log ({0})")]
+    Entry(EntryError),
+    #[error("cannot read a message in the shared log ({0})")]
+    Message(EnvelopeError),
+}
+
+impl Feed {
+    /// Forgets all messages. The next entry is the one after the offset `after`. Returns the marks that it had.
+    pub(in crate::history) fn restart(&self, after: u64) -> Marks {
+        let mut state = self.state();
+        let empty = self.source.new_state(&self.patterns, after, &self.context, self.epoch);
+        let former = std::mem::replace(&mut *state, empty);
+        self.note_bytes(&state);
+        self.unkept.iter().for_each(|unkept| unkept.lock().handle_restart());
+        self.post(&Item::Pause);
+        former.into_marks()
+    }
+
+    /// The node has read all old entries.
+    pub(in crate::history) fn resume(&self) {
+        let state = self.state();
+        self.post(&Item::Resume(state.last()));
+    }
+
+    /// Adds the next entry of the shared log. Without `is_live` it is an old one, which workers do not deliver. With
+    /// `is_first`, there are no old entries, and workers resume before this one.
+    pub(in crate::history) fn add_entry(
+        &self,
+        entry: Result<Entry, EntryError>,
+        mark: u32,
+        is_first: bool,
+        is_live: bool,
+        now: Moment,
+        publish: impl Fn(&Broadcast),
+    ) -> Option<Unreadable> {
+        let post = |item: Item| {
+            if is_live {
+                self.post(&item);
+            }
+        };
+        let mut state = self.state();
+        let mut position = state.begin_entry(mark);
+        if is_first {
+            post(Item::Resume(position));
+        }
+        let messages = match entry {
+            Ok(Entry { messages, .. }) => messages,
+            Err(error) => {
+                position.place = Place::end_of(position.place.offset);
+                state.skip(position.place);
+                post(Item::Gap(position));
+                return Some(Unreadable::Entry(error));
+            }
+        };
+        if messages.is_empty() {
+            state.carrier.count(ENTRY_OVERHEAD);
+            post(Item::Passed(position));
+        }
+        let mut unreadable = None;
+        for message in messages {
+            position.place.index += 1;
+            let envelope = match Envelope::decode(&message.envelope, usize::MAX) {
+                Ok(envelope) => envelope,
+                Err(error) => {
+                    state.skip(position.place);
+                    post(Item::Gap(position));
+                    unreadable = (!message.is_notice()).then_some(Unreadable::Message(error)).or(unreadable);
+                    continue;
+                }
+            };
+            // The clocks of nodes differ, so they count only where the node has not seen the message arrive.
+            let age =
+                if is_live { Duration::ZERO } else { now.wall.duration_since(message.sent_at).unwrap_or_default() };
+            state.carrier.handle_age(age);
+            let reading = Reading { place: position.place, age, now };
+            let bytes = message.len() + if position.place.index == 1 { ENTRY_OVERHEAD } else { 0 };
+            if let Some(payload) = Note::payload_of(&envelope) {
+                self.add_note(&mut state, Note::decode(payload.clone()), bytes, reading);
+                post(Item::Passed(position));
+                continue;
+            }
+            state.carrier.count(bytes);
+            if let Some(broadcast) = self.add_message(&mut state, &message, &envelope, position, reading, is_live) {
+                publish(&broadcast);
+                self.post(&Item::Message(broadcast));
+            }
+        }
+        self.note_bytes(&state);
+        unreadable
+    }
+
+    fn add_note(&self, state: &mut LogState, note: Option<Note>, bytes: usize, reading: Reading) {
+        match note {
+            Some(Note::Claim { .. } | Note::Part(_)) => {}
+            _ => state.carrier.count(bytes),
+        }
+        if let Some(Note::Strays { id, .. }) = note {
+            // A join that no longer finds its topic there waits for the lock of the state, which then has the gap.
+            self.strays.lock().handle_read(id);
+        }
+        state.add_note(note, &self.patterns, reading);
+    }
+
+    /// Returns the broadcast if the node delivers it.
+    fn add_message(
+        &self,
+        state: &mut LogState,
+        &Message { author, sent_at, .. }: &Message,
+        envelope: &Envelope,
+        position: Position,
+        Reading { place, age, now }: Reading,
+        is_live: bool,
+    ) -> Option<Broadcast> {
+        let except = author.and_then(|author| self.senders.lock().get(author));
+        let (topic, event, payload) = (Topic::from(envelope.topic()), envelope.event(), envelope.payload().clone());
+        let history = self.patterns.find_keeping(&topic, event);
+        let stamp = Stamp { position, author, sent_at };
+        let broadcast = Broadcast::stamped(self.context.clone(), topic, event, payload, except, stamp);
+        state.add(history, &broadcast, age, place, now.instant);
+        let unkept = self.unkept.as_ref().filter(|_| history.is_none());
+        match unkept.is_some_and(|unkept| unkept.lock().handle_message(sent_at)) {
+            _ if is_live => Some(broadcast),
+            // A position would let a client skip the gap that it is about to be told of.
+            true => Some(broadcast.without_position()),
+            false => None,
+        }
+    }
+}

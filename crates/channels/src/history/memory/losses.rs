@@ -1,0 +1,72 @@
+//! Topics that have lost messages, each with the place of its last loss. Without them, a client of a quiet topic would be
+//! told of a gap whenever any other topic has lost a message.
+//!
+//! Only a hash of each name is kept. Topics with the same hash share the later place, so a collision can cause a
+//! needless gap, but never hides one.
+
+use std::collections::HashMap;
+use std::hash::Hasher as _;
+
+use fnv::FnvHasher;
+
+use crate::delivery::Place;
+
+/// The memory of a topic in a table that may be half empty, in bytes.
+const TOPIC_BYTES: usize = 48;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Losses {
+    /// Any topic may have lost messages up to here.
+    floor: Place,
+    /// When `newer` is full, it replaces `older`, whose topics then raise the floor.
+    older: HashMap<u64, Place>,
+    newer: HashMap<u64, Place>,
+    max_newer: usize,
+}
+
+impl Losses {
+    /// Takes up to `max_bytes`. All messages up to `floor` count as lost.
+    pub(super) fn new(floor: Place, max_bytes: usize) -> Self {
+        Self { floor, older: HashMap::new(), newer: HashMap::new(), max_newer: max_bytes / TOPIC_BYTES / 2 }
+    }
+
+    /// The hash of a topic. Checkpoints contain it, so it must stay the same in all releases.
+    pub(crate) fn key(topic: &str) -> u64 {
+        let mut hasher = FnvHasher::default();
+        hasher.write(topic.as_bytes());
+        hasher.finish()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        (self.older.len() + self.newer.len()) * TOPIC_BYTES
+    }
+
+    pub(crate) fn floor(&self) -> Place {
+        self.floor
+    }
+
+    /// The place up to which `topic` may have lost messages.
+    pub(crate) fn of(&self, topic: &str) -> Place {
+        let key = Self::key(topic);
+        [&self.older, &self.newer].into_iter().filter_map(|topics| topics.get(&key)).fold(self.floor, |a, b| a.max(*b))
+    }
+
+    /// The key and the place of each topic, the older ones first.
+    pub(crate) fn topics(&self) -> impl Iterator<Item = (u64, Place)> {
+        self.older.iter().chain(&self.newer).map(|(key, place)| (*key, *place))
+    }
+
+    pub(crate) fn raise_floor(&mut self, place: Place) {
+        self.floor = self.floor.max(place);
+    }
+
+    pub(crate) fn add(&mut self, key: u64, place: Place) {
+        let known = self.newer.entry(key).or_default();
+        *known = place.max(*known);
+        if self.newer.len() >= self.max_newer {
+            let forgotten = std::mem::replace(&mut self.older, std::mem::take(&mut self.newer));
+            self.floor = forgotten.into_values().fold(self.floor, Place::max);
+        }
+    }
+}

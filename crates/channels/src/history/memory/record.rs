@@ -1,0 +1,158 @@
+//! One kept message, in a single allocation. The name of its topic is stored only once, beside the topic's records.
+//!
+//! ```text
+//! expiry  offset  index  mark  sent at  flags  event length  [author  sender]  event  payload
+//! u64     u64     u32    u32   u64      u8     u32           [u64     u64   ]
+//! ```
+//!
+//! Numbers are big-endian, and times are in nanoseconds. The expiry counts from a moment of this node, and "sent at"
+//! from 1970. A [checkpoint](crate::history::carrier) stores all that follows the expiry, so that part must keep its form.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use bytes::{BufMut as _, Bytes};
+use wingbeat_phoenix::{Payload, PayloadRef, Topic};
+
+use crate::delivery::{Author, Broadcast, BroadcastContext, Place, Position, Stamp, SubscriberId};
+use crate::envelope::object;
+
+/// Where each field begins.
+const OFFSET: usize = 8;
+const INDEX: usize = 16;
+const MARK: usize = 20;
+const SENT_AT: usize = 24;
+const FLAGS: usize = 32;
+const EVENT_LENGTH: usize = 33;
+const AUTHOR: usize = 37;
+const SENDER: usize = 45;
+const AFTER_SENDER: usize = 53;
+
+const IS_BINARY: u8 = 1;
+const HAS_AUTHOR: u8 = 2;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Record(Box<[u8]>);
+
+impl Record {
+    pub(super) fn new(broadcast: &Broadcast, Stamp { position, author, sent_at }: Stamp, expiry: Duration) -> Self {
+        let (kind, payload) = match broadcast.payload().borrow() {
+            PayloadRef::Json(json) => (0, json.get().as_bytes()),
+            PayloadRef::Binary(bytes) => (IS_BINARY, bytes),
+        };
+        let (head_bytes, flags) = if author.is_some() { (AFTER_SENDER, kind | HAS_AUTHOR) } else { (AUTHOR, kind) };
+        let event = broadcast.event().as_bytes();
+        let mut bytes = Vec::with_capacity(head_bytes + event.len() + payload.len());
+        bytes.put_u64(nanos(expiry));
+        bytes.put_u64(position.place.offset);
+        bytes.put_u32(position.place.index);
+        bytes.put_u32(position.mark);
+        bytes.put_u64(nanos(sent_at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()));
+        bytes.put_u8(flags);
+        bytes.put_u32(event.len() as u32);
+        if let Some(author) = author {
+            bytes.put_u64(author.to_bits());
+            bytes.put_u64(broadcast.except().map_or(0, |member| SubscriberId::author_of(member).to_bits()));
+        }
+        bytes.put_slice(event);
+        bytes.put_slice(payload);
+        Self(bytes.into())
+    }
+
+    /// Reads the [stored form](Self::stored) of a record, which has no expiry yet. `None` if it is malformed.
+    pub(crate) fn decode(stored: &[u8]) -> Option<Self> {
+        let record = Self([&[0; OFFSET], stored].concat().into());
+        let head = record.0.get(..AUTHOR)?;
+        let is_whole = head[FLAGS] <= IS_BINARY | HAS_AUTHOR && record.payload_start() <= record.0.len();
+        (is_whole && record.checked_event().is_some() && record.payload().is_some()).then_some(record)
+    }
+
+    /// The bytes that a checkpoint stores.
+    pub(crate) fn stored(&self) -> &[u8] {
+        &self.0[OFFSET..]
+    }
+
+    /// The size of the allocation, in bytes.
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn expiry(&self) -> Duration {
+        Duration::from_nanos(u64::from_be_bytes(self.field(0)))
+    }
+
+    pub(super) fn set_expiry(&mut self, expiry: Duration) {
+        self.0[..OFFSET].copy_from_slice(&nanos(expiry).to_be_bytes());
+    }
+
+    pub(crate) fn place(&self) -> Place {
+        Place { offset: u64::from_be_bytes(self.field(OFFSET)), index: u32::from_be_bytes(self.field(INDEX)) }
+    }
+
+    pub(crate) fn position(&self) -> Position {
+        Position { mark: u32::from_be_bytes(self.field(MARK)), place: self.place() }
+    }
+
+    pub(crate) fn sent_at(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_nanos(u64::from_be_bytes(self.field(SENT_AT)))
+    }
+
+    /// The client that sent the message and must not get it.
+    pub(crate) fn author(&self) -> Option<Author> {
+        self.optional_author(AUTHOR)
+    }
+
+    /// The member of this node that sent the message, as [`SubscriberId::author_of`] names it. This differs from the
+    /// author if the member's client has brought an author from an earlier join.
+    pub(crate) fn sender(&self) -> Option<Author> {
+        self.optional_author(SENDER)
+    }
+
+    pub(crate) fn event(&self) -> &str {
+        self.checked_event().expect("the constructors check it")
+    }
+
+    pub(crate) fn to_broadcast(&self, context: &Arc<BroadcastContext>, topic: &Topic) -> Broadcast {
+        let stamp = Stamp { position: self.position(), author: self.author(), sent_at: self.sent_at() };
+        let payload = self.payload().expect("the constructors check it");
+        Broadcast::stamped(context.clone(), topic.clone(), self.event(), payload, None, stamp)
+    }
+
+    fn checked_event(&self) -> Option<&str> {
+        str::from_utf8(&self.0[self.event_start()..self.payload_start()]).ok()
+    }
+
+    fn payload(&self) -> Option<Payload> {
+        let bytes = &self.0[self.payload_start()..];
+        match self.has(IS_BINARY) {
+            true => Some(Payload::Binary(Bytes::copy_from_slice(bytes))),
+            false => object(bytes).ok().map(Payload::Json),
+        }
+    }
+
+    fn optional_author(&self, start: usize) -> Option<Author> {
+        self.has(HAS_AUTHOR).then(|| u64::from_be_bytes(self.field(start))).and_then(Author::from_bits)
+    }
+
+    fn event_start(&self) -> usize {
+        if self.has(HAS_AUTHOR) { AFTER_SENDER } else { AUTHOR }
+    }
+
+    fn payload_start(&self) -> usize {
+        self.event_start().saturating_add(u32::from_be_bytes(self.field(EVENT_LENGTH)) as usize)
+    }
+
+    fn has(&self, flag: u8) -> bool {
+        self.0[FLAGS] & flag != 0
+    }
+
+    fn field<const N: usize>(&self, start: usize) -> [u8; N] {
+        *self.0[start..].first_chunk().expect("the constructors check the length")
+    }
+}
+
+/// The largest value is 584 years, which serves as "never".
+fn nanos(duration: Duration) -> u64 {
+    duration.as_nanos().try_into().unwrap_or(u64::MAX)
+}

@@ -1,0 +1,132 @@
+//! The messages that nodes write into the shared log for each other. Clients never get them.
+//!
+//! A note has the form of a `disconnect` of a random id, with a binary payload. Releases that know no notes neither
+//! keep such a message nor report it, and none of their clients can guess the id. No application can put one into the
+//! log, where its own `disconnect` always has JSON.
+//!
+//! ```text
+//! 0  JSON
+//! 1  checkpoint u64, number u32, 1 if it is the last part, bytes of the checkpoint
+//! ```
+//!
+//! A node ignores a note that it does not know.
+
+use std::time::SystemTime;
+
+use bytes::{Buf as _, BufMut as _, Bytes};
+use serde::{Deserialize, Serialize};
+use wingbeat_phoenix::{Payload, PayloadRef, events};
+
+use super::entry::Message;
+use super::summary::Summary;
+use crate::envelope::Envelope;
+
+const TOPIC_PREFIX: &str = "phx_log:";
+
+const JSON: u8 = 0;
+const PART: u8 = 1;
+
+/// An upper bound of the bytes that an entry with a [`Part`] has beside those of the checkpoint.
+pub(super) const PART_OVERHEAD: usize = 128;
+
+/// See the [module](self).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Note {
+    /// The histories of a node. The log must have space for them.
+    Histories(Vec<Holding>),
+    /// A node wants to write a checkpoint. It has read the log up to the offset `seen`.
+    Claim { id: u64, seen: u64, of: Holding },
+    /// Broadcasts with these topics and events, and perhaps any to the topics of these patterns, have bypassed the log.
+    Strays { id: u64, broadcasts: Vec<(String, String)>, patterns: Vec<String> },
+    #[serde(skip)]
+    Part(Part),
+}
+
+/// A history, and how much of it a node has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Holding {
+    pub(super) history: Summary,
+    /// The node may lack messages of the entries up to this offset. 0 if it lacks none.
+    pub(super) lacks: u64,
+}
+
+/// A piece of the checkpoint with this `id`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Part {
+    pub(super) id: u64,
+    /// Counts from 0.
+    pub(super) number: u32,
+    pub(super) is_last: bool,
+    pub(super) bytes: Bytes,
+}
+
+impl Note {
+    pub(super) fn encode(&self, random: u64, sent_at: SystemTime) -> Message {
+        let mut payload = Vec::new();
+        if let Self::Part(Part { id, number, is_last, bytes }) = self {
+            payload.put_u8(PART);
+            payload.put_u64(*id);
+            payload.put_u32(*number);
+            payload.put_u8(u8::from(*is_last));
+            payload.put_slice(bytes);
+        } else {
+            payload.put_u8(JSON);
+            serde_json::to_writer(&mut payload, self).expect("strings and numbers");
+        }
+        Self::to_message(&payload, random, sent_at)
+    }
+
+    pub(super) fn to_message(payload: &[u8], random: u64, sent_at: SystemTime) -> Message {
+        let topic = format!("{TOPIC_PREFIX}{random:016x}");
+        let envelope = Envelope::encode("", &topic, events::DISCONNECT, PayloadRef::Binary(payload), usize::MAX);
+        Message { author: None, sent_at, envelope: envelope.expect("its names are short") }
+    }
+
+    /// The payload of `envelope`, if that is a note.
+    pub(super) fn payload_of(envelope: &Envelope) -> Option<&Bytes> {
+        let Payload::Binary(payload) = envelope.payload() else { return None };
+        (envelope.event() == events::DISCONNECT && envelope.topic().starts_with(TOPIC_PREFIX)).then_some(payload)
+    }
+
+    /// `None` if the note is malformed, or of a newer release.
+    pub(super) fn decode(mut payload: Bytes) -> Option<Self> {
+        match payload.try_get_u8().ok()? {
+            JSON => serde_json::from_slice(&payload).ok(),
+            PART => {
+                let (id, number) = (payload.try_get_u64().ok()?, payload.try_get_u32().ok()?);
+                let is_last = payload.try_get_u8().ok()? == 1;
+                Some(Self::Part(Part { id, number, is_last, bytes: payload }))
+            }
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::entry::Entry;
+    use super::*;
+
+    #[test]
+    fn the_layout() {
+        let part = Note::Part(Part { id: 2, number: 3, is_last: true, bytes: Bytes::new() });
+        let strays = Note::Strays { id: 2, broadcasts: vec![("a".into(), "e".into())], patterns: Vec::new() };
+        for (note, expected) in [
+            (part, &b"\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\x01"[..]),
+            (strays, b"\0{\"strays\":{\"id\":2,\"broadcasts\":[[\"a\",\"e\"]],\"patterns\":[]}}"),
+            (Note::Histories(Vec::new()), b"\0{\"histories\":[]}"),
+        ] {
+            let message = note.encode(9, SystemTime::UNIX_EPOCH);
+            let envelope = Envelope::decode(&message.envelope, usize::MAX).unwrap();
+            assert_eq!((envelope.topic(), envelope.event()), ("phx_log:0000000000000009", "disconnect"));
+            let payload = Note::payload_of(&envelope).unwrap();
+            assert_eq!((&payload[..], Note::decode(payload.clone())), (expected, Some(note)));
+            assert!(Entry { mark: 1, messages: vec![message] }.encode().len() <= PART_OVERHEAD);
+        }
+        assert_eq!(
+            [&b"\x02new"[..], b"\0{\"new\":1}", b"\x01\0"].map(|it| Note::decode(it.into())),
+            [None, None, None]
+        );
+    }
+}

@@ -1,0 +1,58 @@
+//! The messages that have lately been taken from the memory for clients that were away. After a restart, many clients
+//! ask for the same messages. They get the same [`Broadcast`], so each message is encoded once, and their connections
+//! share its frame.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use wingbeat_phoenix::Topic;
+
+use super::memory::Record;
+use crate::delivery::{Broadcast, BroadcastContext, Place};
+
+/// The memory of the messages, in bytes. Beyond it, all are forgotten.
+const MAX_BYTES: usize = 8 << 20;
+
+/// The messages are forgotten after this many new ones without a replay.
+const MAX_UNUSED: usize = 1_000;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(super) struct Replayed {
+    context: Arc<BroadcastContext>,
+    broadcasts: HashMap<Place, Broadcast>,
+    bytes: usize,
+    unused_for: usize,
+}
+
+impl Replayed {
+    pub(super) fn new(context: Arc<BroadcastContext>) -> Self {
+        Self { context, broadcasts: HashMap::new(), bytes: 0, unused_for: 0 }
+    }
+
+    pub(super) fn broadcast(&mut self, topic: &Topic, record: &Record) -> Broadcast {
+        self.unused_for = 0;
+        if let Some(known) = self.broadcasts.get(&record.place()) {
+            return known.clone();
+        }
+        if self.bytes > MAX_BYTES {
+            self.clear();
+        }
+        let broadcast = record.to_broadcast(&self.context, topic);
+        self.bytes += broadcast.memory_bytes();
+        self.broadcasts.insert(record.place(), broadcast.clone());
+        broadcast
+    }
+
+    /// The node has got a new message.
+    pub(super) fn handle_message(&mut self) {
+        self.unused_for = self.unused_for.saturating_add(1);
+        if self.unused_for == MAX_UNUSED {
+            self.clear();
+        }
+    }
+
+    fn clear(&mut self) {
+        (self.broadcasts, self.bytes) = (HashMap::new(), 0);
+    }
+}

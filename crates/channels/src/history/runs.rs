@@ -1,0 +1,85 @@
+//! The marks of old entries, in little memory. A node gives consecutive marks to the entries that it appends, so a run
+//! of thousands of entries is described by its ranges of marks and of offsets.
+//!
+//! A run does not say which of its marks belongs to which offset. That is enough for a position of another log: such a
+//! position has a mark of another run, except by a chance of the run's length in 2³².
+
+use std::collections::VecDeque;
+
+/// The most marks in one run.
+const MAX_LENGTH: u32 = 1 << 14;
+
+/// How many of the latest runs an entry can continue. Each running node has one.
+const MAX_OPEN: usize = 256;
+
+/// The number of runs that are kept. Entries with random marks, which older releases append, take one each.
+const MAX_RUNS: usize = 1 << 16;
+
+/// Entries of one node with consecutive marks. Entries of other nodes may lie between them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Run {
+    pub(super) last_offset: u64,
+    pub(super) first_offset: u64,
+    pub(super) first_mark: u32,
+    pub(super) length: u32,
+}
+
+/// The runs of a log, ordered by their last offsets.
+#[derive(Debug, Default)]
+pub(crate) struct Runs(VecDeque<Run>);
+
+impl Runs {
+    /// Adds the newest entry.
+    pub(super) fn push(&mut self, offset: u64, mark: u32) {
+        let is_continued = |run: &Run| run.first_mark.wrapping_add(run.length) == mark && run.length < MAX_LENGTH;
+        let from_end = self.0.iter().rev().take(MAX_OPEN).position(is_continued);
+        let run = match from_end.and_then(|from_end| self.0.remove(self.0.len() - 1 - from_end)) {
+            Some(run) => Run { last_offset: offset, length: run.length + 1, ..run },
+            None => Run { last_offset: offset, first_offset: offset, first_mark: mark, length: 1 },
+        };
+        self.0.push_back(run);
+        if self.0.len() > MAX_RUNS {
+            self.0.pop_front();
+        }
+    }
+
+    pub(super) fn contains(&self, offset: u64, mark: u32) -> bool {
+        let mut later = self.0.range(self.0.partition_point(|run| run.last_offset < offset)..);
+        later.any(|run| run.first_offset <= offset && mark.wrapping_sub(run.first_mark) < run.length)
+    }
+
+    /// The newest runs first.
+    pub(super) fn newest(&self) -> impl Iterator<Item = Run> {
+        self.0.iter().rev().copied()
+    }
+
+    /// Adds the runs of a checkpoint.
+    pub(super) fn add_older(&mut self, older: Vec<Run>) {
+        let mut runs = Vec::from_iter(older.into_iter().chain(self.0.drain(..)));
+        runs.sort_unstable();
+        runs.dedup();
+        self.0.extend(&runs[runs.len().saturating_sub(MAX_RUNS)..]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_that_take_turns_need_few_runs() {
+        let mark = |offset: u64| (offset % 3 * 1_000_000 + offset / 3) as u32;
+        let mut runs = Runs::default();
+        (1..=150_000).for_each(|offset| runs.push(offset, mark(offset)));
+        assert_eq!(runs.0.len(), 12);
+        assert!([1, 2, 70_000, 150_000].into_iter().all(|offset| runs.contains(offset, mark(offset))));
+        assert!(!runs.contains(1, mark(70_000)) && !runs.contains(70_000, 500_000) && !runs.contains(0, 0));
+    }
+
+    #[test]
+    fn a_mark_that_the_log_has_lost_is_in_no_run() {
+        let mut runs = Runs::default();
+        [(1, 11), (2, 12), (3, 15), (4, 16)].into_iter().for_each(|(offset, mark)| runs.push(offset, mark));
+        assert_eq!([(2, 12), (3, 13), (3, 15)].map(|(offset, mark)| runs.contains(offset, mark)), [true, false, true]);
+    }
+}

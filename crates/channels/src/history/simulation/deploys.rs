@@ -1,0 +1,177 @@
+//! Replaces nodes while a busy topic turns the log over many times. The broker loses only answers, so no client needs a
+//! gap for that: each new node must answer as a node does that has run all the time.
+
+use super::*;
+use crate::history::marks::Check;
+
+const SCHEDULES: u64 = 100;
+const STEPS: usize = 600;
+
+/// The first topic is the busy one.
+const TOPICS: usize = 12;
+
+/// With this limit in bytes, only the limit of messages drops any. Beyond it, nodes may differ by a few messages.
+const ROOMY: usize = 8_000;
+
+struct Cluster {
+    broker: Broker,
+    /// The first has the full limits. The others may have lower ones.
+    nodes: Vec<Node>,
+    /// It has the full limits and runs all the time, but appends nothing.
+    witness: Node,
+    history: History,
+    /// Positions that clients may have.
+    positions: Vec<Position>,
+}
+
+impl Cluster {
+    fn new(world: &mut World) -> Self {
+        world.topics = (0..TOPICS).map(|number| format!("log:{number}").into()).collect();
+        let max_bytes = if world.random.chance(70) { ROOMY } else { ROOMY / 2 };
+        let history = History::new().with_max_age(Duration::from_secs(86_400)).with_max_bytes(max_bytes);
+        let history = history.with_max_messages(world.random.within(1..5) as usize);
+        let nodes = (0..world.random.within(1..4)).map(|_| new_node(history, world)).collect();
+        Self { broker: Broker::default(), nodes, witness: new_node(history, world), history, positions: Vec::new() }
+    }
+
+    fn step(&mut self, world: &mut World) {
+        world.now += world.random.upto(Duration::from_millis(200));
+        let topic = if world.random.chance(92) { 0 } else { world.random.index(TOPICS) };
+        let sender = world.random.index(self.nodes.len());
+        self.nodes[sender].broadcast(topic, None, world);
+        for _ in 0..3 * self.nodes.len() {
+            let node = world.random.index(self.nodes.len());
+            self.nodes[node].work(Some(&mut self.broker), world);
+        }
+        while self.witness.read(&self.broker, world) {}
+        if self.witness.feed.state().last().place.offset > 0 && world.random.chance(4) {
+            self.positions.push(self.witness.feed.state().last());
+        }
+    }
+
+    /// Lets time pass in which nobody sends.
+    fn rest(&mut self, world: &mut World) {
+        for _ in 0..20 {
+            world.now += Duration::from_secs(1);
+            while self.nodes.iter_mut().fold(false, |works, node| works | node.work(Some(&mut self.broker), world)) {}
+            while self.witness.read(&self.broker, world) {}
+        }
+    }
+
+    /// Kills one node or all, at any point of their work, and starts others.
+    fn replace(&mut self, world: &mut World) -> Result<(), String> {
+        let (one, is_all) = (world.random.index(self.nodes.len()), world.random.chance(40));
+        for index in (0..self.nodes.len()).filter(|index| is_all || *index == one) {
+            let is_lower = index > 0 && world.random.chance(50);
+            let lower = self.history.with_max_messages(1).with_max_bytes(1_000).with_max_age(Duration::from_secs(9));
+            self.nodes[index] = new_node(if is_lower { lower } else { self.history }, world);
+        }
+        self.rest(world);
+        self.check(world)
+    }
+
+    /// Compares the first node with what was sent, and with the witness.
+    fn check(&self, world: &World) -> Result<(), String> {
+        if !self.nodes.iter().all(Node::is_ready) {
+            return Err("a node is not ready".into());
+        }
+        let end = self.nodes[0].feed.state().last();
+        for after in &self.positions {
+            let mut sent = world.truth.between(*after, end).ok_or("the log has lost entries")?;
+            sent.sort_unstable();
+            for (index, topic) in world.topics.iter().enumerate() {
+                let sent = Vec::from_iter(sent.iter().copied().filter(|it| world.messages[*it as usize].0 == index));
+                let [new, old] = [&self.nodes[0], &self.witness].map(|node| missed(node, topic, *after));
+                if new.as_ref().is_some_and(|new| *new != sent) || (self.history.max_bytes == ROOMY && new != old) {
+                    return Err(format!(
+                        "{topic} after {after}: sent {sent:?}, the witness has {old:?}, the node {new:?}"
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn new_node(history: History, world: &mut World) -> Node {
+    let mut node = Node::new(history, true, world);
+    node.is_old = false;
+    node
+}
+
+/// The sorted numbers of the messages that a client with the position `after` recovers; `None` for a gap.
+fn missed(node: &Node, topic: &Topic, after: Position) -> Option<Vec<u64>> {
+    let (history, mut state) = (node.feed.patterns().find(topic)?, node.feed.state());
+    let end = Some(state.last()).filter(|_| state.check(after) == Check::Known)?;
+    let missed = state.next_missed(history, topic, after.place, end, |_| true)?;
+    let mut numbers = Vec::from_iter(missed.iter().map(|it| it.event().parse::<u64>().expect("a number")));
+    numbers.sort_unstable();
+    Some(numbers)
+}
+
+fn run(seed: u64, fault: Option<Fault>) -> Result<(), String> {
+    let world = &mut World::new(seed, fault, connection());
+    let mut cluster = Cluster::new(world);
+    cluster.rest(world);
+    for _ in 0..STEPS {
+        cluster.step(world);
+        if world.random.within(0..150) == 0 {
+            cluster.replace(world)?;
+        }
+    }
+    cluster.replace(world)?;
+    let (of_checkpoints, written) = (world.reach.checkpoint_bytes, cluster.broker.written());
+    match cluster.broker.has_dropped() && 2 * of_checkpoints <= written {
+        true => Ok(()),
+        false => Err(format!("checkpoints are {of_checkpoints} of {written} bytes, or the log was never full")),
+    }
+}
+
+#[test]
+fn a_new_node_answers_as_one_that_has_run_all_the_time() {
+    let seeds =
+        env("HISTORY_SEED").map_or(0..env("HISTORY_SCHEDULES").map_or(5 * SCHEDULES, |all| all / 20), |it| it..it + 1);
+    seeds.for_each(|seed| run(seed, None).unwrap_or_else(|broken| panic!("HISTORY_SEED={seed}: {broken}")));
+    assert!(
+        (0..SCHEDULES).any(|seed| run(seed, Some(Fault::NoNotes)).is_err()),
+        "nobody notices a lack of checkpoints"
+    );
+}
+
+#[test]
+fn a_node_gets_ready_although_the_log_drops_entries_before_each_of_its_calls() {
+    let world = &mut World::new(0, None, connection());
+    world.has_faults = false;
+    let history = History::new().with_max_bytes(2_000);
+    let (mut broker, mut sender, mut late) = (Broker::default(), new_node(history, world), new_node(history, world));
+    for step in 0..300 {
+        world.now += Duration::from_millis(100);
+        sender.broadcast(0, None, world);
+        while sender.work(Some(&mut broker), world) {}
+        if step >= 100 {
+            late.work(Some(&mut broker), world);
+        }
+    }
+    assert!(broker.has_dropped() && late.is_ready());
+}
+
+/// An operator, or a node of an older release, may keep the log shorter than the nodes ask for.
+#[test]
+fn a_new_node_asks_for_a_checkpoint_that_the_log_has_lost() {
+    let world = &mut World::new(0, None, connection());
+    let mut cluster = Cluster::new(world);
+    cluster.history = cluster.history.with_max_bytes(ROOMY);
+    (cluster.nodes, cluster.witness) = (vec![new_node(cluster.history, world)], new_node(cluster.history, world));
+    cluster.rest(world);
+    (0..STEPS).for_each(|_| cluster.step(world));
+    cluster.rest(world);
+    cluster.broker.trim(0);
+    cluster.nodes.insert(0, new_node(cluster.history, world));
+    while !cluster.nodes[0].is_ready() {
+        world.now += Duration::from_millis(10);
+        cluster.nodes.iter_mut().for_each(|node| _ = node.work(Some(&mut cluster.broker), world));
+    }
+    cluster.nodes.truncate(1);
+    cluster.rest(world);
+    assert_eq!(cluster.check(world), Ok(()));
+}

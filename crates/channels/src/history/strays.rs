@@ -1,0 +1,116 @@
+//! The topics with history whose broadcasts have bypassed the log, because the sender's node lacks the history. That
+//! happens in a deploy that adds a history.
+//!
+//! Connected clients get such a broadcast as usual. Those that were away must be told of a gap, on every node and also
+//! later, so the node names the topic in a [note](Note::Strays). Until it has read that note back, this list decides.
+
+use std::collections::{HashMap, HashSet};
+use std::time::{Duration, Instant};
+
+use wingbeat_phoenix::Topic;
+
+use super::note::Note;
+
+/// The size of the topics and events in one note, in bytes. Beyond it, the note names their whole history.
+const MAX_BYTES: usize = 64 << 10;
+
+/// The shortest time between two notes.
+const INTERVAL: Duration = Duration::from_millis(50);
+
+/// A note that has not come back after this time is appended again.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct Strays {
+    waiting: Batch,
+    /// The id and the content of the note that is on its way.
+    sent: Option<(u64, Batch)>,
+    sent_at: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct Batch {
+    /// Another node may have the history without some of these events.
+    events: HashMap<Topic, HashSet<String>>,
+    bytes: usize,
+    patterns: HashSet<String>,
+}
+
+impl Strays {
+    /// Adds the topic and the event of a broadcast; `None` stands for any. `pattern` is that of its history.
+    pub(super) fn add(&mut self, broadcast: Option<(&Topic, &str)>, pattern: &str) {
+        let Batch { events, bytes, patterns } = &mut self.waiting;
+        match broadcast {
+            Some((topic, event)) if events.get(topic).is_some_and(|events| events.contains(event)) => {}
+            Some((topic, event)) if *bytes + topic.len() + event.len() <= MAX_BYTES => {
+                *bytes += topic.len() + event.len();
+                events.entry(topic.clone()).or_default().insert(event.to_owned());
+            }
+            _ if patterns.contains(pattern) => {}
+            _ => _ = patterns.insert(pattern.to_owned()),
+        }
+    }
+
+    pub(super) fn contains(&self, topic: &str, pattern: &str) -> bool {
+        self.waiting.contains(topic, pattern) || self.sent.iter().any(|(_, batch)| batch.contains(topic, pattern))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.sent.is_none() && self.waiting.is_empty()
+    }
+
+    pub(super) fn poll_note(&mut self, now: Instant, random: impl FnOnce() -> u64) -> Option<Note> {
+        let pause = if self.sent.is_some() { RETRY_AFTER } else { INTERVAL };
+        if self.is_empty() || self.sent_at.is_some_and(|at| now < at + pause) {
+            return None;
+        }
+        self.sent_at = Some(now);
+        let (id, batch) = self.sent.get_or_insert_with(|| (random(), std::mem::take(&mut self.waiting)));
+        let broadcasts = batch.events.iter().flat_map(|(topic, events)| events.iter().map(move |event| (topic, event)));
+        let broadcasts = broadcasts.map(|(topic, event)| (topic.to_string(), event.clone())).collect();
+        Some(Note::Strays { id: *id, broadcasts, patterns: batch.patterns.iter().cloned().collect() })
+    }
+
+    /// The node has read the note with this id, which any node may have written.
+    pub(super) fn handle_read(&mut self, id: u64) {
+        self.sent.take_if(|(sent, _)| *sent == id);
+    }
+}
+
+impl Batch {
+    fn contains(&self, topic: &str, pattern: &str) -> bool {
+        self.events.contains_key(topic) || self.patterns.contains(pattern)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.events.is_empty() && self.patterns.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_topic_stays_until_a_note_that_was_made_after_its_broadcast_has_come_back() {
+        let (mut strays, now) = (Strays::default(), Instant::now());
+        strays.add(Some((&"a:1".into(), "e")), "a:*");
+        let note = strays.poll_note(now, || 1).expect("a note");
+        strays.add(Some((&"a:1".into(), "e")), "a:*");
+        assert_eq!(strays.poll_note(now + INTERVAL, || 2), None);
+        assert_eq!(strays.poll_note(now + RETRY_AFTER, || 2), Some(note));
+        strays.handle_read(1);
+        assert!(strays.contains("a:1", "a:*") && !strays.contains("a:2", "a:*"));
+        assert!(strays.poll_note(now + RETRY_AFTER + INTERVAL, || 2).is_some());
+        strays.handle_read(2);
+        assert!(strays.is_empty());
+    }
+
+    #[test]
+    fn too_many_topics_count_as_their_whole_history() {
+        let mut strays = Strays::default();
+        (0..20_000).for_each(|number| strays.add(Some((&format!("a:{number}").into(), "e")), "a:*"));
+        assert!(strays.waiting.bytes <= MAX_BYTES && strays.contains("a:x", "a:*") && !strays.contains("b:1", "b:*"));
+    }
+}

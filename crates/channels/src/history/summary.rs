@@ -1,0 +1,136 @@
+//! How a node describes one of its histories to other nodes, which may have other histories or limits. Nodes of
+//! different releases exchange it as JSON, so a new field needs a default.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use wingbeat_phoenix::{TopicPattern, events};
+
+use super::options::History;
+
+/// See the [module](self).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Summary {
+    pub(crate) pattern: String,
+    /// The patterns of earlier histories that take some of the topics.
+    except: Vec<String>,
+    without_events: Vec<String>,
+    max_messages: u64,
+    max_age_ms: u64,
+    pub(super) max_bytes: u64,
+}
+
+impl Summary {
+    /// Describes each history of a node.
+    pub(super) fn of_all(histories: &[(TopicPattern, History)]) -> Box<[Self]> {
+        let summary = |(index, (pattern, history)): (usize, &(TopicPattern, History))| {
+            let earlier = histories[..index].iter().filter(|(earlier, _)| earlier.overlaps(pattern));
+            let mut without_events = Vec::from_iter(history.without_events.iter().map(|event| (*event).to_owned()));
+            without_events.sort_unstable();
+            Self {
+                pattern: pattern.to_string(),
+                except: earlier.map(|(earlier, _)| earlier.to_string()).collect(),
+                without_events,
+                max_messages: history.max_messages as u64,
+                max_age_ms: history.max_age.as_millis().try_into().unwrap_or(u64::MAX),
+                max_bytes: history.max_bytes as u64,
+            }
+        };
+        histories.iter().enumerate().map(summary).collect()
+    }
+
+    /// Whether this history keeps broadcasts of `event` to `topic`.
+    pub(crate) fn keeps(&self, topic: &str, event: &str) -> bool {
+        self.has_topic(topic) && event != events::DISCONNECT && self.without_events.iter().all(|other| other != event)
+    }
+
+    pub(super) fn has_topic(&self, topic: &str) -> bool {
+        includes(&self.pattern, topic) && !self.except.iter().any(|earlier| includes(earlier, topic))
+    }
+
+    /// Whether this history takes every broadcast that `other` takes, whatever the limits.
+    pub(super) fn includes(&self, other: &Self) -> bool {
+        let is_left_out_too = |pattern: &String| {
+            !other.overlaps(pattern) || other.except.iter().any(|of_other| includes(of_other, pattern))
+        };
+        self.spans(other) && self.except.iter().all(is_left_out_too)
+    }
+
+    /// As [`includes`](Self::includes), but earlier histories of the same node may take some of the topics.
+    pub(crate) fn spans(&self, other: &Self) -> bool {
+        includes(&self.pattern, &other.pattern)
+            && self.without_events.iter().all(|event| other.without_events.contains(event))
+    }
+
+    pub(super) fn overlaps(&self, pattern: &str) -> bool {
+        includes(&self.pattern, pattern) || includes(pattern, &self.pattern)
+    }
+
+    pub(super) fn max_age(&self) -> Duration {
+        Duration::from_millis(self.max_age_ms)
+    }
+
+    pub(super) fn limits(&self) -> [u64; 3] {
+        [self.max_messages, self.max_age_ms, self.max_bytes]
+    }
+
+    /// The lower of each limit of the two histories.
+    pub(super) fn common_limits(&self, other: &Self) -> [u64; 3] {
+        std::array::from_fn(|index| self.limits()[index].min(other.limits()[index]))
+    }
+}
+
+/// Whether `pattern` matches `other`: a topic, or all topics of another pattern.
+fn includes(pattern: &str, other: &str) -> bool {
+    pattern.strip_suffix('*').map_or(pattern == other, |prefix| other.starts_with(prefix))
+}
+
+impl fmt::Display for Summary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { pattern, except, without_events, max_messages, max_bytes, .. } = self;
+        write!(f, "{pattern:?} ({max_messages} messages, {:?}, {max_bytes} bytes", self.max_age())?;
+        if !except.is_empty() {
+            write!(f, ", except {except:?}")?;
+        }
+        if !without_events.is_empty() {
+            write!(f, ", without the events {without_events:?}")?;
+        }
+        f.write_str(")")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The last of these histories.
+    fn summary(patterns: &[&str], without_events: &'static [&'static str]) -> Summary {
+        let history = History::new().without_events(without_events);
+        let histories = Vec::from_iter(patterns.iter().map(|it| (TopicPattern::parse(it).unwrap(), history)));
+        Summary::of_all(&histories).into_vec().pop().unwrap()
+    }
+
+    #[test]
+    fn a_history_includes_another_only_if_it_takes_all_its_broadcasts() {
+        for (one, other, expected) in [
+            (summary(&["a:*"], &[]), summary(&["b:*", "a:*"], &[]), true),
+            (summary(&["a:*"], &[]), summary(&["a:1"], &["typing"]), true),
+            (summary(&["a:*"], &[]), summary(&["a:1", "a:*"], &[]), true),
+            (summary(&["a:1", "a:*"], &[]), summary(&["a:1*", "a:*"], &[]), true),
+            (summary(&["a:1", "a:*"], &[]), summary(&["a:2"], &[]), true),
+            (summary(&["a:1", "a:*"], &[]), summary(&["a:*"], &[]), false),
+            (summary(&["a:"], &[]), summary(&["a:*"], &[]), false),
+            (summary(&["a:*"], &[]), summary(&["*"], &[]), false),
+            (summary(&["a:*"], &["typing"]), summary(&["a:*"], &[]), false),
+        ] {
+            assert_eq!(one.includes(&other), expected, "{one} and {other}");
+        }
+    }
+
+    #[test]
+    fn the_json() {
+        let expected = r#"{"pattern":"a:*","except":["a:1"],"without_events":["typing"],"max_messages":100,"max_age_ms":300000,"max_bytes":67108864}"#;
+        assert_eq!(serde_json::to_string(&summary(&["a:1", "b", "a:*"], &["typing"])).unwrap(), expected);
+    }
+}
