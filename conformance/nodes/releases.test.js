@@ -91,6 +91,26 @@ for (const { name, skip } of ALL_BROKERS.filter(({ name }) => hasOption(optionOf
     });
   }
 
+  test(`a checkpoint reaches no client of ${releases}, and causes no gap`, options, async (t) => {
+    const nodes = await startNodes(t, name, "earlier");
+    const listeners = nodes.map((node, index) => new Listener(index, node.address, TOPIC));
+    const speaker = await Speaker.start(nodes[0].address, [TOPIC]);
+    t.after(() => {
+      for (const listener of listeners) listener.leave();
+      speaker.disconnect();
+    });
+    await Promise.all(listeners.map(({ joined }) => joined));
+    // The new node appends a checkpoint after 64 MiB.
+    const { channel } = await joinOn(t, nodes[1], "log:busy");
+    const count = 160;
+    for (let said = 1; said <= count; said++) {
+      await speaker.say(TOPIC, said);
+      await answered(channel.push("say", { text: "x".repeat(512 << 10) }));
+    }
+    await Promise.all(listeners.map((one) => Promise.race([one.hears(count), one.isTold("gap")])));
+    for (const listener of listeners) assert.deepEqual([listener.fault(count), listener.states], [undefined, ["new"]]);
+  });
+
   for (const first of ["earlier", "new"]) {
     test(`clients move between ${releases}, in a log of the ${first} one`, options, async (t) => {
       const nodes = await startNodes(t, name, first);

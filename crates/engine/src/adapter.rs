@@ -128,7 +128,7 @@ impl<B: Broker> Adapter for BrokerAdapter<B> {
 
     fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
         Some(match self.linked() {
-            Ok(linked) => self.broker.log(linked.link.calls(), limits),
+            Ok(linked) => linked.link.after_subscriptions(self.broker.log(linked.link.calls(), limits)),
             Err(error) => Arc::new(UnusableLog::new(&error)),
         })
     }
@@ -157,6 +157,10 @@ impl<B: Broker> Adapter for BrokerAdapter<B> {
 
     fn routes_by_topic(&self) -> bool {
         self.settings.routing == Routing::ByTopic
+    }
+
+    fn subscribes_by_topic(&self) -> bool {
+        self.settings.routing != Routing::AllNodes
     }
 
     fn subscribe(&self, topic: &str) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {

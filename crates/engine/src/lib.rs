@@ -16,6 +16,7 @@ mod backoff;
 mod interest;
 mod link;
 mod names;
+mod ordered_log;
 mod outbox;
 mod packet;
 mod pem_file;

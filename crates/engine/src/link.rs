@@ -10,9 +10,10 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Inbound};
+use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Inbound, SharedLog};
 
 use crate::Engine;
+use crate::ordered_log::OrderedLog;
 use crate::outbox::{NotConnected, Outbox, OutboxReceiver, QueueLimits, State};
 use crate::packet::Outgoing;
 use crate::routing::{Routing, TopicKey};
@@ -183,6 +184,14 @@ impl<E: Engine> Link<E> {
     pub fn close(&self) {
         self.shared.outbox.close();
         self.shared.closed.send_replace(true);
+    }
+
+    /// Makes the appends to `log` wait for earlier subscriptions, as the broadcasts of this link do.
+    pub(crate) fn after_subscriptions(&self, log: Arc<dyn SharedLog>) -> Arc<dyn SharedLog> {
+        match self.shared.subscriptions.clone() {
+            Some(subscriptions) => Arc::new(OrderedLog { log, subscriptions }),
+            None => log,
+        }
     }
 
     /// Returns a handle for other requests to the broker, such as those of the shared log.

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 /// Which nodes receive the broadcasts of a topic.
 ///
 /// A running cluster changes between `AllNodes` and `ByTopic` in two deploys, with `Switching` between them: a node with
-/// `AllNodes` misses the broadcasts of a node with `ByTopic`.
+/// `AllNodes` can miss the broadcasts of a node with `ByTopic`.
 ///
 /// With `ByTopic`, the first join of a topic on a node waits until the broker has the subscription. If the broker
 /// hangs, the join goes on without it after 5 s. While the broker is away, joins do not wait, and the node counts it as

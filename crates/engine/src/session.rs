@@ -201,6 +201,9 @@ impl<E: Engine> Driver<E> {
         let send = async {
             loop {
                 let batch = self.receiver.next_batch().await;
+                if let Some(subscriptions) = &shared.subscriptions {
+                    subscriptions.wait_for_unawaited().await;
+                }
                 match send_batch(&shared.engine, connection, &batch).await {
                     Ok(()) if batch.is_last => return None,
                     Ok(()) => {}

@@ -1,7 +1,8 @@
 //! Shares the topics of a node between the workers, which join and leave, and the link's thread, which passes the
 //! changes to the broker.
 
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -29,22 +30,45 @@ pub(crate) struct Subscriptions {
     changed: Notify,
     /// The number of the latest round that has ended.
     ended: watch::Sender<u64>,
+    /// The latest round with a subscription that nobody waits for.
+    unawaited: AtomicU64,
+}
+
+/// A user's wait for a round. If the user does not wait to the end, later broadcasts wait in its place.
+struct Waiting {
+    subscriptions: Weak<Subscriptions>,
+    round: u64,
+}
+
+impl Waiting {
+    fn is_refused(&self, key: TopicKey) -> bool {
+        self.subscriptions.upgrade().is_some_and(|subscriptions| subscriptions.lock().is_refused(key, self.round))
+    }
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        if let Some(subscriptions) = self.subscriptions.upgrade() {
+            subscriptions.unawaited.fetch_max(self.round, Ordering::Relaxed);
+        }
+    }
 }
 
 impl Subscriptions {
     pub(crate) fn new() -> Self {
         let mut interest = Interest::default();
         interest.add(PROBE);
-        Self { interest: Mutex::new(interest), changed: Notify::new(), ended: watch::Sender::new(0) }
+        let (ended, unawaited) = (watch::Sender::new(0), AtomicU64::new(0));
+        Self { interest: Mutex::new(interest), changed: Notify::new(), ended, unawaited }
     }
 
     /// Adds a user of a topic. The future ends when the broker has the subscription, refuses it, or is unreachable.
     pub(crate) fn add(self: &Arc<Self>, key: TopicKey) -> Option<BoxFuture<'static, Result<(), AdapterError>>> {
         let round = self.change(|interest| interest.add(key))?;
-        let (ended, subscriptions) = (self.wait_for(round), Arc::downgrade(self));
+        let (ended, waiting) = (self.wait_for(round), Waiting { subscriptions: Arc::downgrade(self), round });
         Some(Box::pin(async move {
             ended.await;
-            if subscriptions.upgrade().is_some_and(|subscriptions| subscriptions.lock().is_refused(key, round)) {
+            if waiting.is_refused(key) {
                 return Err(AdapterError::Engine("the broker has refused the subscription".into()));
             }
             Ok(())
@@ -74,6 +98,16 @@ impl Subscriptions {
     pub(crate) async fn flush(&self) {
         let round = self.lock().last_round();
         if let Some(round) = round {
+            self.wait_for(round).await;
+        }
+    }
+
+    /// Waits until the broker has the subscriptions that nobody else waits for, or is unreachable. Call this before a
+    /// broadcast is sent: code that subscribes and then broadcasts expects the answer. A join waits for its own
+    /// subscription, so joins delay no broadcast.
+    pub(crate) async fn wait_for_unawaited(&self) {
+        let round = self.unawaited.load(Ordering::Relaxed);
+        if round > *self.ended.borrow() {
             self.wait_for(round).await;
         }
     }

@@ -44,6 +44,9 @@ impl SharedLog for JetStreamLog {
         let (stream, lost) = (self.stream.clone(), self.lost.clone());
         Box::pin(self.calls.call(move |Connection { jetstream, .. }| async move {
             lost.check(stream.name())?;
+            if stream.is_outdated() {
+                stream.ensure(&jetstream).await?;
+            }
             match append(&jetstream, &stream, id, entry.clone()).await {
                 Err(error) if error.kind() == PublishErrorKind::StreamNotFound => {
                     stream.ensure(&jetstream).await?;
@@ -83,6 +86,10 @@ impl SharedLog for JetStreamLog {
             connection.keep_reader(reader);
             Ok(entries)
         }))
+    }
+
+    fn set_limits(&self, limits: Option<LogLimits>) {
+        self.stream.set_limits(limits);
     }
 }
 

@@ -2,21 +2,28 @@
 //! continue after the last entry that it returned: to read from another offset, create a new one. NATS removes a
 //! consumer that is no longer used.
 //!
+//! A reader that begins far behind fetches large pieces, each with a limit in bytes. Near the end of the log it changes
+//! to small requests that overlap, so that one always waits for the next entry.
+//!
 //! The consumer has no name, unlike the client's ordered consumer: a name becomes part of the request's subject, which
 //! the permissions in docs/guide/nats.md do not allow.
 
 use std::fmt;
 use std::time::Duration;
 
-use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, pull};
+use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, PullConsumer, pull};
 use async_nats::jetstream::{Context, Message};
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::LogEntry;
 use wingbeat_engine::Fault;
 
-/// The number of entries that one request asks for, and the most that one read returns.
+/// The number of entries that a request near the end of the log asks for, and the most that such a read returns.
 const BATCH: usize = 64;
+
+/// The most entries in a piece, and how many bytes it may have beside one entry of the largest size.
+const PIECE: usize = 16_384;
+const PIECE_BYTES: usize = 4 << 20;
 
 /// How long a read waits for an entry, and how often an idle consumer sends a heartbeat. A consumer that has missed two
 /// heartbeats is lost.
@@ -27,7 +34,12 @@ const CONSUMER_LIFE: Duration = Duration::from_secs(60);
 
 /// One reader of the log, on one connection.
 pub(crate) struct Reader {
-    messages: pull::Stream,
+    consumer: PullConsumer,
+    max_piece_bytes: usize,
+    /// Set once the reader is near the end of the log.
+    messages: Option<pull::Stream>,
+    /// How many entries the log had after the last one that was read.
+    pending: u64,
     /// How many entries were read.
     count: u64,
     /// The offset of the last entry that was read.
@@ -52,8 +64,9 @@ impl Reader {
             ..Default::default()
         };
         let consumer = jetstream.create_consumer_on_stream(config, stream).await?;
-        let requests = consumer.stream().max_messages_per_batch(BATCH).heartbeat(HEARTBEAT).expires(3 * HEARTBEAT);
-        Ok(Self { messages: requests.messages().await?, count: 0, after })
+        let max_piece_bytes = PIECE_BYTES + jetstream.client().max_payload();
+        let pending = consumer.cached_info().num_pending;
+        Ok(Self { consumer, max_piece_bytes, messages: None, pending, count: 0, after })
     }
 
     pub(crate) fn after(&self) -> u64 {
@@ -62,13 +75,36 @@ impl Reader {
 
     /// Waits for an entry, and returns it with others that have arrived. Returns an empty list if none arrives.
     pub(crate) async fn next_entries(&mut self) -> Result<Vec<LogEntry>, Fault> {
-        let mut read = Vec::new();
-        let mut next = timeout(HEARTBEAT, self.messages.next()).await.ok();
-        while let Some(message) = next {
-            read.push(self.take(message.ok_or("JetStream ended the reading of the shared log")??)?);
-            next = if read.len() < BATCH { self.messages.next().now_or_never() } else { None };
+        if self.messages.is_none() && self.pending > BATCH as u64 {
+            let piece = self.fetch_piece().await?;
+            if !piece.is_empty() {
+                return Ok(piece);
+            }
         }
-        Ok(read)
+        let messages = match &mut self.messages {
+            Some(messages) => messages,
+            none => {
+                let requests = self.consumer.stream().max_messages_per_batch(BATCH);
+                none.insert(requests.heartbeat(HEARTBEAT).expires(3 * HEARTBEAT).messages().await?)
+            }
+        };
+        let (mut arrived, mut next) = (Vec::new(), timeout(HEARTBEAT, messages.next()).await.ok());
+        while let Some(message) = next {
+            arrived.push(message.ok_or("JetStream ended the reading of the shared log")??);
+            next = if arrived.len() < BATCH { messages.next().now_or_never() } else { None };
+        }
+        arrived.into_iter().map(|message| self.take(message)).collect()
+    }
+
+    /// NATS reports the limit of bytes as an error, so any error only ends the piece. A lasting one gives an empty piece,
+    /// and the next request then reports it.
+    async fn fetch_piece(&mut self) -> Result<Vec<LogEntry>, Fault> {
+        let request = self.consumer.fetch().max_messages(PIECE.min(self.pending as usize));
+        let (mut messages, mut piece) = (request.max_bytes(self.max_piece_bytes).messages().await?, Vec::new());
+        while let Ok(Some(Ok(message))) = timeout(HEARTBEAT, messages.next()).await {
+            piece.push(self.take(message)?);
+        }
+        Ok(piece)
     }
 
     fn take(&mut self, message: Message) -> Result<LogEntry, Fault> {
@@ -80,7 +116,7 @@ impl Reader {
                 format!("expected delivery {} of the shared log, got {}", self.count, info.consumer_sequence).into()
             );
         }
-        self.after = info.stream_sequence;
+        (self.after, self.pending) = (info.stream_sequence, info.pending);
         Ok(LogEntry { offset: self.after, entry: message.message.payload })
     }
 }

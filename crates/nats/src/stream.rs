@@ -2,7 +2,7 @@
 //! outlives them. An operator can change it or create it, and a node does not undo that:
 //!
 //! - A node writes the limits of age and size that it sets into the stream's description, too. While both agree, the
-//!   limits follow the histories of the node that connected last. Otherwise they are the operator's.
+//!   limits follow the histories of all nodes. Otherwise they are the operator's.
 //! - A node adds replicas, and removes none.
 //! - A node leaves all other settings as they are.
 
@@ -33,8 +33,9 @@ const DELETION_TIME: Duration = Duration::from_secs(1);
 /// The stream of the log.
 #[derive(Debug)]
 pub(crate) struct Stream {
-    /// The settings with which this node creates the stream.
-    wanted: Config,
+    /// The settings with which this node creates the stream, without the limits.
+    settings: Config,
+    limits: Mutex<Limits>,
     subject: async_nats::Subject,
     /// What the last warning said, so that a node does not repeat it whenever it looks at the stream.
     warned: Mutex<Vec<String>>,
@@ -42,32 +43,49 @@ pub(crate) struct Stream {
     create_at: Mutex<Option<Instant>>,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Limits {
+    wanted: LogLimits,
+    /// Whether `wanted` covers the histories of the other nodes, too.
+    may_lower: bool,
+    /// What was wanted when the node last looked at the stream.
+    applied: LogLimits,
+}
+
 impl Stream {
     pub(crate) fn new(subjects: &Subjects, limits: LogLimits, replicas: usize) -> Self {
-        // The limit of the stream includes headers and other overhead, so it is a quarter larger.
-        let max_bytes = limits.max_bytes.saturating_add(limits.max_bytes / 4);
-        let mut wanted = Config {
+        let settings = Config {
             name: subjects.stream(),
             subjects: vec![subjects.log()],
-            max_age: limits.max_age.clamp(DUPLICATE_WINDOW, MAX_AGE),
-            max_bytes: i64::try_from(max_bytes).unwrap_or(i64::MAX),
             max_messages: -1,
             max_consumers: -1,
             num_replicas: replicas,
             duplicate_window: DUPLICATE_WINDOW,
             ..Config::default()
         };
-        wanted.description = Some(describe(&wanted));
         Self {
-            wanted,
+            settings,
+            limits: Mutex::new(Limits { wanted: limits, may_lower: true, applied: limits }),
             subject: subjects.log().into(),
             warned: Mutex::default(),
             create_at: Mutex::new(Some(Instant::now())),
         }
     }
 
+    /// With `None`, the node keeps its limits, but only raises those of the stream.
+    pub(crate) fn set_limits(&self, wanted: Option<LogLimits>) {
+        let mut limits = self.limits.lock();
+        (limits.wanted, limits.may_lower) = (wanted.unwrap_or(limits.wanted), wanted.is_some());
+    }
+
+    /// Whether the limits have changed since the last call of [`ensure`](Self::ensure).
+    pub(crate) fn is_outdated(&self) -> bool {
+        let limits = self.limits.lock();
+        limits.wanted != limits.applied
+    }
+
     pub(crate) fn name(&self) -> &str {
-        &self.wanted.name
+        &self.settings.name
     }
 
     pub(crate) fn subject(&self) -> async_nats::Subject {
@@ -76,6 +94,21 @@ impl Stream {
 
     /// Creates the stream if it does not exist, and updates the settings that are not the operator's.
     pub(crate) async fn ensure(&self, jetstream: &Context) -> Result<State, Fault> {
+        let limits = self.limits.lock().wanted;
+        let state = self.create_or_update(jetstream).await?;
+        self.limits.lock().applied = limits;
+        Ok(state)
+    }
+
+    /// The settings with which this node creates the stream.
+    fn wanted(&self) -> Config {
+        let limits = self.limits.lock().wanted;
+        // The limit of the stream includes headers and other overhead, so it is a quarter larger.
+        let max_bytes = limits.max_bytes.saturating_add(limits.max_bytes / 4).try_into().unwrap_or(i64::MAX);
+        with_limits(self.settings.clone(), limits.max_age.clamp(DUPLICATE_WINDOW, MAX_AGE), max_bytes)
+    }
+
+    async fn create_or_update(&self, jetstream: &Context) -> Result<State, Fault> {
         // An update replaces all settings, and the client's `Config` lacks those of newer servers. So they stay JSON.
         let mut described: Value = match jetstream.request(format!("STREAM.INFO.{}", self.name()), &()).await? {
             Response::Ok(described) => described,
@@ -109,26 +142,26 @@ impl Stream {
     async fn create(&self, jetstream: &Context) -> Result<State, Fault> {
         let at = *self.create_at.lock().get_or_insert_with(|| Instant::now() + DELETION_TIME);
         sleep_until(at).await;
-        let created = jetstream.create_stream(&self.wanted).await?;
+        let created = jetstream.create_stream(self.wanted()).await?;
         *self.create_at.lock() = None;
         Ok(created.cached_info().state.clone())
     }
 
     /// The settings that a stream should have which has the `current` ones.
     fn updated(&self, current: &Config) -> Config {
-        let Self { wanted, .. } = self;
-        let mut updated = Config { num_replicas: current.num_replicas.max(wanted.num_replicas), ..current.clone() };
+        let wanted = self.wanted();
+        let updated = Config { num_replicas: current.num_replicas.max(wanted.num_replicas), ..current.clone() };
         // Earlier releases write no description. Their limits are recognised if they are the same as ours.
-        if Some(&describe(current)) == current.description.as_ref().or(wanted.description.as_ref()) {
-            (updated.max_age, updated.max_bytes) = (wanted.max_age, wanted.max_bytes);
-            updated.description.clone_from(&wanted.description);
+        if Some(&describe(current)) != current.description.as_ref().or(wanted.description.as_ref()) {
+            return updated;
         }
-        updated
+        let least = if self.limits.lock().may_lower { &wanted } else { current };
+        with_limits(updated, wanted.max_age.max(least.max_age), wanted.max_bytes.max(least.max_bytes))
     }
 
     /// The settings with which the stream does less than the histories need.
     fn shortcomings(&self, config: &Config) -> impl Iterator<Item = String> {
-        let Self { wanted, .. } = self;
+        let wanted = self.wanted();
         let Config { max_age, max_bytes, max_messages, num_replicas, duplicate_window, .. } = *config;
         [
             (!max_age.is_zero() && max_age < wanted.max_age)
@@ -158,6 +191,12 @@ impl Stream {
         }
         *warned = problems;
     }
+}
+
+/// Sets the limits, and says in the description that a node has done so.
+fn with_limits(config: Config, max_age: Duration, max_bytes: i64) -> Config {
+    let config = Config { max_age, max_bytes, ..config };
+    Config { description: Some(describe(&config)), ..config }
 }
 
 /// The description of a stream whose limits a node has set. Nodes of later releases must write the same text.
@@ -190,22 +229,31 @@ mod tests {
 
     #[test]
     fn the_description_keeps_its_text() {
-        let description = stream(1, 1).wanted.description.unwrap();
+        let description = stream(1, 1).wanted().description.unwrap();
         assert_eq!(description, "Wingbeat has set max_age to 3600000 ms and max_bytes to 5000");
     }
 
     #[test]
     fn a_stream_without_a_description_is_adopted_only_with_the_same_limits() {
         let node = stream(1, 1);
-        let [same, other] = [1, 2].map(|hours| Config { description: None, ..stream(hours, 1).wanted });
-        assert_eq!(node.updated(&same), node.wanted);
+        let [same, other] = [1, 2].map(|hours| Config { description: None, ..stream(hours, 1).wanted() });
+        assert_eq!(node.updated(&same), node.wanted());
         assert_eq!(node.updated(&other), other);
+    }
+
+    #[test]
+    fn a_node_lowers_the_limits_only_when_it_knows_those_of_the_others() {
+        let (node, [short, long]) = (stream(2, 1), [1, 3].map(|hours| stream(hours, 1).wanted()));
+        node.set_limits(None);
+        assert_eq!([node.updated(&short), node.updated(&long)], [node.wanted(), long.clone()]);
+        node.set_limits(Some(LogLimits::new(short.max_age, 4_000)));
+        assert_eq!((node.updated(&long), node.is_outdated()), (short, true));
     }
 
     #[test]
     fn each_setting_that_falls_short_is_named() {
         let node = stream(1, 3);
-        let wanted = || node.wanted.clone();
+        let wanted = || node.wanted();
         for (config, expected) in [
             (wanted(), ""),
             (Config { max_age: Duration::ZERO, max_bytes: -1, num_replicas: 5, ..wanted() }, ""),

@@ -9,6 +9,7 @@ use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::testing::adapter_suite;
 use wingbeat_engine::testing::{
     Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
+    histories_outlive_their_nodes,
 };
 use wingbeat_nats::Nats;
 
@@ -61,4 +62,10 @@ async fn messages_are_no_larger_than_the_server_accepts() {
         assert_eq!(payload["n"], n);
     }
     assert!(!connect(4_097).adapter.is_connected(), "4 KiB are for the headers");
+}
+
+#[tokio::test]
+async fn a_new_node_has_the_histories_of_the_old_ones() {
+    let Some(server) = Server::nats("") else { return };
+    histories_outlive_their_nodes(|| Nats::connect(server.url())).await;
 }

@@ -103,10 +103,11 @@ async fn a_delivery_that_is_lost_is_read_again() {
     let Some(server) = Server::nats("") else { return };
     let (node, operator) = (Node::start(Nats::connect(server.url())), operator(&server).await);
     let log = node.log(HOUR);
-    for id in 1..=300 {
+    log.append(1, "entry".into()).await.expect("it is appended");
+    let mut offsets: Vec<_> = log.read(0).await.expect("entries").iter().map(|entry| entry.offset).collect();
+    for id in 2..=300 {
         log.append(id, "entry".into()).await.expect("it is appended");
     }
-    let mut offsets: Vec<_> = log.read(0).await.expect("entries").iter().map(|entry| entry.offset).collect();
     let stream = operator.get_stream("wingbeat-default").await.expect("a stream");
     let name = stream.consumer_names().next().await.expect("a consumer").expect("its name");
     let consumer: jetstream::consumer::PullConsumer = stream.get_consumer(&name).await.expect("a consumer");

@@ -87,12 +87,16 @@ impl Connection {
 
     /// Calls a function, after those that wait for the connection already.
     pub(crate) async fn call_for_rows(&self, function: &str, arguments: Vec<Argument>) -> Result<Vec<Row>, Fault> {
+        let places = Vec::from_iter((1..=arguments.len() + 2).map(|number| format!("${number}")));
+        self.query(format!("SELECT * FROM {}.{function}({})", self.run.schema, places.join(", ")), arguments).await
+    }
+
+    /// Runs a statement. `$1` and `$2` are the run and the deadline that each function takes, and `arguments` follow.
+    pub(crate) async fn query(&self, statement: String, arguments: Vec<Argument>) -> Result<Vec<Row>, Fault> {
         let (client, session) = (self.client.clone().lock_owned().await, self.session.clone());
         let (asked_at, time) = *self.run.clock.lock();
         let deadline = time + asked_at.elapsed() + TIMEOUT;
         let arguments = Vec::from_iter([self.run.began_at.into(), deadline.into()].into_iter().chain(arguments));
-        let places = Vec::from_iter((1..=arguments.len()).map(|number| format!("${number}")));
-        let statement = format!("SELECT * FROM {}.{function}({})", self.run.schema, places.join(", "));
         // A task keeps the connection until the answer has come, even if the caller gives up.
         let answer = tokio::spawn(async move {
             let arguments = Vec::from_iter(arguments.iter().map(|Argument(value, kind)| (&**value as _, kind.clone())));

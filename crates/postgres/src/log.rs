@@ -2,6 +2,7 @@
 //! the log, it moves some of them there from the outbox. So a large transaction enters the log no faster than a node
 //! can deliver it.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
@@ -24,6 +25,13 @@ const READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// take turns to move a busy application's messages one by one.
 const MOVE_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The most pieces in one read. The function `read_entries` returns one: up to 1,000 entries, or about 256 KiB.
+const MAX_PIECES: u64 = 16;
+
+/// If a read takes less than this and entries are left, the next one asks for twice as many pieces. After an error it
+/// asks for one, because on a slow link many never arrive in time.
+const FAST_READ: Duration = Duration::from_secs(1);
+
 /// The values of the column `kind`.
 const OF_NODE: i32 = 0;
 const OF_OUTBOX: i32 = 1;
@@ -31,7 +39,9 @@ const OF_OUTBOX: i32 = 1;
 /// One node's access to the log.
 pub(crate) struct PostgresLog {
     calls: Calls<Database>,
-    limits: LogLimits,
+    limits: Mutex<LogLimits>,
+    /// The number of pieces that the next read asks for.
+    pieces: AtomicU64,
     /// The offset and the time of the last entry that was read.
     newest: Mutex<Option<(u64, SystemTime)>>,
 }
@@ -42,6 +52,9 @@ pub(crate) struct LogSession {
     connection: Connection,
     news: watch::Sender<News>,
     outbox: Mutex<OutboxCursor>,
+    /// The id of the next entry from the outbox. Its mark comes from this id, and nodes remember consecutive marks in
+    /// little memory.
+    move_id: AtomicU64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,7 +76,7 @@ struct OutboxCursor {
 
 impl PostgresLog {
     pub(crate) fn new(calls: Calls<Database>, limits: LogLimits) -> Self {
-        Self { calls, limits, newest: Mutex::default() }
+        Self { calls, limits: limits.into(), pieces: 1.into(), newest: Mutex::default() }
     }
 }
 
@@ -73,7 +86,7 @@ impl SharedLog for PostgresLog {
     }
 
     fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
-        let (limits, arguments) = (self.limits, vec![id.into(), entry.to_vec().into()]);
+        let (limits, arguments) = (*self.limits.lock(), vec![id.into(), entry.to_vec().into()]);
         Box::pin(self.calls.call(async move |open| {
             let row = open.log.write("append_entry", limits, arguments).await?;
             Ok(row.try_get::<_, Option<i64>>("last_entry")?.is_some())
@@ -89,18 +102,26 @@ impl SharedLog for PostgresLog {
 
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
         Box::pin(async move {
-            let (limits, known) = (self.limits, self.newest.lock().filter(|(offset, _)| *offset == after));
+            let (limits, known) = (*self.limits.lock(), self.newest.lock().filter(|(offset, _)| *offset == after));
+            let pieces = self.pieces.swap(1, Ordering::Relaxed);
             let read = self.calls.call(async move |open| {
                 open.log.wait_for_entry(after, limits).await?;
-                let arguments = vec![after.into(), known.map(|(_, time)| time).into()];
-                let rows = open.log.connection.call_for_rows("read_entries", arguments).await?;
-                rows.iter().map(decode).collect::<Result<Vec<_>, _>>()
+                let (last, begun) = (open.log.news.borrow().last_entry.cast_unsigned(), Instant::now());
+                let entries = open.log.read_pieces(after, known.map(|(_, time)| time), pieces).await?;
+                let is_behind = entries.last().is_some_and(|(entry, _)| entry.offset < last);
+                let factor = if begun.elapsed() < FAST_READ { 2 } else { 1 };
+                Ok((entries, if is_behind { MAX_PIECES.min(factor * pieces) } else { 1 }))
             });
             // After an error, the caller compares the log by itself.
-            let entries = read.await.inspect_err(|_| *self.newest.lock() = None)?;
+            let (entries, pieces) = read.await.inspect_err(|_| *self.newest.lock() = None)?;
+            self.pieces.store(pieces, Ordering::Relaxed);
             *self.newest.lock() = entries.last().map(|(entry, time)| (entry.offset, *time)).or(known);
             Ok(entries.into_iter().map(|(entry, _)| entry).collect())
         })
+    }
+
+    fn set_limits(&self, limits: Option<LogLimits>) {
+        *self.limits.lock() = limits.unwrap_or(LogLimits::new(Duration::MAX, usize::MAX));
     }
 }
 
@@ -108,7 +129,7 @@ impl LogSession {
     /// The first move searches the whole outbox: messages may have come while no node was connected.
     pub(crate) fn new(connection: Connection, snapshot: String) -> Self {
         let outbox = OutboxCursor { snapshot, next_id: Some(0), finds: 0, moved_at: Instant::now() };
-        Self { connection, news: watch::Sender::default(), outbox: Mutex::new(outbox) }
+        Self { connection, news: watch::Sender::default(), outbox: Mutex::new(outbox), move_id: random_u64().into() }
     }
 
     /// Returns whether another node has added an entry.
@@ -135,6 +156,34 @@ impl LogSession {
         }
     }
 
+    /// Reads the entries after `after`, whose time is `after_at`, in one round trip.
+    async fn read_pieces(
+        &self,
+        after: u64,
+        after_at: Option<SystemTime>,
+        pieces: u64,
+    ) -> Result<Vec<(LogEntry, SystemTime)>, Fault> {
+        let rows = if pieces == 1 {
+            self.connection.call_for_rows("read_entries", vec![after.into(), after_at.into()]).await?
+        } else {
+            // The recursion finds where each piece begins. A node may call the function, but not read its table.
+            let read_entries = format!("{}.read_entries", self.connection.run().schema);
+            let statement = format!(
+                "WITH RECURSIVE pieces (piece, known, known_at) AS (
+                   SELECT 1, $3, $4
+                   UNION ALL
+                   SELECT piece + 1, (SELECT max(number) FROM {read_entries}($1, $2, known, NULL)), NULL
+                   FROM pieces WHERE piece < $5 AND known IS NOT NULL
+                 )
+                 SELECT entries.* FROM pieces, {read_entries}($1, $2, known, known_at) entries"
+            );
+            self.connection.query(statement, vec![after.into(), after_at.into(), pieces.into()]).await?
+        };
+        let mut entries = rows.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
+        entries.sort_by_key(|(entry, _)| entry.offset);
+        Ok(entries)
+    }
+
     /// When the next move is due. `None` if the outbox is empty, as far as the node knows.
     fn next_move(&self) -> Option<Instant> {
         let outbox = self.outbox.lock();
@@ -146,8 +195,11 @@ impl LogSession {
 
     async fn move_messages(&self, limits: LogLimits) -> Result<(), Fault> {
         let (OutboxCursor { snapshot, next_id, .. }, finds) = (self.outbox.lock().clone(), self.news.borrow().finds);
-        let row =
-            self.write("move_messages", limits, vec![random_u64().into(), snapshot.into(), next_id.into()]).await?;
+        let id = self.move_id.fetch_add(1, Ordering::Relaxed);
+        let row = self.write("move_messages", limits, vec![id.into(), snapshot.into(), next_id.into()]).await?;
+        if row.try_get::<_, Option<i64>>("last_entry")?.is_none() {
+            self.move_id.store(id, Ordering::Relaxed);
+        }
         let (snapshot, next_id) = (row.try_get("snapshot")?, row.try_get("next_id")?);
         *self.outbox.lock() = OutboxCursor { snapshot, next_id, finds, moved_at: Instant::now() };
         Ok(())

@@ -10,6 +10,7 @@ use wingbeat_channels::pubsub::{Adapter, AdapterError, BroadcastError, Claim, In
 use wingbeat_channels::testing::{adapter_suite, epoch_suite};
 use wingbeat_engine::testing::{
     Server, a_log_keeps_its_order, a_log_outlives_a_restart, a_node_serves_alone_and_comes_back,
+    histories_outlive_their_nodes,
 };
 use wingbeat_postgres::Postgres;
 use wingbeat_testkit::eventually_async;
@@ -198,4 +199,10 @@ async fn a_crash_ends_no_lease_and_a_lost_claim_only_its_own() {
     // This is what a replica has that was behind.
     sql.run("DELETE FROM wingbeat.owners; UPDATE wingbeat.leases SET last_generation = 0").await;
     assert_eq!([leases.renew(1).await.unwrap(), leases.renew(2).await.unwrap()], [false, true]);
+}
+
+#[tokio::test]
+async fn a_new_node_has_the_histories_of_the_old_ones() {
+    let Some(server) = Server::postgres("") else { return };
+    histories_outlive_their_nodes(|| QuietLog(Postgres::connect(server.url()))).await;
 }

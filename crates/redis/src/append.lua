@@ -23,17 +23,20 @@ end
 local newest = redis.call('HMGET', state, 'offset', 'bytes')
 local offset, bytes = (tonumber(newest[1]) or 0) + 1, tonumber(newest[2]) or 0
 
--- Looks at the `count` oldest entries. The newest entry always stays: nodes recognise the log by it.
+-- Looks at the `count` oldest entries, and returns whether the log is within its limits. The newest entry always
+-- stays: nodes recognise the log by it.
 local function trim(count)
-  local oldest = '0-0'
+  local oldest, fits = '0-0', false
   for _, item in ipairs(redis.call('XRANGE', index, '-', '+', 'COUNT', count)) do
     oldest = item[1]
-    if now - item[2][2] <= max_age and bytes - item[2][4] <= max_bytes then
+    fits = now - item[2][2] <= max_age and bytes - item[2][4] <= max_bytes
+    if fits then
       break
     end
   end
   redis.call('XTRIM', log, 'MINID', oldest)
   redis.call('XTRIM', index, 'MINID', oldest)
+  return fits
 end
 
 local added = redis.pcall('XADD', log, offset .. '-0', 'entry', entry)
@@ -49,5 +52,8 @@ redis.call('XADD', index, offset .. '-0', 'time', now, 'bytes', bytes)
 bytes = bytes + #entry
 redis.call('HSET', state, 'offset', offset, 'bytes', bytes)
 redis.call('SET', id, 1, 'PX', window)
-trim(32)
+-- A large entry may have to replace thousands of small ones.
+if not trim(32) and #entry > 2048 then
+  trim(math.floor(#entry / 64))
+end
 return { now, 1 }

@@ -2,13 +2,15 @@
 //! waits in Redis until there is an entry, and delays all later commands on its connection: so it has a connection of
 //! its own.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use redis::Value;
+use redis::aio::MultiplexedConnection;
+use redis::{Cmd, RedisResult, Value};
+use sha1::{Digest as _, Sha1};
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
 use wingbeat_engine::{Calls, Fault};
 
@@ -17,6 +19,10 @@ use crate::server::Servers;
 
 const APPEND: &str = include_str!("append.lua");
 
+/// The name under which Redis remembers the script.
+static APPEND_HASH: LazyLock<String> =
+    LazyLock::new(|| Sha1::digest(APPEND).iter().map(|byte| format!("{byte:02x}")).collect());
+
 /// How long the script recognises an entry that is appended again.
 const DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
 
@@ -24,8 +30,12 @@ const DUPLICATE_WINDOW: Duration = Duration::from_secs(2 * 60);
 /// no longer recognise an earlier attempt. A node repeats an append for 45 s; together that is within the window.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 
-/// The maximum number of entries in one read.
-const MAX_BATCH: u32 = 64;
+/// The number of entries that a read asks for without knowing their size.
+const BATCH: u32 = 64;
+
+/// The most entries and bytes in the read of a node that is behind.
+const MAX_BATCH: u32 = 16_384;
+const MAX_BATCH_BYTES: u64 = 4 << 20;
 
 /// If a read takes less than this, the next read asks for twice as many entries. After an error it asks for one entry,
 /// because on a slow link many large entries never arrive in time.
@@ -48,7 +58,9 @@ type Streams = Option<Vec<(Value, Vec<Entry>)>>;
 #[derive(Debug)]
 pub(crate) struct RedisLog {
     calls: Calls<Servers>,
-    limits: LogLimits,
+    limits: Mutex<LogLimits>,
+    /// Whether the user may run `EVAL`, but not `EVALSHA`.
+    needs_script: Arc<AtomicBool>,
     /// The newest item of the index at the last read.
     newest: Arc<Mutex<Option<Indexed>>>,
     /// The number of entries that the next read asks for.
@@ -59,7 +71,8 @@ pub(crate) struct RedisLog {
 
 impl RedisLog {
     pub(crate) fn new(calls: Calls<Servers>, limits: LogLimits) -> Self {
-        Self { calls, limits, newest: Arc::default(), batch: Arc::new(MAX_BATCH.into()), clock: Mutex::default() }
+        let (needs_script, newest, clock) = Default::default();
+        Self { calls, limits: limits.into(), needs_script, newest, batch: Arc::new(BATCH.into()), clock }
     }
 
     fn key(&self, part: &str) -> String {
@@ -68,16 +81,19 @@ impl RedisLog {
 
     /// Runs the script. Returns whether the id is new, or `None` if the script has refused the entry as late, as it
     /// does until the clock is known.
-    async fn try_append(&self, id: u64, entry: &[u8]) -> Result<Option<bool>, AdapterError> {
+    async fn try_append(&self, id: u64, entry: Bytes) -> Result<Option<bool>, AdapterError> {
         let deadline = self.clock.lock().map_or(0, |(since, time)| time + millis(since.elapsed() + MAX_DELAY));
-        let mut command = redis::cmd("EVAL");
-        command.arg(APPEND).arg(4);
-        command.arg(self.key(&format!("id:{id:x}"))).arg(self.key("state"));
-        command.arg(self.key("entries")).arg(self.key("index"));
-        command.arg(entry).arg(millis(self.limits.max_age)).arg(self.limits.max_bytes);
-        command.arg(millis(DUPLICATE_WINDOW)).arg(deadline);
+        let keys = [&format!("id:{id:x}"), "state", "entries", "index"].map(|part| self.key(part));
+        let (limits, needs_script) = (*self.limits.lock(), self.needs_script.clone());
+        let command = move |name, script: &str| {
+            let mut command = redis::cmd(name);
+            command.arg(script).arg(keys.len()).arg(&keys[..]).arg(&entry[..]);
+            command.arg(millis(limits.max_age)).arg(limits.max_bytes).arg(millis(DUPLICATE_WINDOW)).arg(deadline);
+            command
+        };
         let call = self.calls.call(move |mut connection| async move {
-            command.query_async(&mut connection.commands).await.map_err(|error| connection.handle_error(error))
+            let answer = run_script(&mut connection.commands, command, &needs_script).await;
+            answer.map_err(|error| connection.handle_error(error))
         });
         let (time, is_new): (u64, bool) = call.await?;
         *self.clock.lock() = Some((Instant::now(), time));
@@ -94,9 +110,9 @@ impl SharedLog for RedisLog {
         Box::pin(async move {
             if self.clock.lock().is_none() {
                 // This only asks for the time.
-                self.try_append(id, &[]).await?;
+                self.try_append(id, Bytes::new()).await?;
             }
-            let is_new = self.try_append(id, &entry).await?;
+            let is_new = self.try_append(id, entry).await?;
             is_new.ok_or_else(|| AdapterError::Engine("the clock of Redis has jumped ahead".into()))
         })
     }
@@ -121,16 +137,19 @@ impl SharedLog for RedisLog {
         let batch = next_batch.swap(1, Ordering::Relaxed);
         // A read from the start continues nothing.
         let known = newest.lock().clone().filter(|_| after > 0);
-        let mut commands = redis::pipe();
-        commands.cmd("XREAD").arg("BLOCK").arg(millis(BLOCK_TIMEOUT)).arg("COUNT").arg(batch);
-        commands.arg("STREAMS").arg(self.key("entries")).arg(format!("{after}-0"));
-        // Redis runs these right after the read. A log that was emptied starts at 1 again, and the connection stays.
-        commands.cmd("XREVRANGE").arg(self.key("index")).arg("+").arg("-").arg("COUNT").arg(1);
-        let start = known.as_ref().map_or("-", |(id, _)| id);
-        commands.cmd("XRANGE").arg(self.key("index")).arg(start).arg("+").arg("COUNT").arg(1);
+        let (entries, index) = (self.key("entries"), self.key("index"));
         Box::pin(self.calls.call(move |connection| async move {
             let (mut reader, begun) = (connection.take_reader().await?, Instant::now());
             reader.set_response_timeout(BLOCK_TIMEOUT + TIMEOUT);
+            let waiting = known.as_ref().map_or(Ok(0), |(id, _)| offset(id))?.saturating_sub(after);
+            let count = count_that_fits(&mut reader, &index, after, waiting.min(batch.into())).await;
+            let count = count.map_err(|error| connection.handle_error(error))?.unwrap_or(batch.min(BATCH).into());
+            let mut commands = redis::pipe();
+            commands.cmd("XREAD").arg("BLOCK").arg(millis(BLOCK_TIMEOUT)).arg("COUNT").arg(count);
+            commands.arg("STREAMS").arg(entries).arg(format!("{after}-0"));
+            // Redis runs these right after the read. A log that was emptied starts at 1 again, and the connection stays.
+            commands.cmd("XREVRANGE").arg(&index).arg("+").arg("-").arg("COUNT").arg(1);
+            commands.add_command(first_item(&index, known.as_ref().map_or("-", |(id, _)| id)));
             let (streams, mut last, found): (Streams, Vec<Indexed>, Vec<Indexed>) =
                 commands.query_async(&mut reader).await.map_err(|error| connection.handle_error(error))?;
             // A cancelled read never gets here. That drops its connection, on which the response may still arrive.
@@ -148,6 +167,62 @@ impl SharedLog for RedisLog {
             entries.map(|(id, (_, entry))| Ok(LogEntry { offset: offset(&id)?, entry: entry.into() })).collect()
         }))
     }
+
+    fn set_limits(&self, limits: Option<LogLimits>) {
+        *self.limits.lock() = limits.unwrap_or(LogLimits::new(Duration::MAX, usize::MAX));
+    }
+}
+
+/// Runs the script by its hash, and sends its text only if Redis does not have it. `command` takes the name of the
+/// command, and the hash or the text.
+async fn run_script(
+    connection: &mut MultiplexedConnection,
+    command: impl Fn(&'static str, &str) -> Cmd,
+    needs_script: &AtomicBool,
+) -> RedisResult<(u64, bool)> {
+    let mut is_forbidden = needs_script.load(Ordering::Relaxed);
+    if !is_forbidden {
+        match command("EVALSHA", &APPEND_HASH).query_async(connection).await {
+            Err(error) if error.code() == Some("NOSCRIPT") => {}
+            Err(error) if error.code() == Some("NOPERM") => is_forbidden = true,
+            answer => return answer,
+        }
+    }
+    let answer = command("EVAL", APPEND).query_async(connection).await?;
+    needs_script.store(is_forbidden, Ordering::Relaxed);
+    Ok(answer)
+}
+
+/// How many of the `most` entries after the offset `after` fit into one read. `None` if that is no more than [`BATCH`].
+/// `XREAD` has no limit in bytes, but the index has the size of the log before each entry.
+async fn count_that_fits(
+    connection: &mut MultiplexedConnection,
+    index: &str,
+    after: u64,
+    most: u64,
+) -> RedisResult<Option<u64>> {
+    let counts =
+        Vec::from_iter([1, 4, 16, 64].map(|part| most / part).into_iter().filter(|count| *count > BATCH.into()));
+    if counts.is_empty() {
+        return Ok(None);
+    }
+    let mut commands = redis::pipe();
+    for count in [&1].into_iter().chain(&counts) {
+        commands.add_command(first_item(index, &format!("{}-0", after + count)));
+    }
+    let items: Vec<Vec<Indexed>> = commands.query_async(connection).await?;
+    let mut bytes_before = items.iter().map(|items| items.first()?.1.get(3)?.parse::<u64>().ok());
+    let start = bytes_before.next().flatten();
+    let fits =
+        |end: Option<u64>| start.zip(end).is_some_and(|(start, end)| end.saturating_sub(start) <= MAX_BATCH_BYTES);
+    Ok(counts.into_iter().zip(bytes_before).find(|(_, end)| fits(*end)).map(|(count, _)| count))
+}
+
+/// Asks for the first item of the index from the id `start` on.
+fn first_item(index: &str, start: &str) -> Cmd {
+    let mut command = redis::cmd("XRANGE");
+    command.arg(index).arg(start).arg("+").arg("COUNT").arg(1);
+    command
 }
 
 fn millis(duration: Duration) -> u64 {

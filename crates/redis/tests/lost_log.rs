@@ -37,7 +37,7 @@ async fn an_append_expires_before_redis_forgets_its_earlier_attempts() {
     let node = Node::start(Redis::connect(server.url()));
     node.append(1).await;
     let logged: Vec<Logged> = run(&server, "SLOWLOG GET 100").expect("a log");
-    let words = logged.into_iter().map(|item| item.3).find(|words| words[0] == b"EVAL").expect("an append");
+    let words = logged.into_iter().map(|item| item.3).find(|words| words[0] == b"EVALSHA").expect("an append");
     let mut words: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word)).collect();
     let deadline: u64 = words.pop().expect("arguments").parse().expect("a time");
     let (seconds, _): (u64, u64) = run(&server, "TIME").expect("the time");
@@ -55,6 +55,22 @@ async fn an_append_expires_before_redis_forgets_its_earlier_attempts() {
         append.exec(&mut connection).expect("the script runs");
         assert_eq!(node.last_offset().await, expected);
     }
+}
+
+#[tokio::test]
+async fn an_append_sends_the_script_only_if_redis_lacks_it_or_forbids_its_hash() {
+    let Some(server) = Server::redis("") else { return };
+    let node = Node::start(Redis::connect(server.url()));
+    let log = node.log();
+    for (id, change, scripts) in [(0, "PING", 1), (10, "SCRIPT FLUSH", 2), (20, "ACL SETUSER default -evalsha", 7)] {
+        run::<()>(&server, change).expect("it is allowed");
+        for id in id..id + 5 {
+            log.append(id, "entry".into()).await.expect("space");
+        }
+        let calls: String = run(&server, "INFO commandstats").expect("statistics");
+        assert!(calls.contains(&format!("cmdstat_eval:calls={scripts},")), "{change}: {calls}");
+    }
+    assert_eq!(node.last_offset().await, 15);
 }
 
 #[tokio::test]

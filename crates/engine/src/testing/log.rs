@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::{Adapter, LogBounds, LogLimits, SharedLog};
+use wingbeat_channels::{History, Payload};
 
 use super::{Node, Server, TIMEOUT};
 
@@ -69,6 +70,56 @@ pub async fn a_log_keeps_its_order<A: Adapter>(connect: impl Fn() -> A) {
     // 32 entries are 2 MiB: the log must keep these, and may keep some more.
     assert!((203..=302 - 31).contains(&first), "of 2 MiB the log keeps the entries from {first}");
     assert_eq!(read(&others, 0, 302).await.first().map(|(offset, _)| *offset), Some(first));
+}
+
+/// Turns the log over with a busy topic, beside a node with lower limits, and then replaces all nodes.
+///
+/// # Panics
+/// If the new node lacks a message of a quiet topic, or reads the log in small pieces.
+pub async fn histories_outlive_their_nodes<A: Adapter>(connect: impl Fn() -> A) {
+    const INBOXES: usize = 300;
+    let start = async |max_bytes| {
+        let history = History::new().with_max_age(Duration::from_secs(86_400)).with_max_bytes(max_bytes);
+        let node = Node::start_with(connect(), |endpoint| endpoint.with_history("log:*", history.with_max_messages(2)));
+        timeout(TIMEOUT, node.handle.ready()).await.expect("a node that gets ready");
+        node
+    };
+    let nodes = [start(3 << 20).await, start(1_000).await];
+    let mut subscriptions = nodes.each_ref().map(|node| node.handle.subscribe("log:busy"));
+    let mut send = async |topic: &str, bytes| {
+        let sent = nodes[1].handle.broadcast_confirmed(topic, "said", Payload::Binary(vec![0; bytes].into()));
+        sent.await.expect("a confirmation");
+        for subscription in subscriptions.iter_mut().filter(|_| topic == "log:busy") {
+            timeout(TIMEOUT, subscription.recv()).await.expect("a message in time").expect("no lag");
+        }
+    };
+    for inbox in 0..INBOXES {
+        send(&format!("log:{inbox}"), 2_000).await;
+    }
+    for _ in 0..100 {
+        send("log:busy", 256 << 10).await;
+    }
+    // Each has an entry of its own, so the new node reads many small ones.
+    for _ in 0..INBOXES {
+        send("log:busy", 1).await;
+    }
+    drop(nodes);
+
+    let new = start(3 << 20).await;
+    let kept = (0..INBOXES).filter(|inbox| new.handle.history(format!("log:{inbox}")).len() == 1);
+    assert_eq!(kept.count(), INBOXES);
+
+    let reader = Node::start(connect());
+    let log = reader.adapter.log(LogLimits::new(Duration::from_secs(90_000), 1 << 30)).expect("it has a log");
+    let (first, last) = bounds(&log).await;
+    assert!(first > INBOXES as u64, "the log still has the entries from {first}");
+    let (mut after, mut largest) = (last - INBOXES as u64, 0);
+    while after < last {
+        let entries = timeout(TIMEOUT, log.read(after)).await.expect("entries in time").expect("a connection");
+        assert!(entries.iter().map(|entry| entry.offset).eq(after + 1..=after + entries.len() as u64));
+        (after, largest) = (after + entries.len() as u64, largest.max(entries.len()));
+    }
+    assert!(largest > 64, "no read has more than {largest} entries");
 }
 
 /// Kills a broker and starts it again, first with its files, then without them.

@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use lines::an_outage_is_two_lines_without_credentials;
+#[doc(hidden)]
+pub use log::histories_outlive_their_nodes;
 pub use log::{a_log_keeps_its_order, a_log_outlives_a_restart};
 pub use outage::a_node_serves_alone_and_comes_back;
 pub use routing::{
@@ -40,9 +42,14 @@ struct Node<A> {
 
 impl<A: Adapter> Node<A> {
     fn start(adapter: A) -> Self {
+        Self::start_with(adapter, |endpoint| endpoint)
+    }
+
+    fn start_with(adapter: A, change: impl FnOnce(Endpoint) -> Endpoint) -> Self {
         let adapter = Arc::new(adapter);
         let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-        let endpoint = Endpoint::new(config).socket::<routing::AnySocket>("/socket").with_adapter(adapter.clone());
+        let endpoint =
+            change(Endpoint::new(config)).socket::<routing::AnySocket>("/socket").with_adapter(adapter.clone());
         let handle = endpoint.handle();
         let running = endpoint.start(not_found()).expect("an endpoint starts with or without a broker");
         Self { adapter, handle, running }

@@ -3,9 +3,10 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use wingbeat_channels::pubsub::Adapter;
 use wingbeat_channels::{
     Channel, ConnectInfo, Context, Joined, Outcome, Params, Payload, RawEvent, Refusal, Routes, Socket, Topic,
@@ -22,13 +23,47 @@ const TOPIC: &str = "routed:1";
 /// # Panics
 /// If a node misses a broadcast of its topics, receives one twice, or receives another topic.
 pub async fn a_node_receives_only_its_topics<A: Adapter>(connect: impl Fn(Routing) -> A) {
-    let [all, switching, one, other] = [Routing::AllNodes, Routing::Switching, Routing::ByTopic, Routing::ByTopic]
-        .map(|routing| Node::start(connect(routing)));
+    let [one, other] = [Routing::ByTopic; 2].map(|routing| Node::start(connect(routing)));
     nothing_is_lost_after_a_join(&one, &other);
     a_topic_without_users_is_not_received(&one, &other).await;
     a_leave_and_a_join_keep_the_subscription(&one, &other).await;
+    an_answer_does_not_overtake_its_subscription(&one, &other).await;
+    let [all, switching] = [Routing::AllNodes, Routing::Switching].map(|routing| Node::start(connect(routing)));
+    let nodes = [&all, &switching, &one, &other];
+    timeout(TIMEOUT, async {
+        while nodes.iter().any(|node| node.handle.stats().nodes < 4) {
+            sleep(Duration::from_millis(5)).await;
+        }
+    })
+    .await
+    .expect("the nodes know each other in time");
+    both_hear_each_broadcast_once([&all, &one]).await;
     both_hear_each_broadcast_once([&all, &switching]).await;
     both_hear_each_broadcast_once([&switching, &one]).await;
+}
+
+/// Many questions are under way at once, so that subscriptions wait for the round before them.
+async fn an_answer_does_not_overtake_its_subscription<A: Adapter>(asking: &Node<A>, answering: &Node<A>) {
+    const QUESTIONS: u64 = 500;
+    let mut questions = answering.subscribe("questions").await;
+    let answer = async {
+        for _ in 0..QUESTIONS {
+            let n = recv(&mut questions).await;
+            answering.say(&format!("answer:{n}"), n);
+        }
+    };
+    let ask = async {
+        let mut answers = Vec::new();
+        for n in 0..QUESTIONS {
+            answers.push(asking.handle.subscribe(format!("answer:{n}")));
+            asking.say("questions", n);
+            tokio::task::yield_now().await;
+        }
+        for (n, answer) in (0..).zip(&mut answers) {
+            assert_eq!(recv(answer).await, n);
+        }
+    };
+    tokio::join!(answer, ask);
 }
 
 /// Sends to a topic and to one node in turns. Only a broker with one way for all broadcasts passes this.

@@ -1,0 +1,40 @@
+//! The shared log of a node that subscribes by topic. A broadcast to a topic with history may be a question whose answer
+//! comes in a plain topic, so it must not overtake the subscription to that topic.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
+
+use crate::subscriptions::Subscriptions;
+
+/// See the [module](self). It must forward every method, also those with a default.
+pub(crate) struct OrderedLog {
+    pub(crate) log: Arc<dyn SharedLog>,
+    pub(crate) subscriptions: Arc<Subscriptions>,
+}
+
+impl SharedLog for OrderedLog {
+    fn append(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<(), AdapterError>> {
+        Box::pin(async move { self.append_new(id, entry).await.map(drop) })
+    }
+
+    fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
+        Box::pin(async move {
+            self.subscriptions.wait_for_unawaited().await;
+            self.log.append_new(id, entry).await
+        })
+    }
+
+    fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
+        self.log.bounds()
+    }
+
+    fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
+        self.log.read(after)
+    }
+
+    fn set_limits(&self, limits: Option<LogLimits>) {
+        self.log.set_limits(limits);
+    }
+}
