@@ -53,7 +53,10 @@ fn nodes(workspace: &Workspace, profile: &str, options: &[String]) -> Result<boo
     let programs = folder(workspace, profile);
     let mut command = workspace.command(programs.join("nodes"));
     command.args(options);
-    if options.first().is_some_and(|name| ["members", "bystander", "topics", "postgres"].contains(&name.as_str())) {
+    if options
+        .first()
+        .is_some_and(|name| ["members", "bystander", "topics", "histories", "postgres"].contains(&name.as_str()))
+    {
         command.arg("--app").arg(programs.join("reference-app"));
     }
     Ok(command.status()?.success())

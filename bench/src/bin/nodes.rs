@@ -1,11 +1,12 @@
 //! Benchmarks of several nodes: messages through NATS and Redis, compared with the broker's own publish and subscribe,
-//! the number of members that one broadcast reaches, routing by topic, and PostgreSQL.
+//! the number of members that one broadcast reaches, routing by topic, histories, and PostgreSQL.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
+use wingbeat_bench::nodes::histories::{self, HistoriesOptions, inboxes};
 use wingbeat_bench::nodes::members::{self, MembersOptions};
 use wingbeat_bench::nodes::postgres::{self, PostgresOptions};
 use wingbeat_bench::nodes::{BrokerKind, Rounds, bystander, rates, restart, topics};
@@ -56,6 +57,10 @@ enum What {
     },
     /// The time until a node has subscribed to 100,000 topics again, after a restart of the broker.
     Restart(Rounds),
+    /// The memory of histories, the cost of a delivery and the reading of the shared log, beside another version.
+    Histories(HistoriesOptions),
+    /// Whether 100,000 inboxes outlive all nodes, beside a feed that writes ten times the limit of the shared log.
+    Inboxes,
     /// Delays, rates and costs with PostgreSQL as the broker.
     Postgres(PostgresOptions),
     /// The clients of one node, which `members` starts.
@@ -74,6 +79,8 @@ fn main() -> Result<(), rates::Failure> {
             topics::run(&rounds, &rates, &app, baseline.as_ref().unwrap_or(&app))
         }
         What::Restart(rounds) => runtime()?.block_on(restart::run(&rounds)),
+        What::Histories(options) => runtime()?.block_on(histories::run(&options)),
+        What::Inboxes => runtime()?.block_on(inboxes::run()),
         What::Postgres(options) => runtime()?.block_on(postgres::run(&options)),
         What::Members(options) => members::run(&options),
         What::Clients { address, sockets, topics } => members::run_clients(address, sockets, topics),

@@ -22,13 +22,13 @@ pub(super) fn own_topic(number: usize) -> String {
 }
 
 /// An object with `size` bytes of JSON, or the shortest possible one.
-pub(super) fn payload(size: usize) -> Value {
+pub(crate) fn payload(size: usize) -> Value {
     let frame = json!({ "m": "" }).to_string().len();
     json!({ "m": "x".repeat(size.saturating_sub(frame)) })
 }
 
 /// The topic with history number `number`.
-pub(super) fn history_topic(number: usize) -> String {
+pub(crate) fn history_topic(number: usize) -> String {
     format!("log:{number:06}")
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn join_frame(topic: &str) -> Vec<u8> {
 }
 
 /// The frame that joins `topic` with `payload`.
-pub(super) fn join_frame_with(topic: &str, payload: &Value) -> Vec<u8> {
+pub(crate) fn join_frame_with(topic: &str, payload: &Value) -> Vec<u8> {
     client_frame(Opcode::Text, json!([JOIN_REF, JOIN_REF, topic, "phx_join", payload]).to_string().as_bytes())
 }
 
@@ -82,7 +82,7 @@ impl Answer {
     }
 
     /// The received text as JSON.
-    pub(super) fn message(&self) -> Option<Value> {
+    pub(crate) fn message(&self) -> Option<Value> {
         serde_json::from_slice(self.text()?).ok()
     }
 

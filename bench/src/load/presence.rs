@@ -1,5 +1,5 @@
 //! Many clients join one topic at the same time. Measures the time and CPU until each sees all others in its presences,
-//! and counts messages. Meanwhile a client outside the topic measures how long the server keeps it waiting.
+//! and counts messages. Meanwhile two clients in another topic measure how long a broadcast takes between them.
 //!
 //! The server must be the bottleneck, so the members parse only the keys of the presences, and equal payloads only once.
 
@@ -17,6 +17,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 
 use super::frame::{Opcode, client_frame, read_server_frame, server_frame_len, server_header_len};
+use super::phoenix;
 use super::target::Target;
 use crate::process::{Usage, peak_bytes};
 
@@ -28,8 +29,9 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const SILENCE: Duration = Duration::from_millis(500);
 /// The size of the receive buffer.
 const CHUNK_BYTES: usize = 2 << 20;
-/// The pause between two heartbeats of the client outside the topic.
-const HEARTBEAT_PAUSE: Duration = Duration::from_millis(10);
+/// The topic of the other two clients, and the pause between their broadcasts.
+const OTHER_TOPIC: &str = "room:other";
+const PAUSE: Duration = Duration::from_millis(10);
 /// Beyond this size of the remembered payloads, all are forgotten.
 const MAX_KNOWN_BYTES: usize = 64 << 20;
 
@@ -53,7 +55,7 @@ pub struct PresenceResult {
     pub cpu_seconds: Option<f64>,
     /// The growth of the server's peak memory in bytes, if its process is known.
     pub grown_bytes: Option<u64>,
-    /// The longest time in seconds that a client outside the topic has waited for the reply to a heartbeat.
+    /// The longest time in seconds that a client outside the topic has waited for a broadcast.
     pub longest_wait_seconds: f64,
     /// All messages that the members received: replies, states and diffs, including late ones.
     pub messages: u64,
@@ -86,10 +88,11 @@ impl PresenceLoad {
     /// Runs until each member sees all others, and then until no more messages arrive. The connections are opened
     /// before the measurement.
     pub fn run(&self, target: &Target) -> io::Result<PresenceResult> {
-        let (streams, outsider) = (target.open(&self.path, self.members)?, target.open(&self.path, 1)?.remove(0));
+        let (streams, mut outsiders) = (target.open(&self.path, self.members)?, target.open(&self.path, 2)?);
+        phoenix::join(&mut outsiders, |_| OTHER_TOPIC.into())?;
         let usage = || target.pid.map(|pid| Ok::<_, Error>((Usage::of(pid)?.ran, peak_bytes(pid)?))).transpose();
         let (before, (running, has_ended)) = (usage()?, channel());
-        let waits = thread::spawn(move || longest_wait(outsider, &has_ended));
+        let waits = thread::spawn(move || longest_wait(outsiders, &has_ended));
         let converged = self.converge(streams);
         drop(running);
         let longest_wait = waits.join().map_err(|_| Error::other("the client outside the topic has panicked"))?;
@@ -128,16 +131,17 @@ impl PresenceLoad {
     }
 }
 
-/// Sends one heartbeat after another, until the sender of `has_ended` is dropped.
-fn longest_wait(mut stream: TcpStream, has_ended: &Receiver<()>) -> io::Result<Duration> {
-    let heartbeat = client_frame(Opcode::Text, br#"[null,"1","phoenix","heartbeat",{}]"#);
+/// The first client broadcasts again and again, until the sender of `has_ended` is dropped. The wait of the second client
+/// counts, too: a server may answer the sender at once, and let all other output wait.
+fn longest_wait(mut streams: Vec<TcpStream>, has_ended: &Receiver<()>) -> io::Result<Duration> {
+    let shout = phoenix::push_frame(OTHER_TOPIC, "shout", &json!({}));
     // A long wait is a result, and no error.
-    stream.set_read_timeout(Some(6 * TIMEOUT))?;
+    streams.iter().try_for_each(|stream| stream.set_read_timeout(Some(6 * TIMEOUT)))?;
     let mut longest = Duration::ZERO;
-    while has_ended.recv_timeout(HEARTBEAT_PAUSE) == Err(RecvTimeoutError::Timeout) {
+    while has_ended.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
         let sent_at = Instant::now();
-        stream.write_all(&heartbeat)?;
-        read_server_frame(&mut stream)?;
+        streams[0].write_all(&shout)?;
+        streams.iter_mut().try_for_each(|stream| read_server_frame(stream).map(drop))?;
         longest = longest.max(sent_at.elapsed());
     }
     Ok(longest)

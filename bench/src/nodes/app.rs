@@ -12,7 +12,7 @@ use super::{BrokerKind, ROUTINGS};
 use crate::load::channels::SOCKET_PATH;
 use crate::load::phoenix::{Answer, join_frame};
 use crate::load::target::Target;
-use crate::process::{Usage, raise_open_files};
+use crate::process::{Usage, raise_open_files, resident_bytes};
 
 /// A running node. It is killed when this value is dropped.
 pub(super) struct App {
@@ -36,12 +36,25 @@ impl App {
         raise_open_files()?;
         let (process, address) =
             Process::start_app(app, Ipv4Addr::LOCALHOST, &[options, &["--threads", "1"]].concat())?;
-        Ok(Self { process, target: Target { address: address.parse().map_err(io::Error::other)?, pid: None } })
+        let pid = Some(process.id());
+        Ok(Self { process, target: Target { address: address.parse().map_err(io::Error::other)?, pid } })
+    }
+
+    pub(super) fn target(&self) -> Target {
+        self.target
+    }
+
+    pub(super) fn connect(&self) -> io::Result<TcpStream> {
+        Ok(self.target.open(SOCKET_PATH, 1)?.remove(0))
+    }
+
+    pub(super) fn resident_bytes(&self) -> io::Result<u64> {
+        resident_bytes(self.process.id())
     }
 
     /// Connects a client that joins `topic`.
     pub(super) fn join(&self, topic: &str) -> io::Result<TcpStream> {
-        let mut client = self.target.open(SOCKET_PATH, 1)?.remove(0);
+        let mut client = self.connect()?;
         client.write_all(&join_frame(topic))?;
         Answer::receive(&mut client)?.check_reply(topic, None)?;
         Ok(client)

@@ -3,6 +3,7 @@
 mod app;
 pub mod bystander;
 mod child;
+pub mod histories;
 pub mod members;
 pub mod postgres;
 pub mod rates;

@@ -23,7 +23,9 @@ const MAX_MESSAGES: f64 = 100_000.0;
 const CROWD: usize = 5000;
 /// The limit of the memory that the crowd adds: the default budget for output.
 const MAX_GROWN_MIB: f64 = 256.0;
-/// The limit of the time that another client waits for a reply.
+/// How many times our CPU time the commit 2dd2c2ec should take, which makes a list for each client.
+const MIN_CPU_RATIO: f64 = 3.0;
+/// The limit of the time that another client waits for a broadcast.
 const MAX_WAIT_MS: f64 = 100.0;
 
 const MIB: f64 = 1_048_576.0;
@@ -75,6 +77,8 @@ pub(super) fn run(suite: &Suite, placement: Placement) -> io::Result<()> {
             print_markdown(members, &servers);
         }
         all_goals.extend(if members == CROWD { crowd_goals(&servers[0].1) } else { goals(&servers[0].1) });
+        let baseline = servers.iter().find(|(program, _)| program.kind == Kind::Baseline && members == CROWD);
+        all_goals.extend(baseline.map(|(_, rounds)| cpu_goal(rounds, &servers[0].1)));
     }
     table.judge(&all_goals, &verdict::summary(&all_goals));
     Ok(())
@@ -143,6 +147,12 @@ fn crowd_goals(rounds: &[PresenceResult]) -> Vec<Goal> {
         goal("the memory grows by", GROWN_MIB, MAX_GROWN_MIB, "MiB"),
         goal("another client waits", WAIT_MS, MAX_WAIT_MS, "ms"),
     ]
+}
+
+fn cpu_goal(baseline: &[PresenceResult], ours: &[PresenceResult]) -> Goal {
+    let ratio = ratio(baseline, ours, |round| round.cpu_seconds);
+    let what = format!("for {CROWD} clients that join one topic, the baseline takes {MIN_CPU_RATIO} times the CPU");
+    Goal::new(what, number(ratio, 1), ratio.is_some_and(|ratio| ratio >= MIN_CPU_RATIO))
 }
 
 fn cpu_seconds(rounds: &[PresenceResult]) -> Option<f64> {
