@@ -34,7 +34,7 @@ impl Client {
         if let Some((join_ref, _)) = self.channels.get(&kind) {
             return self.socket.send_text(&json!([join_ref, message_ref, kind.topic(), "act", {}]).to_string());
         }
-        let payload = json!({ "phx_history": { "at": self.position } });
+        let payload = if kind == Kind::History { json!({ "phx_history": { "at": self.position } }) } else { json!({}) };
         self.socket.send_text(&json!([message_ref, message_ref, kind.topic(), events::JOIN, payload]).to_string());
         let first = self.resumes_with.filter(|_| kind == Kind::History);
         world.joins.insert((self.index, kind), Join { first, ..Join::default() });
