@@ -11,7 +11,7 @@ use wingbeat_phoenix::{Incoming, Payload};
 
 use super::cursor::HistoryCursor;
 use super::{Action, ChannelId, Session};
-use crate::history::{HistoryOptions, HistoryState};
+use crate::history::{HistoryOptions, HistoryState, NO_POSITION};
 use crate::state::ChannelState;
 
 /// The payload of `phx_history`.
@@ -23,7 +23,6 @@ struct HistoryEvent {
     at: Box<str>,
     #[serde(rename = "self")]
     client: Option<Box<str>>,
-    kept: Option<bool>,
 }
 
 /// The response to a heartbeat, with the current position.
@@ -57,7 +56,7 @@ impl<A> Session<A> {
             cursor.is_confirmed = true;
             cursor.client = event.client.or(cursor.client.take());
             cursor.move_to(&event.at);
-            let not_kept = (event.kept == Some(false)).then(|| event.at.clone());
+            let not_kept = (&*event.at == NO_POSITION).then(|| event.at.clone());
             self.actions.push_back(Action::HistoryMoved { channel, at: event.at, state });
             if let Some(at) = not_kept {
                 // The positions in heartbeats are those of other topics.
