@@ -16,7 +16,7 @@ use wingbeat_postgres::Postgres;
 use wingbeat_redis::Redis;
 use wingbeat_transport::Drain;
 
-use super::{Failure, LogBroker, MESSAGE_BYTES, SOCKET_PATH, payload, verdict, visit};
+use super::{Failure, JOINS_PER_CONNECTION, LogBroker, MESSAGE_BYTES, SOCKET_PATH, payload, verdict, visit};
 use crate::load::target::Target;
 
 const INBOXES: usize = 100_000;
@@ -55,6 +55,9 @@ pub async fn run() -> Result<(), Failure> {
         let new = start(broker, &server).await?;
         let (seconds, mut client, mut recovered) = (begun.elapsed().as_secs_f64(), connect(&new.1)?, 0);
         for user in 0..INBOXES {
+            if user % JOINS_PER_CONNECTION == 0 {
+                client = connect(&new.1)?;
+            }
             let (answer, missed) = visit(&mut client, &format!("inbox:{user}"), &request)?.unwrap_or_default();
             recovered += usize::from(answer["state"] == "recovered" && missed == [payload(MESSAGE_BYTES)]);
         }

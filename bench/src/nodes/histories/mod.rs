@@ -22,6 +22,9 @@ const MESSAGE_BYTES: usize = 200;
 /// The number of messages between two looks at the oldest one.
 const STEP: usize = 500;
 
+/// The server limits how fast one connection joins topics.
+const JOINS_PER_CONNECTION: usize = 100;
+
 /// The options of the benchmark.
 #[derive(Clone, Debug, clap::Args)]
 pub struct HistoriesOptions {
@@ -103,7 +106,10 @@ fn fill(app: &Path, per_topic: usize) -> io::Result<[f64; 2]> {
                 app.resident_bytes()?.saturating_sub(before) as f64 / f64::from(1 << 20),
             ]);
         }
-        for topic in topics.by_ref().take(STEP / per_topic) {
+        for (joins, topic) in topics.by_ref().take(STEP / per_topic).enumerate() {
+            if joins % JOINS_PER_CONNECTION == 0 {
+                client = app.connect()?;
+            }
             let shouts = push_frame(&topic, "shout", &payload(MESSAGE_BYTES)).repeat(per_topic);
             client.write_all(&[join_frame_with(&topic, &json!({})), shouts].concat())?;
             (0..=per_topic).try_for_each(|_| Answer::receive(&mut client).map(drop))?;
