@@ -6,7 +6,7 @@ use crate::output;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Postgres {
-    /// Prints the SQL that creates the schema, for your own migrations.
+    /// Prints the SQL that creates or upgrades the schema, for your own migrations.
     Schema {
         /// Name of the cluster; "default" has the schema wingbeat, any other wingbeat_NAME
         #[arg(long, value_name = "NAME", env = "WINGBEAT_CLUSTER", default_value = "default")]

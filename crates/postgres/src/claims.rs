@@ -98,13 +98,16 @@ async fn claim_all(
     keys: Vec<Vec<u8>>,
 ) -> Result<Vec<Claim>, Fault> {
     let (arguments, mut claims) = (vec![lease.into(), granted.last(lease).into(), keys.into()], Vec::new());
-    for row in connection.call_for_rows("claim_topics", arguments).await? {
-        claims.push(match row.try_get::<_, Option<i64>>("granted")?.map(i64::cast_unsigned) {
+    let answer = connection.commit("claim_topics", arguments).await?;
+    let generations = answer.get::<Option<Vec<Option<i64>>>>("generations")?.unwrap_or_default();
+    let holders = answer.get::<Option<Vec<Option<Vec<u8>>>>>("holders")?.unwrap_or_default();
+    for (generation, holder) in generations.into_iter().zip(holders) {
+        claims.push(match generation.map(i64::cast_unsigned) {
             Some(generation) => {
                 granted.0.lock().insert(lease, generation);
                 Claim::Granted { generation }
             }
-            None => Claim::Held { node: String::from_utf8(row.try_get("holder")?)? },
+            None => Claim::Held { node: String::from_utf8(holder.unwrap_or_default())? },
         });
     }
     Ok(claims)
@@ -115,7 +118,7 @@ async fn send_releases(connection: Connection, mut queue: mpsc::Receiver<Request
     while queue.recv_many(&mut batch, MAX_BATCH).await > 0 {
         let (keys, generations, answers): (Vec<_>, Vec<_>, Vec<_>) =
             batch.drain(..).map(|request| (request.key, request.number.cast_signed(), request.answer)).collect();
-        let released = connection.call("release_topics", vec![keys.into(), generations.into()]).await;
+        let released = connection.commit("release_topics", vec![keys.into(), generations.into()]).await;
         for answer in answers {
             let _ = answer.send(released.as_ref().map(drop).map_err(ToString::to_string));
         }

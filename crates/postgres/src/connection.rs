@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{AsyncMessage, Client, Row};
+use tokio_postgres::types::{FromSql, ToSql, Type};
+use tokio_postgres::{AsyncMessage, Client, Notification, Row};
 use wingbeat_base::grace::timeout;
 use wingbeat_engine::{ConnectError, Fault, Session};
 
@@ -35,6 +35,17 @@ pub(crate) struct Connection {
     client: Arc<tokio::sync::Mutex<Client>>,
     run: Arc<Run>,
     session: Session,
+}
+
+/// The rows that a function has returned.
+pub(crate) struct Answer(pub(crate) Vec<Row>);
+
+impl Answer {
+    /// A column of the first row.
+    pub(crate) fn get<'a, T: FromSql<'a>>(&'a self, column: &str) -> Result<T, Fault> {
+        let row = self.0.first().ok_or_else(|| format!("expected a row with {column}, got none"))?;
+        Ok(row.try_get(column)?)
+    }
 }
 
 /// An argument of a function in the schema, with its type there.
@@ -79,20 +90,20 @@ impl Connection {
         &self.run
     }
 
-    /// Calls a function that returns one row.
-    pub(crate) async fn call(&self, function: &str, arguments: Vec<Argument>) -> Result<Row, Fault> {
-        let row = self.call_for_rows(function, arguments).await?.pop();
-        row.ok_or_else(|| format!("expected a row from {function}, got none").into())
+    /// Calls a function that takes no turn.
+    pub(crate) async fn call(&self, function: &str, arguments: Vec<Argument>) -> Result<Answer, Fault> {
+        self.query(format!("SELECT * FROM {}.{function}", self.run.schema), arguments).await
     }
 
-    /// Calls a function, after those that wait for the connection already.
-    pub(crate) async fn call_for_rows(&self, function: &str, arguments: Vec<Argument>) -> Result<Vec<Row>, Fault> {
+    /// Calls a function that takes a turn, through its procedure. See `take_turn` in `schema/session.sql`.
+    pub(crate) async fn commit(&self, function: &str, arguments: Vec<Argument>) -> Result<Answer, Fault> {
+        self.query(format!("CALL {}.commit_{function}", self.run.schema), arguments).await
+    }
+
+    /// Runs `call`, after those that wait for the connection already. The run and the deadline come before `arguments`.
+    async fn query(&self, call: String, arguments: Vec<Argument>) -> Result<Answer, Fault> {
         let places = Vec::from_iter((1..=arguments.len() + 2).map(|number| format!("${number}")));
-        self.query(format!("SELECT * FROM {}.{function}({})", self.run.schema, places.join(", ")), arguments).await
-    }
-
-    /// Runs a statement. `$1` and `$2` are the run and the deadline that each function takes, and `arguments` follow.
-    pub(crate) async fn query(&self, statement: String, arguments: Vec<Argument>) -> Result<Vec<Row>, Fault> {
+        let statement = format!("{call}({})", places.join(", "));
         let (client, session) = (self.client.clone().lock_owned().await, self.session.clone());
         let (asked_at, time) = *self.run.clock.lock();
         let deadline = time + asked_at.elapsed() + TIMEOUT;
@@ -101,24 +112,23 @@ impl Connection {
         let answer = tokio::spawn(async move {
             let arguments = Vec::from_iter(arguments.iter().map(|Argument(value, kind)| (&**value as _, kind.clone())));
             let answer = in_time(client.query_typed(&statement, &arguments)).await;
-            answer.inspect_err(|error| session.end(error))?.map_err(|error| describe(&error))
+            answer.inspect_err(|error| session.end(error))?.map(Answer).map_err(|error| describe(&error))
         });
         answer.await?
     }
 }
 
-/// Connects to the server. The end of this connection ends `session`. `notified` gets the id of each server process
-/// that sends a notification.
+/// Connects to the server. The end of this connection ends `session`.
 pub(crate) async fn open(
     dialer: &Dialer,
     session: Session,
-    notified: impl Fn(i32) + Send + 'static,
+    notified: impl Fn(&Notification) + Send + 'static,
 ) -> Result<Client, ConnectError> {
     let (client, mut wire) = dialer.connect().await?;
     tokio::spawn(async move {
         loop {
             match poll_fn(|context| wire.poll_message(context)).await {
-                Some(Ok(AsyncMessage::Notification(notification))) => notified(notification.process_id()),
+                Some(Ok(AsyncMessage::Notification(notification))) => notified(&notification),
                 Some(Ok(_)) => {}
                 Some(Err(error)) => return session.end(describe(&error)),
                 None => return session.end("the connection is closed"),

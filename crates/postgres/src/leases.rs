@@ -20,7 +20,7 @@ impl Leases for PostgresLeases {
     fn begin(&self, lease: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
         let arguments = vec![lease.into(), self.duration.into(), self.calls.engine().node.clone().into()];
         Box::pin(self.calls.call(async move |open| {
-            Ok(open.leases.call("begin_lease", arguments).await?.try_get::<_, i64>(0)?.cast_unsigned())
+            Ok(open.leases.commit("begin_lease", arguments).await?.get::<i64>("epoch")?.cast_unsigned())
         }))
     }
 
@@ -28,13 +28,13 @@ impl Leases for PostgresLeases {
         let (granted, duration) = (self.calls.engine().granted.clone(), self.duration);
         Box::pin(self.calls.call(async move |open| {
             let arguments = vec![lease.into(), granted.last(lease).into(), duration.into()];
-            Ok(open.leases.call("renew_lease", arguments).await?.try_get(0)?)
+            open.leases.commit("renew_lease", arguments).await?.get("is_renewed")
         }))
     }
 
     fn end(&self, lease: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
         self.calls.engine().granted.forget(lease);
-        Box::pin(self.calls.call(async move |open| open.leases.call("end_lease", vec![lease.into()]).await.map(drop)))
+        Box::pin(self.calls.call(async move |open| open.leases.commit("end_lease", vec![lease.into()]).await.map(drop)))
     }
 
     fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {

@@ -24,6 +24,7 @@ mod connection;
 mod dial;
 mod leases;
 mod log;
+mod mover;
 mod packets;
 mod poller;
 mod schema;
@@ -58,8 +59,8 @@ use crate::server::Database;
 /// PostgreSQL cannot be reached, the endpoint serves only its own clients, and broadcasts on topics without
 /// [history](wingbeat_channels::Endpoint::with_history) return an error.
 ///
-/// A node has two connections, and a third one if it has rooms. It creates its [schema](Self::schema) if that is
-/// missing, and removes old rows. It needs no extension, no superuser and no logical replication.
+/// A node has two connections, and a third one if it has rooms. It creates or upgrades its [schema](Self::schema)
+/// if it may, and removes old rows. It needs no extension, no superuser and no logical replication.
 pub struct Postgres {
     adapter: BrokerAdapter<Options>,
 }
@@ -130,8 +131,8 @@ impl Postgres {
         self
     }
 
-    /// The SQL that creates the schema of this cluster, for your own migrations. `wingbeat postgres schema` prints the
-    /// same. This does not connect.
+    /// The SQL that creates the schema of this cluster or upgrades an earlier version, for your own migrations. It is one
+    /// statement, and can run twice. `wingbeat postgres schema` prints the same. This does not connect.
     ///
     /// ```
     /// # use wingbeat_postgres::*;

@@ -1,7 +1,7 @@
 //! The shared log, in the table of `schema/log.sql`. It also carries the messages of applications: before a node reads
-//! the log, it moves some of them there from the outbox. So a large transaction enters the log no faster than a node
-//! can deliver it.
+//! the log, it moves some of them there from the outbox.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
@@ -15,21 +15,19 @@ use wingbeat_channels::hooks::log_entry;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
 use wingbeat_engine::{Calls, Fault};
 
-use crate::connection::{Argument, Connection};
+use crate::connection::{Answer, Argument, Connection};
+use crate::mover::{Mover, Reporter};
 use crate::server::Database;
 
 /// How long a read waits for an entry.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The least time between two moves that empty the outbox. Each move wakes the other nodes, so without it they would
-/// take turns to move a busy application's messages one by one.
-const MOVE_INTERVAL: Duration = Duration::from_millis(50);
+/// The least and the most that one read asks for.
+const MIN_READ_BYTES: u64 = 256 << 10;
+const MAX_READ_BYTES: u64 = 4 << 20;
 
-/// The most pieces in one read. The function `read_entries` returns one: up to 1,000 entries, or about 256 KiB.
-const MAX_PIECES: u64 = 16;
-
-/// If a read takes less than this and entries are left, the next one asks for twice as many pieces. After an error it
-/// asks for one, because on a slow link many never arrive in time.
+/// If a read takes less than this and entries are left, the next one asks for twice as much. After an error it asks for
+/// the least, because on a slow link more never arrives in time.
 const FAST_READ: Duration = Duration::from_secs(1);
 
 /// The values of the column `kind`.
@@ -40,10 +38,11 @@ const OF_OUTBOX: i32 = 1;
 pub(crate) struct PostgresLog {
     calls: Calls<Database>,
     limits: Mutex<LogLimits>,
-    /// The number of pieces that the next read asks for.
-    pieces: AtomicU64,
+    /// How much the next read asks for.
+    read_bytes: AtomicU64,
     /// The offset and the time of the last entry that was read.
     newest: Mutex<Option<(u64, SystemTime)>>,
+    reporter: Arc<Mutex<Reporter>>,
 }
 
 /// The connection for the log, and what the node has learned since it connected.
@@ -51,32 +50,24 @@ pub(crate) struct PostgresLog {
 pub(crate) struct LogSession {
     connection: Connection,
     news: watch::Sender<News>,
-    outbox: Mutex<OutboxCursor>,
+    mover: Mutex<Mover>,
     /// The id of the next entry from the outbox. Its mark comes from this id, and nodes remember consecutive marks in
     /// little memory.
     move_id: AtomicU64,
+    nodes: AtomicU64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct News {
     last_entry: i64,
-    /// The number of polls that have found new messages in the outbox.
+    /// The number of polls that have found messages in the outbox.
     finds: u64,
-}
-
-/// Where `move_messages` in `schema/outbox.sql` goes on.
-#[derive(Clone, Debug)]
-struct OutboxCursor {
-    snapshot: String,
-    next_id: Option<i64>,
-    /// [`News::finds`] before the last move.
-    finds: u64,
-    moved_at: Instant,
 }
 
 impl PostgresLog {
     pub(crate) fn new(calls: Calls<Database>, limits: LogLimits) -> Self {
-        Self { calls, limits: limits.into(), pieces: 1.into(), newest: Mutex::default() }
+        let (newest, reporter) = (Mutex::default(), Arc::new(Reporter::new().into()));
+        Self { calls, limits: limits.into(), read_bytes: MIN_READ_BYTES.into(), newest, reporter }
     }
 }
 
@@ -88,33 +79,37 @@ impl SharedLog for PostgresLog {
     fn append_new(&self, id: u64, entry: Bytes) -> BoxFuture<'_, Result<bool, AdapterError>> {
         let (limits, arguments) = (*self.limits.lock(), vec![id.into(), entry.to_vec().into()]);
         Box::pin(self.calls.call(async move |open| {
-            let row = open.log.write("append_entry", limits, arguments).await?;
-            Ok(row.try_get::<_, Option<i64>>("last_entry")?.is_some())
+            let answer = open.log.write("append_entry", limits, arguments).await?;
+            Ok(answer.get::<Option<i64>>("last_entry")?.is_some())
         }))
     }
 
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
         Box::pin(self.calls.call(async |open| {
-            let row = open.log.connection.call("log_bounds", Vec::new()).await?;
-            Ok(LogBounds { first: offset(&row, "first_entry")?, last: offset(&row, "last_entry")? })
+            let answer = open.log.connection.call("log_bounds", Vec::new()).await?;
+            let offset = |column| answer.get(column).map(i64::cast_unsigned);
+            Ok(LogBounds { first: offset("first_entry")?, last: offset("last_entry")? })
         }))
     }
 
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
         Box::pin(async move {
             let (limits, known) = (*self.limits.lock(), self.newest.lock().filter(|(offset, _)| *offset == after));
-            let pieces = self.pieces.swap(1, Ordering::Relaxed);
+            let (bytes, reporter) = (self.read_bytes.swap(MIN_READ_BYTES, Ordering::Relaxed), self.reporter.clone());
             let read = self.calls.call(async move |open| {
-                open.log.wait_for_entry(after, limits).await?;
+                open.log.wait_for_entry(after, limits, &reporter).await?;
                 let (last, begun) = (open.log.news.borrow().last_entry.cast_unsigned(), Instant::now());
-                let entries = open.log.read_pieces(after, known.map(|(_, time)| time), pieces).await?;
+                let arguments = vec![after.into(), known.map(|(_, time)| time).into(), bytes.into()];
+                let Answer(rows) = open.log.connection.call("read_log", arguments).await?;
+                let entries = rows.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
                 let is_behind = entries.last().is_some_and(|(entry, _)| entry.offset < last);
                 let factor = if begun.elapsed() < FAST_READ { 2 } else { 1 };
-                Ok((entries, if is_behind { MAX_PIECES.min(factor * pieces) } else { 1 }))
+                Ok((entries, if is_behind { MAX_READ_BYTES.min(factor * bytes) } else { MIN_READ_BYTES }))
             });
             // After an error, the caller compares the log by itself.
-            let (entries, pieces) = read.await.inspect_err(|_| *self.newest.lock() = None)?;
-            self.pieces.store(pieces, Ordering::Relaxed);
+            let (entries, bytes) = read.await.inspect_err(|_| *self.newest.lock() = None)?;
+            self.read_bytes.store(bytes, Ordering::Relaxed);
+            self.reporter.lock().handle_read(entries.iter().map(|(entry, _)| entry.entry.len()).sum());
             *self.newest.lock() = entries.last().map(|(entry, time)| (entry.offset, *time)).or(known);
             Ok(entries.into_iter().map(|(entry, _)| entry).collect())
         })
@@ -126,10 +121,14 @@ impl SharedLog for PostgresLog {
 }
 
 impl LogSession {
-    /// The first move searches the whole outbox: messages may have come while no node was connected.
-    pub(crate) fn new(connection: Connection, snapshot: String) -> Self {
-        let outbox = OutboxCursor { snapshot, next_id: Some(0), finds: 0, moved_at: Instant::now() };
-        Self { connection, news: watch::Sender::default(), outbox: Mutex::new(outbox), move_id: random_u64().into() }
+    pub(crate) fn new(connection: Connection) -> Self {
+        let (news, mover) = (watch::Sender::default(), Mover::new(Instant::now()).into());
+        Self { connection, news, mover, move_id: random_u64().into(), nodes: 1.into() }
+    }
+
+    /// The number of nodes that kept up with the log at the last move.
+    pub(crate) fn nodes(&self) -> u32 {
+        self.nodes.load(Ordering::Relaxed).try_into().unwrap_or(u32::MAX)
     }
 
     /// Returns whether another node has added an entry.
@@ -143,78 +142,50 @@ impl LogSession {
     }
 
     /// Moves messages from the outbox until the log has an entry after `after`, at most for [`READ_TIMEOUT`].
-    async fn wait_for_entry(&self, after: u64, limits: LogLimits) -> Result<(), Fault> {
+    async fn wait_for_entry(&self, after: u64, limits: LogLimits, reporter: &Mutex<Reporter>) -> Result<(), Fault> {
         let (mut news, end) = (self.news.subscribe(), Instant::now() + READ_TIMEOUT);
+        let next_move = || {
+            let (for_messages, for_report) =
+                (self.mover.lock().next_move(after, self.news.borrow().finds), reporter.lock().due());
+            for_messages.map_or(for_report, |due| due.min(for_report))
+        };
         loop {
-            if self.next_move().is_some_and(|due| due <= Instant::now()) {
-                self.move_messages(limits).await?;
+            if next_move() <= Instant::now() {
+                self.move_outbox(after, limits, reporter).await?;
             }
             if news.borrow_and_update().last_entry > after.cast_signed() || Instant::now() >= end {
                 return Ok(());
             }
-            let _ = timeout_at(self.next_move().map_or(end, |due| due.min(end)), news.changed()).await;
+            let _ = timeout_at(next_move().min(end), news.changed()).await;
         }
     }
 
-    /// Reads the entries after `after`, whose time is `after_at`, in one round trip.
-    async fn read_pieces(
-        &self,
-        after: u64,
-        after_at: Option<SystemTime>,
-        pieces: u64,
-    ) -> Result<Vec<(LogEntry, SystemTime)>, Fault> {
-        let rows = if pieces == 1 {
-            self.connection.call_for_rows("read_entries", vec![after.into(), after_at.into()]).await?
-        } else {
-            // The recursion finds where each piece begins. A node may call the function, but not read its table.
-            let read_entries = format!("{}.read_entries", self.connection.run().schema);
-            let statement = format!(
-                "WITH RECURSIVE pieces (piece, known, known_at) AS (
-                   SELECT 1, $3, $4
-                   UNION ALL
-                   SELECT piece + 1, (SELECT max(number) FROM {read_entries}($1, $2, known, NULL)), NULL
-                   FROM pieces WHERE piece < $5 AND known IS NOT NULL
-                 )
-                 SELECT entries.* FROM pieces, {read_entries}($1, $2, known, known_at) entries"
-            );
-            self.connection.query(statement, vec![after.into(), after_at.into(), pieces.into()]).await?
-        };
-        let mut entries = rows.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
-        entries.sort_by_key(|(entry, _)| entry.offset);
-        Ok(entries)
-    }
-
-    /// When the next move is due. `None` if the outbox is empty, as far as the node knows.
-    fn next_move(&self) -> Option<Instant> {
-        let outbox = self.outbox.lock();
-        match outbox.next_id {
-            Some(_) => Some(outbox.moved_at),
-            None => (outbox.finds != self.news.borrow().finds).then(|| outbox.moved_at + MOVE_INTERVAL),
+    async fn move_outbox(&self, after: u64, limits: LogLimits, reporter: &Mutex<Reporter>) -> Result<(), Fault> {
+        let (id, finds) = (self.move_id.fetch_add(1, Ordering::Relaxed), self.news.borrow().finds);
+        let (reader, read) = reporter.lock().report(after, Instant::now()).unzip();
+        let answer = self.write("move_outbox", limits, vec![id.into(), reader.into(), read.flatten().into()]).await?;
+        if reader.is_some() {
+            reporter.lock().handle_reported(Instant::now());
         }
-    }
-
-    async fn move_messages(&self, limits: LogLimits) -> Result<(), Fault> {
-        let (OutboxCursor { snapshot, next_id, .. }, finds) = (self.outbox.lock().clone(), self.news.borrow().finds);
-        let id = self.move_id.fetch_add(1, Ordering::Relaxed);
-        let row = self.write("move_messages", limits, vec![id.into(), snapshot.into(), next_id.into()]).await?;
-        if row.try_get::<_, Option<i64>>("last_entry")?.is_none() {
+        let entry = answer.get::<Option<i64>>("last_entry")?.map(i64::cast_unsigned);
+        if entry.is_none() {
             self.move_id.store(id, Ordering::Relaxed);
         }
-        let (snapshot, next_id) = (row.try_get("snapshot")?, row.try_get("next_id")?);
-        *self.outbox.lock() = OutboxCursor { snapshot, next_id, finds, moved_at: Instant::now() };
+        self.nodes.store(answer.get::<i64>("nodes")?.cast_unsigned(), Ordering::Relaxed);
+        self.mover.lock().handle_moved(entry, answer.get("has_more")?, finds, Instant::now());
         Ok(())
     }
 
     /// Calls a function that may add an entry. All nodes then read this entry without waiting for a poll.
-    async fn write(&self, function: &str, limits: LogLimits, mut arguments: Vec<Argument>) -> Result<Row, Fault> {
+    async fn write(&self, function: &str, limits: LogLimits, mut arguments: Vec<Argument>) -> Result<Answer, Fault> {
         arguments.splice(..0, [limits.max_age.into(), i64::try_from(limits.max_bytes).unwrap_or(i64::MAX).into()]);
-        let row = self.connection.call(function, arguments).await?;
-        if let Some(added) = row.try_get("last_entry")? {
+        let answer = self.connection.commit(function, arguments).await?;
+        if let Some(added) = answer.get("last_entry")? {
             self.news.send_modify(|news| news.last_entry = news.last_entry.max(added));
             // If this fails, the others find the entry with their next poll.
             let _ = self.connection.call("wake_nodes", Vec::new()).await;
         }
-        Ok(row)
+        Ok(answer)
     }
 }
 
@@ -230,9 +201,5 @@ fn decode(row: &Row) -> Result<(LogEntry, SystemTime), Fault> {
             log_entry(row.try_get::<_, i64>("id")?.cast_unsigned(), added_at, fields.as_chunks().0)
         }
     };
-    Ok((LogEntry { offset: offset(row, "number")?, entry }, added_at))
-}
-
-fn offset(row: &Row, column: &str) -> Result<u64, Fault> {
-    Ok(row.try_get::<_, i64>(column)?.try_into()?)
+    Ok((LogEntry { offset: row.try_get::<_, i64>("number")?.try_into()?, entry }, added_at))
 }

@@ -11,17 +11,23 @@ use crate::connection::Connection;
 pub(crate) struct PacketCursor {
     run: Option<SystemTime>,
     pub(crate) after: i64,
+    /// The server's time at the last poll.
+    polled_at: Option<SystemTime>,
 }
 
 impl PacketCursor {
     /// A node that starts skips all packets so far. One that reconnects reads those that it has missed, as far as they
-    /// are of this run of the server.
+    /// are of this run of the server. Another run that is not newer than the last poll belongs to a copied database.
     pub(crate) fn resume(&mut self, run: SystemTime, last_of_earlier_run: i64, last: i64) {
         self.after = match self.run.replace(run) {
-            None => last,
             Some(known) if known == run => self.after,
-            Some(_) => last_of_earlier_run,
+            Some(_) if self.polled_at < Some(run) => last_of_earlier_run,
+            _ => last,
         };
+    }
+
+    pub(crate) fn handle_poll(&mut self, read_up_to: i64, clock: SystemTime) {
+        (self.after, self.polled_at) = (read_up_to, Some(clock));
     }
 }
 
@@ -29,5 +35,5 @@ impl PacketCursor {
 pub(crate) async fn send(connection: &Connection, node: &[u8], packets: &[Packet]) -> Result<(), Fault> {
     let receivers = Vec::from_iter(packets.iter().map(|packet| packet.node.as_deref().map(Vec::from)));
     let bodies = Vec::from_iter(packets.iter().map(|packet| packet.payload.to_vec()));
-    connection.call("send_packets", vec![node.to_vec().into(), receivers.into(), bodies.into()]).await.map(drop)
+    connection.commit("send_packets", vec![node.to_vec().into(), receivers.into(), bodies.into()]).await.map(drop)
 }

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 use wingbeat_base::warn_throttled;
 use wingbeat_engine::{Fault, Session};
 
 use crate::connection::Connection;
 use crate::log::LogSession;
-use crate::packets::{self, PacketCursor};
+use crate::packets::PacketCursor;
 
 /// The longest wait between two polls. Transactions of applications notify nobody, so their messages wait for half of
 /// it on average.
@@ -24,8 +24,10 @@ const INTERVAL: Duration = Duration::from_millis(50);
 /// Without notifications, the wait after a packet or an entry. It doubles with each poll that brings none.
 const BUSY_INTERVAL: Duration = Duration::from_millis(2);
 
-/// How often a node drops old packets, in case no node sends any.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(15);
+/// All nodes poll for each broadcast. So the least time between two polls grows by this for each node after the second,
+/// up to [`MAX_GAP`].
+const GAP_PER_NODE: Duration = Duration::from_micros(2500);
+const MAX_GAP: Duration = Duration::from_millis(20);
 
 /// See the [module](self).
 pub(crate) struct Poller {
@@ -34,8 +36,14 @@ pub(crate) struct Poller {
     pub(crate) node: Vec<u8>,
     pub(crate) cursor: Arc<Mutex<PacketCursor>>,
     pub(crate) log: Arc<LogSession>,
-    /// The transactions that had ended at the last poll.
-    pub(crate) snapshot: String,
+}
+
+/// Ends the wait for the next poll.
+#[derive(Debug, Default)]
+pub(crate) struct Wake {
+    pub(crate) for_all_nodes: Notify,
+    /// Only this node polls then, so it keeps no gap. The calls of rooms come this way.
+    pub(crate) for_this_node: Notify,
 }
 
 /// How much a poll has brought from other nodes.
@@ -46,46 +54,60 @@ enum Polled {
     Part,
 }
 
+impl Wake {
+    async fn wait(&self, gap_ends_at: Instant) {
+        let for_all_nodes = async {
+            self.for_all_nodes.notified().await;
+            // Even a timer that is due can take a millisecond.
+            if Instant::now() < gap_ends_at {
+                sleep_until(gap_ends_at).await;
+            }
+        };
+        tokio::select! {
+            () = for_all_nodes => {}
+            () = self.for_this_node.notified() => {}
+        }
+    }
+}
+
 impl Poller {
     /// Polls until a poll fails, and then ends the session.
-    pub(crate) async fn run(mut self, wake: Arc<Notify>, is_listening: bool) {
+    pub(crate) async fn run(mut self, wake: Arc<Wake>, is_listening: bool) {
         let Err(error) = self.keep_polling(&wake, if is_listening { INTERVAL } else { BUSY_INTERVAL }).await;
         self.session.end(error);
     }
 
-    async fn keep_polling(&mut self, wake: &Notify, shortest_wait: Duration) -> Result<Infallible, Fault> {
-        let (mut wait, mut swept_at) = (INTERVAL, Instant::now());
+    async fn keep_polling(&mut self, wake: &Wake, shortest_wait: Duration) -> Result<Infallible, Fault> {
+        let mut wait = INTERVAL;
         loop {
+            let polled_at = Instant::now();
             match self.poll().await? {
                 Polled::Part => continue,
                 Polled::All => wait = shortest_wait,
                 Polled::None => {}
             }
-            if swept_at.elapsed() >= SWEEP_INTERVAL {
-                swept_at = Instant::now();
-                packets::send(&self.connection, &self.node, &[]).await?;
-            }
-            let was_woken = timeout(wait, wake.notified()).await.is_ok();
+            let gap = MAX_GAP.min(GAP_PER_NODE * self.log.nodes().saturating_sub(2));
+            let was_woken = timeout(wait.max(gap), wake.wait(polled_at + gap)).await.is_ok();
             wait = if was_woken { shortest_wait } else { INTERVAL.min(2 * wait) };
         }
     }
 
     async fn poll(&mut self) -> Result<Polled, Fault> {
         let (after, asked_at) = (self.cursor.lock().after, Instant::now());
-        let arguments = vec![self.node.clone().into(), after.into(), self.snapshot.clone().into()];
-        let row = self.connection.call("poll", arguments).await?;
-        *self.connection.run().clock.lock() = (asked_at, row.try_get("clock")?);
-        self.snapshot = row.try_get("snapshot")?;
-        let has_entries = self.log.handle_poll(row.try_get("last_entry")?, row.try_get("has_messages")?);
+        let arguments = vec![self.node.clone().into(), after.into(), String::new().into()];
+        let answer = self.connection.call("poll", arguments).await?;
+        let clock = answer.get("clock")?;
+        *self.connection.run().clock.lock() = (asked_at, clock);
+        let has_entries = self.log.handle_poll(answer.get("last_entry")?, answer.get("has_messages")?);
 
-        if let packets @ 1_i64.. = row.try_get("missed")? {
+        if let packets @ 1_i64.. = answer.get("missed")? {
             warn_throttled!(packets, "this node has missed broadcasts: PostgreSQL keeps them for 15 s, up to 256 MiB");
         }
-        let (bodies, read_up_to): (Vec<&[u8]>, i64) = (row.try_get("bodies")?, row.try_get("read_up_to")?);
-        self.cursor.lock().after = read_up_to;
+        let (bodies, read_up_to): (Vec<&[u8]>, i64) = (answer.get("bodies")?, answer.get("read_up_to")?);
+        self.cursor.lock().handle_poll(read_up_to, clock);
         bodies.iter().for_each(|body| self.session.deliver(body));
         Ok(match bodies[..] {
-            _ if read_up_to < row.try_get("last_packet")? => Polled::Part,
+            _ if read_up_to < answer.get("last_packet")? => Polled::Part,
             [] if !has_entries => Polled::None,
             _ => Polled::All,
         })

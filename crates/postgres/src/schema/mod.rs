@@ -1,17 +1,23 @@
 //! The tables and functions of one cluster. Users' databases and migrations have copies of them, so a change needs a
 //! new version, with SQL that upgrades this one and keeps its functions.
 
+mod installer;
+
 use std::fmt;
 
-use tokio_postgres::Client;
-use tokio_postgres::error::SqlState;
-use wingbeat_engine::{Cluster, ConnectError, Fault};
+use wingbeat_engine::{Cluster, Fault};
 
-use crate::connection::classify;
+pub(crate) use self::installer::Installer;
 
-const PARTS: [&str; 6] = [
+const SCRIPT: &str = include_str!("script.sql");
+const INSPECTION: &str = include_str!("inspection.sql");
+
+const PARTS: [&str; 9] = [
+    include_str!("upgrade.sql"),
     include_str!("session.sql"),
+    include_str!("restore.sql"),
     include_str!("outbox.sql"),
+    include_str!("moving.sql"),
     include_str!("log.sql"),
     include_str!("packets.sql"),
     include_str!("leases.sql"),
@@ -22,12 +28,7 @@ const PARTS: [&str; 6] = [
 const DEFAULT: &str = "wingbeat";
 
 /// The oldest version that this release can use.
-pub(crate) const VERSION: i32 = 1;
-
-/// Keeps a node from creating the schema. A subscriber stops all replication at the first row of a table that it lacks.
-const CHECK_PUBLICATIONS: &str = "DO $$ BEGIN IF EXISTS (SELECT FROM pg_publication WHERE puballtables) THEN
-    RAISE 'a publication FOR ALL TABLES would send its rows to subscribers, which need the tables first';
-END IF; END $$;";
+pub(crate) const VERSION: i32 = 2;
 
 /// PostgreSQL cuts names after 63 bytes, so longer cluster names could share a schema.
 const MAX_CLUSTER_BYTES: usize = 63 - "wingbeat_".len();
@@ -50,47 +51,14 @@ impl Schema {
         }
     }
 
-    /// The statements that create the schema.
+    /// The statement that creates the schema, or upgrades it.
     pub(crate) fn sql(&self) -> String {
+        self.rename(&SCRIPT.replace("{inspection}", INSPECTION).replace("{parts}", &PARTS.join("\n")))
+    }
+
+    fn rename(&self, sql: &str) -> String {
         let rename = |sql: String, next| sql.replace(&format!("{DEFAULT}{next}"), &format!("{self}{next}"));
-        ['.', ';', '\''].into_iter().fold(PARTS.join("\n"), rename)
-    }
-
-    /// Checks the version of the schema, and creates it if there is none.
-    pub(crate) async fn prepare(&self, client: &Client) -> Result<(), ConnectError> {
-        if self.exists(client).await? {
-            return Ok(());
-        }
-        // The statements of one batch are one transaction.
-        match client.batch_execute(&(CHECK_PUBLICATIONS.to_owned() + &self.sql())).await.map_err(classify) {
-            Ok(()) => tracing::info!(schema = %self, "created the schema in PostgreSQL"),
-            // Another node has created it at the same time.
-            Err(_) if self.exists(client).await? => {}
-            Err(ConnectError::Refused(error)) => {
-                let advice = "create it with the SQL that `wingbeat postgres schema` prints";
-                let error = format!("the schema {self} is missing, and this node cannot create it ({error}); {advice}");
-                return Err(ConnectError::Refused(error.into()));
-            }
-            Err(error) => return Err(error),
-        }
-        Ok(())
-    }
-
-    async fn exists(&self, client: &Client) -> Result<bool, ConnectError> {
-        let row = client.query_typed_one(&format!("SELECT {self}.version()"), &[]).await;
-        let refused = |text: String| Err(ConnectError::Refused(text.into()));
-        match row.and_then(|row| row.try_get(0)) {
-            Ok(VERSION..) => Ok(true),
-            Ok(old) => refused(format!("expected version {VERSION} or later of the schema {self}, got {old}")),
-            Err(error) => match error.code() {
-                Some(&SqlState::INVALID_SCHEMA_NAME | &SqlState::UNDEFINED_FUNCTION) => Ok(false),
-                Some(&SqlState::INSUFFICIENT_PRIVILEGE) => refused(format!(
-                    "{}; grant this user USAGE ON SCHEMA {self} and EXECUTE ON ALL FUNCTIONS IN SCHEMA {self}",
-                    classify(error)
-                )),
-                _ => Err(classify(error)),
-            },
-        }
+        ['.', ';', '\''].into_iter().fold(sql.to_owned(), rename)
     }
 }
 
@@ -114,7 +82,7 @@ mod tests {
     /// Migration tools such as Knex take it for a parameter, even in a string or a comment.
     #[test]
     fn the_schema_has_no_question_mark() {
-        assert!(!PARTS.concat().contains('?'));
+        assert!(!Schema(DEFAULT.into()).sql().contains('?'));
     }
 
     #[test]

@@ -1,30 +1,50 @@
--- Whoever may call these functions can send to every client, so only their owner may until they are granted. They run
--- with the rights of their owner, so nobody else needs rights for the tables.
-DO $$
-DECLARE
-  routine record;
-  receiver text;
-BEGIN
-  -- Undoes ALTER DEFAULT PRIVILEGES, except for the right to read, which backups need.
-  FOR receiver IN
-    SELECT 'PUBLIC' UNION SELECT quote_ident(rolname) FROM pg_default_acl, aclexplode(defaclacl), pg_roles
-    WHERE pg_roles.oid = grantee AND rolname <> current_user
-  LOOP
-    EXECUTE format('REVOKE ALL ON ALL FUNCTIONS IN SCHEMA %s FROM %s', 'wingbeat', receiver);
-    EXECUTE format('REVOKE INSERT, UPDATE, DELETE, TRUNCATE, TRIGGER ON ALL TABLES IN SCHEMA %s FROM %s', 'wingbeat', receiver);
-    EXECUTE format('REVOKE USAGE, UPDATE ON ALL SEQUENCES IN SCHEMA %s FROM %s', 'wingbeat', receiver);
-  END LOOP;
-  FOR routine IN SELECT oid::regprocedure AS signature, proname FROM pg_proc WHERE pronamespace = 'wingbeat'::regnamespace LOOP
-    -- Only the other functions call these, and pass on their rights and settings.
-    CONTINUE WHEN routine.proname IN ('take_turn', 'check_request', 'check_leases', 'first_message_since', 'add_entry');
-    EXECUTE format('ALTER FUNCTION %s SECURITY DEFINER SET search_path = pg_catalog, pg_temp', routine.signature);
-    CONTINUE WHEN routine.proname IN ('broadcast', 'disconnect', 'version');
-    -- The tables grow and shrink too fast for statistics, so each query gets one plan, with its index. A node gives up a
-    -- request after 5 s and connects again; without the timeout, its old connections would pile up behind a lock.
-    EXECUTE format(
-      'ALTER FUNCTION %s SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off '
-      'SET max_parallel_workers_per_gather = 0 SET plan_cache_mode = force_generic_plan SET lock_timeout = ''4s''',
-      routine.signature
-    );
-  END LOOP;
-END $$;
+-- Undoes ALTER DEFAULT PRIVILEGES, except for the right to read, which backups need. Whoever may call the functions can
+-- send to every client. Whoever may create a function or a trigger here could have it run with the rights of the owner.
+FOR item IN
+  SELECT privilege_type, object, CASE WHEN grantee = 0 THEN 'PUBLIC' ELSE grantee::regrole::text END AS receiver
+  FROM (
+    SELECT 'SCHEMA ' || oid::regnamespace, nspacl, nspowner, false FROM pg_namespace WHERE oid = 'wingbeat'::regnamespace
+    UNION ALL
+    SELECT 'ROUTINE ' || oid::regprocedure, coalesce(proacl, acldefault('f', proowner)), proowner, oid <> ALL (old_objects)
+      FROM pg_proc WHERE pronamespace = 'wingbeat'::regnamespace
+    UNION ALL
+    SELECT 'TABLE ' || oid::regclass, relacl, relowner, oid <> ALL (old_objects) FROM pg_class WHERE relnamespace = 'wingbeat'::regnamespace
+  ) objects (object, acl, owner, is_new), aclexplode(acl)
+  WHERE grantee <> owner AND pg_has_role(owner, 'USAGE')
+    AND (privilege_type IN ('CREATE', 'TRIGGER') OR is_new AND privilege_type <> 'SELECT')
+LOOP
+  EXECUTE format('REVOKE %s ON %s FROM %s CASCADE', item.privilege_type, item.object, item.receiver);
+END LOOP;
+
+-- The functions that nodes call run with the rights of their owner, and pass these and their settings on to the others.
+-- The tables grow and shrink too fast for statistics, so each query gets one plan, with its index. A lock times out
+-- before PostgreSQL looks for deadlocks, which takes 1 s by default, so a restore is not chosen as the victim.
+FOR item IN
+  SELECT oid::regprocedure AS signature FROM pg_proc WHERE pronamespace = 'wingbeat'::regnamespace AND proname IN (
+    'begin_session', 'move_outbox', 'move_messages', 'append_entry', 'wake_nodes', 'log_bounds', 'read_log', 'read_entries',
+    'send_packets', 'poll', 'begin_lease', 'renew_lease', 'end_lease', 'claim_topics', 'release_topics'
+  )
+LOOP
+  EXECUTE format(
+    'ALTER FUNCTION %s SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off '
+    'SET enable_bitmapscan = off SET jit = off SET max_parallel_workers_per_gather = 0 '
+    'SET plan_cache_mode = force_generic_plan SET lock_timeout = ''900ms''',
+    item.signature
+  );
+END LOOP;
+
+-- The roles of nodes need no new grant after an upgrade.
+FOR item IN
+  SELECT CASE WHEN grantee = 0 THEN 'PUBLIC' ELSE grantee::regrole::text END AS receiver
+  FROM pg_proc, aclexplode(coalesce(proacl, acldefault('f', proowner))) WHERE oid = 'wingbeat.begin_session(integer)'::regprocedure
+LOOP
+  EXECUTE format('GRANT EXECUTE ON FUNCTION wingbeat.move_outbox, wingbeat.read_log TO %s', item.receiver);
+END LOOP;
+
+-- A procedure that commits runs with the rights of its caller, who needs the right to call its function.
+FOR item IN
+  SELECT oid::regprocedure AS signature FROM pg_proc
+  WHERE pronamespace = 'wingbeat'::regnamespace AND prokind = 'p' AND oid <> ALL (old_objects)
+LOOP
+  EXECUTE format('GRANT EXECUTE ON PROCEDURE %s TO PUBLIC', item.signature);
+END LOOP;

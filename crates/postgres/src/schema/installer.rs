@@ -1,0 +1,113 @@
+//! Checks the schema whenever a node connects, and creates or upgrades it if the node may.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tokio_postgres::{Client, SimpleQueryMessage};
+use wingbeat_engine::ConnectError;
+
+use super::{INSPECTION, Schema, VERSION};
+use crate::connection::classify;
+
+/// How long a node leaves the database alone if the schema has vanished, because a restore would fail on a schema that
+/// exists. It waits as long after a failed upgrade, because each attempt makes the other nodes wait for its locks.
+const PAUSE: Duration = Duration::from_secs(10);
+
+/// Keeps a node from adding tables. A subscriber stops all replication at the first row of a table that it lacks.
+const CHECK_PUBLICATIONS: &str = "DO $$ BEGIN IF EXISTS (SELECT FROM pg_publication WHERE puballtables) THEN
+    RAISE 'a publication FOR ALL TABLES would send its rows to subscribers, which need the tables first';
+END IF; END $$;";
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Installer {
+    schema: Schema,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+enum State {
+    MayInstall,
+    Installed,
+    Paused { until: Instant, reason: String },
+}
+
+/// The answer of `inspection.sql`.
+#[derive(Debug, Default)]
+struct Inspection {
+    version: Option<i32>,
+    distrust: Option<String>,
+    strangers: Option<String>,
+}
+
+impl Installer {
+    pub(crate) fn new(schema: Schema) -> Self {
+        Self { schema, state: State::MayInstall.into() }
+    }
+
+    pub(crate) async fn prepare(&self, client: &Client) -> Result<(), ConnectError> {
+        let (schema, Inspection { version, distrust, strangers }) = (&self.schema, self.inspect(client).await?);
+        match (distrust, version) {
+            (Some(distrust), _) => return Err(ConnectError::Refused(distrust.into())),
+            (None, Some(VERSION..)) => strangers.iter().for_each(|strangers| tracing::warn!("{strangers}")),
+            (None, None | Some(1..)) => self.install(client, version).await?,
+            (None, Some(old)) => {
+                let error = format!("expected version 1 or later of the schema {schema}, got {old}");
+                return Err(ConnectError::Refused(error.into()));
+            }
+        }
+        *self.state.lock() = State::Installed;
+        Ok(())
+    }
+
+    async fn inspect(&self, client: &Client) -> Result<Inspection, ConnectError> {
+        // The statements of one batch are one transaction.
+        let batch = format!("SET LOCAL search_path = pg_catalog, pg_temp; {}", self.schema.rename(INSPECTION));
+        let inspection = client.simple_query(&batch).await.map_err(classify)?.into_iter().find_map(|message| {
+            let SimpleQueryMessage::Row(row) = message else { return None };
+            let [version, distrust, strangers] = ["version", "distrust", "strangers"].map(|name| row.get(name));
+            let (distrust, strangers) = (distrust.map(String::from), strangers.map(String::from));
+            Some(Inspection { version: version.and_then(|version| version.parse().ok()), distrust, strangers })
+        });
+        Ok(inspection.unwrap_or_default())
+    }
+
+    async fn install(&self, client: &Client, version: Option<i32>) -> Result<(), ConnectError> {
+        let schema = &self.schema;
+        let (finding, action) = match version {
+            None => (format!("the schema {schema} is missing"), "create"),
+            Some(old) => (format!("expected version {VERSION} of the schema {schema}, got {old}"), "upgrade"),
+        };
+        if matches!(*self.state.lock(), State::Installed) {
+            self.pause(format!("{finding}; unless a restore mends that within {PAUSE:?}, this node will {action} it"));
+        }
+        if let State::Paused { until, reason } = &*self.state.lock()
+            && Instant::now() < *until
+        {
+            return Err(ConnectError::Unreachable(reason.as_str().into()));
+        }
+        let Err(error) = client.batch_execute(&(CHECK_PUBLICATIONS.to_owned() + &schema.sql())).await else {
+            tracing::info!(%schema, version = VERSION, "the schema in PostgreSQL is ready");
+            return Ok(());
+        };
+        match classify(error) {
+            ConnectError::Refused(error) => {
+                let advice = "run the SQL that `wingbeat postgres schema` prints";
+                let error = format!("{finding}, and this node cannot {action} it ({error}); {advice}");
+                Err(ConnectError::Refused(error.into()))
+            }
+            ConnectError::Unreachable(error) => {
+                let reason = format!("{finding}, and this node could not {action} it yet ({error})");
+                if version.is_some() {
+                    self.pause(reason.clone());
+                }
+                Err(ConnectError::Unreachable(reason.into()))
+            }
+        }
+    }
+
+    fn pause(&self, reason: String) {
+        *self.state.lock() = State::Paused { until: Instant::now() + PAUSE, reason };
+    }
+}
