@@ -8,8 +8,9 @@ import { test } from "node:test";
 import { ALL_BROKERS, Broker, optionOf } from "../kit/brokers.js";
 import { answered, next } from "../kit/channel.js";
 import { client } from "../kit/clients.js";
+import { Session, sql } from "../kit/postgres.js";
 import { FaultyProxy } from "../kit/proxy.js";
-import { Cluster } from "./cluster.js";
+import { Cluster, SCHEMA } from "./cluster.js";
 import { connect, Listener, Speaker } from "./fleet.js";
 import { Boards } from "./rooms/boards.js";
 
@@ -88,6 +89,41 @@ for (const { name, skip } of ALL_BROKERS.filter(({ name }) => hasOption(optionOf
       }
       await boards.recover();
       await boards.check();
+    });
+  }
+
+  if (name === "postgres") {
+    test(`${releases} lose no message from SQL while the schema is upgraded`, options, async (t) => {
+      const broker = await Broker.start(t, name);
+      const cluster = await Cluster.start(t, 0, name, broker.url);
+      const old = [await cluster.add(earlier), await cluster.add(earlier)];
+      const listeners = old.map((node, index) => new Listener(index, node.address, TOPIC));
+      const [writer, slow] = [new Session(broker.url), new Session(broker.url)];
+      const late = await joinOn(t, old[0], "room:late");
+      t.after(() => {
+        for (const listener of listeners) listener.leave();
+        for (const session of [writer, slow]) session.close();
+      });
+      await Promise.all(listeners.map(({ joined }) => joined));
+      await slow.sql(`BEGIN; SELECT ${SCHEMA}.broadcast('room:late', 'late', '{}')`);
+
+      // Each transaction is more than one move, so messages wait in the outbox most of the time.
+      let said = 0;
+      const write = () =>
+        writer.sql(`SELECT count(${SCHEMA}.broadcast('other', 'e', '{}')) FROM generate_series(1, 1200);
+          SELECT ${SCHEMA}.broadcast('${TOPIC}', 'said', '{"n": ${++said}}')`);
+      await write();
+      const upgrade = cluster.add();
+      while (!(await Promise.race([upgrade, undefined]))) await write();
+      assert.ok(Number(await sql(broker.url, `SELECT ${SCHEMA}.version()`)) >= 2);
+      for (let more = 0; more < 5; more++) await write();
+      await (await upgrade).stop();
+
+      // Only old nodes are left, and one of them starts on the new schema.
+      await cluster.add(earlier);
+      await Promise.all([next(late.channel, "late"), slow.sql("COMMIT"), write()]);
+      await Promise.all(listeners.map((one) => Promise.race([one.hears(said), one.isTold("gap")])));
+      for (const listener of listeners) assert.deepEqual([listener.fault(said), listener.states], [undefined, ["new"]]);
     });
   }
 

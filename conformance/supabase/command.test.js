@@ -1,12 +1,14 @@
 // Tests that the code that `wingbeat serve --supabase` prints works without changes.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { test } from "node:test";
 import { WebSocket } from "ws";
 
+import { Postgres, skipWithoutPostgres } from "../kit/postgres.js";
 import { Program, variable } from "../kit/program.js";
-import { limit } from "../kit/wait.js";
+import { eventually, limit } from "../kit/wait.js";
 import { next, subscribe } from "./suite.js";
 
 const { RealtimeClient } = createRequire(import.meta.url)("@supabase/realtime-js");
@@ -40,6 +42,22 @@ for (const [name, more] of [
     assert.equal((await subscribe(hidden)).status, "CHANNEL_ERROR", "nobody said who may be there");
   });
 }
+
+test("the guide's realtime.send reaches a private and a public channel", { ...limit, skip: skipWithoutPostgres }, async (t) => {
+  const database = await Postgres.prepare(t);
+  await database.start();
+  const apikey = "sb_secret_of_the_tests_and_long_enough";
+  const { url } = await clientExample(t, ["--postgres", database.url, "--supabase-secret-key", apikey, "--supabase-anon-key", "sb_publishable_mine"]);
+  const client = new RealtimeClient(url, { params: { apikey }, transport: WebSocket });
+  t.after(() => client.disconnect());
+  const channels = [client.channel("user:7", { config: { private: true } }), client.channel("all")];
+  const heard = channels.map((channel) => next(channel, "broadcast", { event: "news" }));
+  for (const channel of channels) assert.equal((await subscribe(channel)).status, "SUBSCRIBED");
+  await eventually("the node has created its schema", () => database.sql("SELECT wingbeat.version()"));
+  const [, recipe] = /```sql\n([^`]*)```/.exec(readFileSync(new URL("../../docs/guide/supabase.md", import.meta.url), "utf8"));
+  await database.sql(`${recipe} SELECT realtime.send('{"unread": 2}', 'news', 'all', false)`);
+  assert.deepEqual((await Promise.all(heard)).map(({ payload }) => payload), [{ unread: 1 }, { unread: 2 }]);
+});
 
 test("the server warns of a client that asks for postgres_changes", limit, async (t) => {
   const { url, key, server } = await clientExample(t);

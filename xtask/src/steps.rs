@@ -178,7 +178,7 @@ pub(crate) const STEPS: &[Step] = &[
         .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM]),
     Step::new("supabase", MeasuresTime, conformance::supabase,
         "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")
-        .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/supabase")]]),
+        .needs(&[CHROMIUM, NPM, POSTGRES, &[Tool::Python("conformance/supabase")]]),
     Step::new("browser", MeasuresTime, conformance::browser,
         "the examples hello, board, assistant, editor and dashboard in a real browser; how fast the chat stops")
         .needs(&[PAGES, BROKERS, POSTGRES, EDITOR]),

@@ -1,4 +1,4 @@
-//! PostgreSQL as the broker: delays and rates, what a broadcast adds to a transaction, the queries of an idle node, and
+//! PostgreSQL as the broker: delays and rates, what a broadcast adds to a transaction, the queries that nodes make, and
 //! the size of the tables under load.
 
 use std::io::Write as _;
@@ -17,10 +17,13 @@ use wingbeat_postgres::Postgres;
 use super::app::App;
 use super::rates::{self, Failure, Run};
 use super::{median, verdict};
-use crate::load::phoenix::Answer;
+use crate::load::phoenix::{Answer, push_frame};
 
 /// The defaults of PostgreSQL, in place of the settings for tests.
 const SETTINGS: &str = "fsync = on\nshared_buffers = 128MB";
+
+/// Counts statements. It slows them down, so the other measurements have a server without it.
+const COUNTING: &str = "shared_preload_libraries = pg_stat_statements";
 
 const TABLES: &str = "CREATE TABLE orders AS SELECT id, 0 AS total FROM generate_series(1, 100000) id;
     ALTER TABLE orders ADD PRIMARY KEY (id);
@@ -45,16 +48,20 @@ pub struct PostgresOptions {
     /// Measures only the size of the tables, under load for this number of minutes.
     #[arg(long, value_name = "MINUTES", value_parser = clap::value_parser!(u32).range(4..))]
     growth: Option<u32>,
+    /// Measures only the queries, transaction ids and delays of 2 and 8 nodes under a light load.
+    #[arg(long)]
+    cost: bool,
     /// The path of the reference app, built with the feature `nodes`.
     #[arg(long)]
     app: PathBuf,
 }
 
 /// Prints the figures and their goals.
-pub async fn run(PostgresOptions { growth, app }: &PostgresOptions) -> Result<(), Failure> {
-    let server = Server::postgres(SETTINGS).ok_or("PostgreSQL is not installed")?;
-    let (sql, connection) = tokio_postgres::connect(&server.url(), NoTls).await?;
-    tokio::spawn(connection);
+pub async fn run(PostgresOptions { growth, cost, app }: &PostgresOptions) -> Result<(), Failure> {
+    if *cost {
+        return measure_cost(app).await;
+    }
+    let (server, sql) = start_server(SETTINGS).await?;
     if let Some(minutes) = growth {
         return measure_growth(&server, &sql, *minutes).await;
     }
@@ -65,9 +72,8 @@ pub async fn run(PostgresOptions { growth, app }: &PostgresOptions) -> Result<()
     println!("| --- | --- | --- | --- | --- | --- | --- |");
     let mut goals = Vec::new();
     for (name, way) in [("directly", &server), ("through PgBouncer", &pooler)] {
-        let node = start_app(app, way)?;
-        let (idle, commit) = (idle_queries(&sql).await?, commit_to_client(&node, &sql).await?);
-        drop(node);
+        let idle = idle_queries(app, name != "directly").await?;
+        let commit = commit_to_client(&start_app(app, way)?, &sql).await?;
         let quiet = node_to_node(way).await?;
         let measure = |topic| rates::nodes(|| adapter(way), topic, Run::new(2, MEASURING_TIME, 128));
         let (plain, kept) = (measure("room:1").await?, measure("log:1").await?.per_second);
@@ -90,6 +96,13 @@ pub async fn run(PostgresOptions { growth, app }: &PostgresOptions) -> Result<()
     compare_transactions(app, &server)
 }
 
+async fn start_server(settings: &str) -> Result<(Server, Client), Failure> {
+    let server = Server::postgres(settings).ok_or("PostgreSQL is not installed")?;
+    let (sql, connection) = tokio_postgres::connect(&server.url(), NoTls).await?;
+    tokio::spawn(connection);
+    Ok((server, sql))
+}
+
 fn adapter(server: &Server) -> Arc<dyn Adapter> {
     Arc::new(Postgres::connect(server.url()))
 }
@@ -99,14 +112,60 @@ fn start_app(app: &Path, server: &Server) -> Result<App, Failure> {
     Ok(App::with_options(app, &["--postgres", &server.url(), "--rooms", &server.folder().to_string_lossy()])?)
 }
 
-/// Each statement of a node is a transaction, and the server counts these.
-async fn idle_queries(sql: &Client) -> Result<f64, Failure> {
-    let count = "SELECT (xact_commit + xact_rollback)::float8 FROM pg_stat_database WHERE datname = current_database()";
-    // The server may report the transactions of an idle connection 10 s late.
-    sleep(Duration::from_secs(11)).await;
-    let before: f64 = sql.query_one_scalar(count, &[]).await?;
-    sleep(IDLE_TIME).await;
-    Ok((sql.query_one_scalar::<f64, _>(count, &[]).await? - before) / IDLE_TIME.as_secs_f64())
+/// Returns the statements and the transaction ids a second while `load` runs, on a server with [`COUNTING`].
+async fn count_during(sql: &Client, load: impl Future<Output = Result<(), Failure>>) -> Result<[f64; 2], Failure> {
+    sql.batch_execute("CREATE EXTENSION IF NOT EXISTS pg_stat_statements").await?;
+    let counts = "SELECT ARRAY[sum(calls)::float8, pg_current_xact_id()::text::float8] FROM pg_stat_statements";
+    let (before, since): (Vec<f64>, _) = (sql.query_one_scalar(counts, &[]).await?, Instant::now());
+    load.await?;
+    let after: Vec<f64> = sql.query_one_scalar(counts, &[]).await?;
+    Ok([0, 1].map(|index| (after[index] - before[index]) / since.elapsed().as_secs_f64()))
+}
+
+async fn idle_queries(app: &Path, is_pooled: bool) -> Result<f64, Failure> {
+    let (server, sql) = start_server(COUNTING).await?;
+    let pooler = is_pooled.then(|| Server::pgbouncer(&server)).flatten();
+    let _node = start_app(app, pooler.as_ref().unwrap_or(&server))?;
+    let idle = async {
+        sleep(IDLE_TIME).await;
+        Ok(())
+    };
+    Ok(count_during(&sql, idle).await?[0])
+}
+
+/// A client of the first node listens, and clients of the other nodes take turns to broadcast.
+async fn measure_cost(app: &Path) -> Result<(), Failure> {
+    const RATE: u32 = 100;
+    println!("| nodes | {RATE} broadcasts a second | queries a second | transaction ids a second | node to node, ms |");
+    println!("| --- | --- | --- | --- | --- |");
+    for count in [2, 8] {
+        let (server, sql) = start_server(&format!("{SETTINGS}\n{COUNTING}")).await?;
+        let nodes = (0..count).map(|_| start_app(app, &server)).collect::<Result<Vec<_>, _>>()?;
+        // Each node counts the others every 5 s.
+        sleep(Duration::from_secs(6)).await;
+        for (kind, topic, push) in [("without history", "room:1", "shout"), ("with history", "log:1", "say")] {
+            let mut senders = nodes.iter().map(|node| node.join(topic)).collect::<Result<Vec<_>, _>>()?;
+            let (mut listener, total) = (nodes[0].join(topic)?, 10 * RATE as usize);
+            let arrivals = std::thread::spawn(move || {
+                let receive = |_| Answer::receive(&mut listener).map(|_| Instant::now());
+                (0..total).map(receive).collect::<Result<Vec<_>, _>>()
+            });
+            let (mut clock, mut sent) = (interval(Duration::from_secs(1) / RATE), Vec::new());
+            let load = async {
+                for sender in (1..count).cycle().take(total) {
+                    clock.tick().await;
+                    sent.push(Instant::now());
+                    senders[sender].write_all(&push_frame(topic, push, &json!({})))?;
+                }
+                Ok(())
+            };
+            let [queries, ids] = count_during(&sql, load).await?;
+            let arrivals = arrivals.join().map_err(|_| "the listener has panicked")??;
+            let delay = median(arrivals.iter().zip(sent).map(|(came, sent)| (*came - sent).as_secs_f64() * 1e3).collect());
+            println!("| {count} | {kind} | {queries:.0} | {ids:.0} | {delay:.1} |");
+        }
+    }
+    Ok(())
 }
 
 /// The median time of `deliver` in milliseconds. The pauses differ, so that messages meet every phase of the polls.

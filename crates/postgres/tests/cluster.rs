@@ -6,6 +6,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use serde_json::json;
+use tokio::sync::Notify;
+use tokio::time::sleep;
+use wingbeat_channels::History;
 use wingbeat_channels::pubsub::{Adapter, AdapterError, BroadcastError, Claim, Inbound, LogLimits, SharedLog};
 use wingbeat_channels::testing::{adapter_suite, epoch_suite};
 use wingbeat_engine::testing::{
@@ -13,8 +16,9 @@ use wingbeat_engine::testing::{
     histories_outlive_their_nodes,
 };
 use wingbeat_postgres::Postgres;
-use wingbeat_testkit::eventually_async;
+use wingbeat_testkit::{PATIENCE, eventually_async};
 
+use crate::link;
 use crate::node::{Node, Sql, expect};
 
 /// An adapter whose endpoint leaves the shared log alone, so that it has only the entries of a test.
@@ -164,6 +168,36 @@ async fn packets_do_not_wait_for_the_commit_of_an_entry() {
         heard.try_recv().unwrap().is_some()
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_whose_network_dies_in_a_request_keeps_no_lock() {
+    let Some(server) = Server::postgres("") else { return };
+    let sql = Sql::connect(&server.url()).await;
+    sql.run(&Postgres::connect("").schema().unwrap()).await;
+    let functions =
+        ["begin_session", "move_outbox", "append_entry", "send_packets", "begin_lease", "claim_topics", "renew_lease", "release_topics", "end_lease"];
+    for function in functions {
+        let died = Arc::new(Notify::new());
+        let adapter = Postgres::connect(link::dying(&server, function, died.clone()).await).with_connect_timeout(Duration::ZERO);
+        let leases = adapter.leases(Duration::from_secs(600)).unwrap();
+        let node = Node::start_with(adapter, |endpoint| endpoint.with_history("t", History::new()));
+        let requests = async {
+            node.subscribe("t").await;
+            let _ = (node.handle.broadcast("t", "e", json!({})), node.handle.broadcast("other", "e", json!({})));
+            let _ = (leases.begin(1).await, leases.claim(1, "room").await, leases.renew(1).await);
+            let _ = (leases.release("room", 1).await, leases.end(1).await);
+            sleep(PATIENCE).await;
+        };
+        tokio::select! {
+            () = died.notified() => {}
+            () = requests => panic!("the node has not called {function}"),
+        }
+        let waiting = format!("SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%.%{function}(%' AND state = 'active' AND wait_event = 'ClientRead'");
+        eventually_async("the server waits for the end of the request", async || sql.run(&waiting).await != "0").await;
+        let turns = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'";
+        eventually_async(function, async || sql.run(turns).await == "0").await;
+    }
 }
 
 #[tokio::test]

@@ -3,11 +3,22 @@
 use std::sync::Arc;
 
 use serde_json::Value;
+use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
-use wingbeat_channels::{Broadcast, Config, Endpoint, EndpointHandle, Running, Subscription, not_found};
+use wingbeat_channels::{Broadcast, Config, ConnectInfo, Endpoint, EndpointHandle, Params, Refusal, Routes, Running, Socket, Subscription, not_found};
+use wingbeat_client::WebSocket;
 use wingbeat_postgres::Postgres;
 use wingbeat_testkit::{PATIENCE, eventually_async};
+
+/// The schema that users have copied into their migrations, as the release 2dd2c2ec prints it.
+pub(crate) const VERSION_1: &str = include_str!("schema-1.sql");
+
+/// The guide's statements that grant rights to this role.
+pub(crate) fn grants(role: &str) -> String {
+    let lines = include_str!("../../../docs/guide/postgres.md").lines();
+    lines.filter(|line| line.starts_with("GRANT") && line.ends_with(&format!(" TO {role};"))).collect()
+}
 
 pub(crate) struct Node {
     pub(crate) adapter: Arc<Postgres>,
@@ -79,4 +90,39 @@ pub(crate) async fn expect(subscription: &mut Subscription, numbers: impl IntoIt
     for expected in numbers {
         assert_eq!(number(&next(subscription).await), expected);
     }
+}
+
+/// With the parameter `slow`, its `connect` waits for the test.
+pub(crate) struct User;
+
+pub(crate) static CONNECTING: Notify = Notify::const_new();
+pub(crate) static MAY_CONNECT: Notify = Notify::const_new();
+
+impl Socket for User {
+    type State = ();
+
+    fn channels(_: &mut Routes<Self>) {}
+
+    async fn connect(params: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
+        if params.get("slow").is_some() {
+            CONNECTING.notify_one();
+            MAY_CONNECT.notified().await;
+        }
+        Ok(Self)
+    }
+
+    fn id(&self) -> Option<String> {
+        Some("users:7".into())
+    }
+}
+
+pub(crate) async fn connect(node: &Node, query: &str) -> WebSocket {
+    let url = format!("ws://{}/socket/websocket?vsn=2.0.0{query}", node.running.local_addr());
+    WebSocket::connect(&url, &Default::default()).await.expect("the node admits everybody")
+}
+
+pub(crate) async fn expect_close(mut socket: WebSocket, code: u16) {
+    assert!(timeout(PATIENCE, socket.recv()).await.expect("a Close in time").is_none());
+    let end = format!("{:?}", socket.outcome());
+    assert!(end.contains(&code.to_string()), "{end}");
 }

@@ -1,17 +1,14 @@
 //! `wingbeat.broadcast` and `wingbeat.disconnect` in the transactions of an application.
 
 use serde_json::json;
-use tokio::sync::Notify;
-use tokio::time::timeout;
 use tokio_postgres::types::Type;
 use wingbeat_channels::pubsub::Adapter as _;
-use wingbeat_channels::{ConnectInfo, History, Params, Refusal, Routes, Socket};
-use wingbeat_client::WebSocket;
+use wingbeat_channels::History;
 use wingbeat_engine::testing::Server;
 use wingbeat_postgres::Postgres;
-use wingbeat_testkit::{PATIENCE, eventually_async};
+use wingbeat_testkit::eventually_async;
 
-use crate::node::{Node, Sql, expect, next, number};
+use crate::node::{CONNECTING, MAY_CONNECT, Node, Sql, User, connect, expect, expect_close, next, number};
 
 #[allow(dead_code, reason = "only its rules for one broadcast are compared")]
 #[path = "../../channels/src/api/request.rs"]
@@ -59,28 +56,6 @@ async fn an_open_transaction_delays_only_its_own_messages() {
     }
 }
 
-/// Vacuum cannot remove the rows that were moved while an older transaction is open.
-#[tokio::test]
-async fn a_node_does_not_read_the_deleted_rows_of_the_outbox_again() {
-    let Some(server) = Server::postgres("") else { return };
-    let (open, sql) = (Sql::connect(&server.url()).await, Sql::connect(&server.url()).await);
-    sql.run(&Postgres::connect("").schema().unwrap()).await;
-    open.run("BEGIN").await;
-    open.say(0).await;
-    sql.run("SELECT wingbeat.broadcast('t', 'e', '{}') FROM generate_series(1, 5000); DELETE FROM wingbeat.outbox")
-        .await;
-    let seen = sql.run("SELECT snapshot FROM wingbeat.begin_session(1)").await;
-    sql.say(1).await;
-    let steps = format!(
-        "SELECT wingbeat.poll(began_at, 'infinity', '', 0, '{seen}'),
-            wingbeat.move_messages(began_at, 'infinity', 1, 1, 1, '{seen}', NULL) FROM wingbeat.run;
-        SELECT sum(pg_stat_get_xact_tuples_returned(oid)) FROM pg_class WHERE relname LIKE 'outbox%'"
-    );
-    let rows: u32 = Sql::connect(&server.url()).await.run(&steps).await.parse().unwrap();
-    assert!((1..10).contains(&rows), "{rows} rows were read");
-    assert_eq!(sql.run("SELECT count(*) FROM wingbeat.log").await, "1");
-}
-
 #[tokio::test]
 async fn messages_wait_while_no_node_runs_and_then_enter_the_history_in_order() {
     let Some(server) = Server::postgres("") else { return };
@@ -125,7 +100,7 @@ async fn a_node_that_reads_the_log_from_its_start_delivers_the_new_messages_with
     say(2).await;
     sql.run("CREATE USER away SUPERUSER").await;
     expect(&mut heard, [2]).await;
-    expect_close(socket).await;
+    expect_close(socket, 1001).await;
 
     sql.run("ALTER USER away NOLOGIN").await;
     sql.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'away'").await;
@@ -196,30 +171,6 @@ async fn a_malformed_row_does_not_hold_up_the_next() {
     expect(&mut heard, [1]).await;
 }
 
-/// With the parameter `slow`, its `connect` waits for the test.
-struct User;
-
-static CONNECTING: Notify = Notify::const_new();
-static MAY_CONNECT: Notify = Notify::const_new();
-
-impl Socket for User {
-    type State = ();
-
-    fn channels(_: &mut Routes<Self>) {}
-
-    async fn connect(params: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
-        if params.get("slow").is_some() {
-            CONNECTING.notify_one();
-            MAY_CONNECT.notified().await;
-        }
-        Ok(Self)
-    }
-
-    fn id(&self) -> Option<String> {
-        Some("users:7".into())
-    }
-}
-
 #[tokio::test]
 async fn a_disconnect_closes_an_open_socket_and_one_that_is_connecting() {
     let Some(server) = Server::postgres("") else { return };
@@ -229,19 +180,8 @@ async fn a_disconnect_closes_an_open_socket_and_one_that_is_connecting() {
     let (slow, ()) = tokio::join!(connect(&node, "&slow=1"), async {
         CONNECTING.notified().await;
         Sql::connect(&server.url()).await.run("SELECT wingbeat.disconnect('users:7')").await;
-        expect_close(open).await;
+        expect_close(open, 1001).await;
         MAY_CONNECT.notify_one();
     });
-    expect_close(slow).await;
-}
-
-async fn connect(node: &Node, query: &str) -> WebSocket {
-    let url = format!("ws://{}/socket/websocket?vsn=2.0.0{query}", node.running.local_addr());
-    WebSocket::connect(&url, &Default::default()).await.expect("the node admits everybody")
-}
-
-async fn expect_close(mut socket: WebSocket) {
-    assert!(timeout(PATIENCE, socket.recv()).await.expect("a Close in time").is_none());
-    let end = format!("{:?}", socket.outcome());
-    assert!(end.contains("1001"), "{end}");
+    expect_close(slow, 1001).await;
 }

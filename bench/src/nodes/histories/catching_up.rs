@@ -1,9 +1,9 @@
 //! Counts the round trips in which a new node reads a shared log of a million entries. A proxy in front of the broker
-//! counts one each time that the node sends something after it has received something.
+//! counts one each time that the node sends something after it has received something. Only the connection that carries
+//! the log counts, because on PostgreSQL another one polls all the time.
 
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
@@ -22,6 +22,9 @@ const ENTRIES: u64 = 1_000_000;
 /// The number of entries that are written to the broker at once.
 const CHUNK: u64 = 10_000;
 
+/// The most bytes that a connection has received, and its round trips.
+type Busiest = Arc<Mutex<(usize, u64)>>;
+
 /// Returns the round trips of each app, and the milliseconds until it accepts a client.
 pub(super) async fn measure(broker: LogBroker, apps: [&Path; 2]) -> Result<[(f64, f64); 2], Failure> {
     let server = broker.start()?;
@@ -34,9 +37,9 @@ pub(super) async fn measure(broker: LogBroker, apps: [&Path; 2]) -> Result<[(f64
     }?;
     let mut results = [(0.0, 0.0); 2];
     for (app, result) in apps.into_iter().zip(&mut results) {
-        let (listener, trips) = (TcpListener::bind("127.0.0.1:0").await?, Arc::new(AtomicU64::new(0)));
+        let (listener, busiest) = (TcpListener::bind("127.0.0.1:0").await?, Busiest::default());
         let url = server.url().replace(&server.address(), &listener.local_addr()?.to_string());
-        let (proxy, app) = (tokio::spawn(proxy(listener, server.address(), trips.clone())), app.to_owned());
+        let (proxy, app) = (tokio::spawn(proxy(listener, server.address(), busiest.clone())), app.to_owned());
         let until_ready = move || -> std::io::Result<Duration> {
             let (begun, app) = (Instant::now(), App::with_options(&app, &[option, &url, "--cluster", "default"])?);
             let mut client = app.connect()?;
@@ -46,7 +49,7 @@ pub(super) async fn measure(broker: LogBroker, apps: [&Path; 2]) -> Result<[(f64
             Ok(begun.elapsed())
         };
         let took = tokio::task::spawn_blocking(until_ready).await??;
-        *result = (trips.load(Ordering::Relaxed) as f64, took.as_secs_f64() * 1e3);
+        *result = (busiest.lock().expect("no panic").1 as f64, took.as_secs_f64() * 1e3);
         proxy.abort();
     }
     Ok(results)
@@ -99,26 +102,28 @@ async fn fill_postgres(server: &Server, entry: &[u8]) -> Result<(), Failure> {
     Ok(sql.batch_execute("ANALYZE wingbeat.log").await?)
 }
 
-async fn proxy(listener: TcpListener, broker: String, trips: Arc<AtomicU64>) -> std::io::Result<()> {
+async fn proxy(listener: TcpListener, broker: String, busiest: Busiest) -> std::io::Result<()> {
     loop {
         let (node, broker) = (listener.accept().await?.0, TcpStream::connect(&broker).await?);
-        tokio::spawn(relay(node, broker, trips.clone()));
+        tokio::spawn(relay(node, broker, busiest.clone()));
     }
 }
 
-async fn relay(mut node: TcpStream, mut broker: TcpStream, trips: Arc<AtomicU64>) -> std::io::Result<()> {
+async fn relay(mut node: TcpStream, mut broker: TcpStream, busiest: Busiest) -> std::io::Result<()> {
     node.set_nodelay(true).and(broker.set_nodelay(true))?;
     let (mut request, mut answer, mut is_answered) = (vec![0; 1 << 16], vec![0; 1 << 18], true);
+    let (mut bytes, mut trips) = (0, 0);
     loop {
         tokio::select! {
             read = node.read(&mut request) => {
                 let length @ 1.. = read? else { return Ok(()) };
-                trips.fetch_add(std::mem::take(&mut is_answered).into(), Ordering::Relaxed);
+                trips += u64::from(std::mem::take(&mut is_answered));
                 broker.write_all(&request[..length]).await?;
             }
             read = broker.read(&mut answer) => {
                 let length @ 1.. = read? else { return Ok(()) };
-                is_answered = true;
+                (is_answered, bytes) = (true, bytes + length);
+                busiest.lock().map(|mut most| *most = (bytes, trips).max(*most)).expect("no panic");
                 node.write_all(&answer[..length]).await?;
             }
         }

@@ -1,0 +1,139 @@
+//! Backups, restores and resets while nodes run, with the commands of the guide.
+
+use std::process::Command;
+
+use serde_json::json;
+use wingbeat_channels::pubsub::Adapter as _;
+use wingbeat_channels::{History, Subscription};
+use wingbeat_engine::testing::Server;
+use wingbeat_postgres::Postgres;
+use wingbeat_testkit::eventually_async;
+
+use crate::node::{Node, Sql, expect, grants, next, number};
+
+/// The line of the guide that begins with this text.
+fn guide(start: &str) -> &'static str {
+    let mut lines = include_str!("../../../docs/guide/postgres-operating.md").lines();
+    lines.find(|line| line.starts_with(start)).expect("the guide has the command")
+}
+
+/// The databases `live` and `copy`. In `live`, the role `shop` may broadcast.
+struct Databases {
+    server: Server,
+    admin: Sql,
+}
+
+impl Databases {
+    async fn start() -> Option<Self> {
+        let server = Server::postgres("")?;
+        let admin = Sql::connect(&server.url()).await;
+        for statement in ["CREATE USER shop", "CREATE DATABASE live", "CREATE DATABASE copy"] {
+            admin.run(statement).await;
+        }
+        let this = Self { server, admin };
+        Sql::connect(&this.url("live")).await.run(&(Postgres::connect("").schema().unwrap() + &grants("shop"))).await;
+        Some(this)
+    }
+
+    fn url(&self, database: &str) -> String {
+        format!("postgres://postgres@{}/{database}", self.server.address())
+    }
+
+    async fn as_shop(&self, database: &str) -> Sql {
+        Sql::connect(&self.url(database).replace("postgres@", "shop@")).await
+    }
+
+    fn node(&self, database: &str) -> Node {
+        Node::start_with(Postgres::connect(self.url(database)), |endpoint| endpoint.with_history("kept", History::new()))
+    }
+
+    async fn run(&self, command: &str, database: &str) {
+        let programs = self.admin.run("SELECT setting FROM pg_config WHERE name = 'BINDIR'").await;
+        let mut shell = Command::new("sh");
+        shell.args(["-c", command]).env("PATH", format!("{programs}:/bin")).env("DATABASE_URL", self.url(database));
+        let output = shell.current_dir(self.server.folder()).output().unwrap();
+        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+}
+
+/// Sends the number 0 until it arrives, as the first message.
+async fn expect_only_new_messages(sql: &Sql, heard: &mut Subscription) {
+    let first = eventually_async("a message arrives", async || {
+        sql.say(0).await;
+        heard.try_recv().unwrap()
+    });
+    assert_eq!(number(&first.await), 0);
+}
+
+#[tokio::test]
+async fn the_application_and_the_nodes_go_on_after_a_restore() {
+    let Some(databases) = Databases::start().await else { return };
+    let nodes = ["live", "copy"].map(|name| databases.node(name));
+    let subscriptions = [nodes[0].subscribe("t").await, nodes[1].subscribe("t").await];
+    databases.run(guide("pg_dump "), "live").await;
+    for (database, mut heard) in ["live", "copy"].into_iter().zip(subscriptions) {
+        databases.run(guide("pg_restore "), database).await;
+        expect_only_new_messages(&databases.as_shop(database).await, &mut heard).await;
+    }
+}
+
+#[tokio::test]
+async fn a_restored_copy_with_all_rows_sends_no_old_message() {
+    let Some(databases) = Databases::start().await else { return };
+    let (staging, live) = (databases.node("copy"), databases.node("live"));
+    let (mut heard, mut moved) = (staging.subscribe("t").await, live.subscribe("t").await);
+    let sql = databases.as_shop("live").await;
+    sql.say(1).await;
+    expect(&mut moved, [1]).await;
+    live.handle.broadcast("t", "said", json!({ "n": 2 })).unwrap();
+    live.handle.broadcast_confirmed("kept", "said", json!({ "n": 3 })).await.unwrap();
+    live.handle.flush().await;
+    drop((moved, live));
+    let connections = "SELECT count(*) FROM pg_stat_activity WHERE datname = 'live' AND application_name = 'wingbeat'";
+    eventually_async("the node has left", async || databases.admin.run(connections).await == "0").await;
+    sql.say(4).await;
+
+    databases.run(r#"pg_dump --format=custom --file=shop.dump "$DATABASE_URL""#, "live").await;
+    databases.run(guide("pg_restore "), "copy").await;
+    expect_only_new_messages(&databases.as_shop("copy").await, &mut heard).await;
+    assert_eq!(staging.handle.history("kept").len(), 0);
+
+    // A message that is sent after the restore waits for the first node.
+    databases.run(guide("pg_restore "), "live").await;
+    sql.run(r#"SELECT wingbeat.broadcast('kept', 'said', '{"n": 5}')"#).await;
+    let live = databases.node("live");
+    let history = eventually_async("the message is kept", async || Some(live.handle.history("kept")).filter(|it| !it.is_empty()));
+    assert_eq!(Vec::from_iter(history.await.iter().map(number)), [5]);
+    let old = r"SELECT count(*) FROM wingbeat.log WHERE kind = 1 AND position('t\000said' IN body) = 1";
+    assert_eq!(Sql::connect(&databases.url("live")).await.run(old).await, "0");
+}
+
+#[tokio::test]
+async fn a_node_leaves_a_new_database_to_the_restore_and_writes_nothing_before_the_keys_exist() {
+    let Some(databases) = Databases::start().await else { return };
+    let node = databases.node("live");
+    let mut heard = node.subscribe("t").await;
+    databases.run(r#"pg_dump --format=custom --file=shop.dump "$DATABASE_URL""#, "live").await;
+    databases.admin.run("DROP DATABASE live WITH (FORCE)").await;
+    databases.admin.run("CREATE DATABASE live").await;
+    let attempts = "SELECT xact_commit FROM pg_stat_database WHERE datname = 'live'";
+    eventually_async("the node has tried to connect", async || databases.admin.run(attempts).await != "0").await;
+    let restore = r#"pg_restore --dbname="$DATABASE_URL" shop.dump"#;
+    databases.run(&format!("{restore} --section=pre-data --clean --if-exists --single-transaction"), "live").await;
+    let sql = Sql::connect(&databases.url("live")).await;
+    assert!(sql.try_run("SELECT wingbeat.begin_session(2)").await.unwrap_err().contains("a restore may be running"));
+    databases.run(&format!("{restore} --section=data --section=post-data"), "live").await;
+    expect_only_new_messages(&sql, &mut heard).await;
+}
+
+#[tokio::test]
+async fn a_reset_empties_the_histories_and_keeps_the_grants() {
+    let Some(databases) = Databases::start().await else { return };
+    let node = databases.node("live");
+    let (mut heard, mut kept) = (node.subscribe("t").await, node.subscribe("kept").await);
+    node.handle.broadcast_confirmed("kept", "said", json!({ "n": 1 })).await.unwrap();
+    next(&mut kept).await;
+    Sql::connect(&databases.url("live")).await.run(guide("SELECT wingbeat.reset")).await;
+    expect_only_new_messages(&databases.as_shop("live").await, &mut heard).await;
+    assert!(node.adapter.is_connected() && node.handle.history("kept").is_empty());
+}
