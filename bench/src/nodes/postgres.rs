@@ -161,7 +161,8 @@ async fn measure_cost(app: &Path) -> Result<(), Failure> {
             };
             let [queries, ids] = count_during(&sql, load).await?;
             let arrivals = arrivals.join().map_err(|_| "the listener has panicked")??;
-            let delay = median(arrivals.iter().zip(sent).map(|(came, sent)| (*came - sent).as_secs_f64() * 1e3).collect());
+            let delay =
+                median(arrivals.iter().zip(sent).map(|(came, sent)| (*came - sent).as_secs_f64() * 1e3).collect());
             println!("| {count} | {kind} | {queries:.0} | {ids:.0} | {delay:.1} |");
         }
     }

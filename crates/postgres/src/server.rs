@@ -59,7 +59,15 @@ struct Beginning {
 impl Database {
     pub(crate) fn new(dialer: Dialer, schema: Schema, node: &str) -> Self {
         let (has_rooms, granted, cursor) = Default::default();
-        Self { dialer, installer: Installer::new(schema.clone()), schema, node: node.into(), has_rooms, granted, cursor }
+        Self {
+            dialer,
+            installer: Installer::new(schema.clone()),
+            schema,
+            node: node.into(),
+            has_rooms,
+            granted,
+            cursor,
+        }
     }
 
     async fn begin(&self, client: &Client) -> Result<Beginning, Error> {

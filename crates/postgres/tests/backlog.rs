@@ -81,9 +81,11 @@ impl Outbox {
     /// Returns the topics of the moved messages, and whether the node should move again at once.
     async fn take(&self, report: &str) -> (Vec<String>, bool) {
         let call = format!("wingbeat.move_outbox(began_at, 'infinity', 600000, 1 << 30, 1, {report})");
-        let moved = self.0.run(&format!("SELECT format('%s %s', last_entry, has_more) FROM wingbeat.run, {call}")).await;
+        let moved =
+            self.0.run(&format!("SELECT format('%s %s', last_entry, has_more) FROM wingbeat.run, {call}")).await;
         let (entry, has_more) = moved.split_once(' ').unwrap();
-        let body = self.0.run(&format!("SELECT encode(body, 'escape') FROM wingbeat.log WHERE number = 0{entry}")).await;
+        let body =
+            self.0.run(&format!("SELECT encode(body, 'escape') FROM wingbeat.log WHERE number = 0{entry}")).await;
         (body.split_terminator("\\000").step_by(3).map(String::from).collect(), has_more == "t")
     }
 
@@ -221,7 +223,11 @@ async fn one_statement_deletes_only_a_part_of_many_old_rows() {
     let Some(server) = Server::postgres("") else { return };
     let Outbox(sql) = Outbox::new(&server).await;
     let old = "now() - interval '1 hour' + n * interval '1 ms'";
-    for (table, row) in [("log", format!("n, {old}, n, 1, 0, ''")), ("appended", old.into()), ("packets", format!("{old}, n, 1, '', NULL, ''"))] {
+    for (table, row) in [
+        ("log", format!("n, {old}, n, 1, 0, ''")),
+        ("appended", old.into()),
+        ("packets", format!("{old}, n, 1, '', NULL, ''")),
+    ] {
         sql.run(&format!("INSERT INTO wingbeat.{table} SELECT n, {row} FROM generate_series(1, 45000) n")).await;
     }
     let write = "SELECT wingbeat.append_entry(began_at, 'infinity', 60000, 1 << 30, -(random() * 1e15)::bigint, ''),

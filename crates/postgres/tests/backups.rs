@@ -44,7 +44,9 @@ impl Databases {
     }
 
     fn node(&self, database: &str) -> Node {
-        Node::start_with(Postgres::connect(self.url(database)), |endpoint| endpoint.with_history("kept", History::new()))
+        Node::start_with(Postgres::connect(self.url(database)), |endpoint| {
+            endpoint.with_history("kept", History::new())
+        })
     }
 
     async fn run(&self, command: &str, database: &str) {
@@ -102,7 +104,8 @@ async fn a_restored_copy_with_all_rows_sends_no_old_message() {
     databases.run(guide("pg_restore "), "live").await;
     sql.run(r#"SELECT wingbeat.broadcast('kept', 'said', '{"n": 5}')"#).await;
     let live = databases.node("live");
-    let history = eventually_async("the message is kept", async || Some(live.handle.history("kept")).filter(|it| !it.is_empty()));
+    let history =
+        eventually_async("the message is kept", async || Some(live.handle.history("kept")).filter(|it| !it.is_empty()));
     assert_eq!(Vec::from_iter(history.await.iter().map(number)), [5]);
     let old = r"SELECT count(*) FROM wingbeat.log WHERE kind = 1 AND position('t\000said' IN body) = 1";
     assert_eq!(Sql::connect(&databases.url("live")).await.run(old).await, "0");

@@ -175,11 +175,21 @@ async fn a_node_whose_network_dies_in_a_request_keeps_no_lock() {
     let Some(server) = Server::postgres("") else { return };
     let sql = Sql::connect(&server.url()).await;
     sql.run(&Postgres::connect("").schema().unwrap()).await;
-    let functions =
-        ["begin_session", "move_outbox", "append_entry", "send_packets", "begin_lease", "claim_topics", "renew_lease", "release_topics", "end_lease"];
+    let functions = [
+        "begin_session",
+        "move_outbox",
+        "append_entry",
+        "send_packets",
+        "begin_lease",
+        "claim_topics",
+        "renew_lease",
+        "release_topics",
+        "end_lease",
+    ];
     for function in functions {
         let died = Arc::new(Notify::new());
-        let adapter = Postgres::connect(link::dying(&server, function, died.clone()).await).with_connect_timeout(Duration::ZERO);
+        let adapter =
+            Postgres::connect(link::dying(&server, function, died.clone()).await).with_connect_timeout(Duration::ZERO);
         let leases = adapter.leases(Duration::from_secs(600)).unwrap();
         let node = Node::start_with(adapter, |endpoint| endpoint.with_history("t", History::new()));
         let requests = async {
@@ -193,7 +203,9 @@ async fn a_node_whose_network_dies_in_a_request_keeps_no_lock() {
             () = died.notified() => {}
             () = requests => panic!("the node has not called {function}"),
         }
-        let waiting = format!("SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%.%{function}(%' AND state = 'active' AND wait_event = 'ClientRead'");
+        let waiting = format!(
+            "SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%.%{function}(%' AND state = 'active' AND wait_event = 'ClientRead'"
+        );
         eventually_async("the server waits for the end of the request", async || sql.run(&waiting).await != "0").await;
         let turns = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'";
         eventually_async(function, async || sql.run(turns).await == "0").await;

@@ -6,7 +6,10 @@ use serde_json::Value;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
-use wingbeat_channels::{Broadcast, Config, ConnectInfo, Endpoint, EndpointHandle, Params, Refusal, Routes, Running, Socket, Subscription, not_found};
+use wingbeat_channels::{
+    Broadcast, Config, ConnectInfo, Endpoint, EndpointHandle, Params, Refusal, Routes, Running, Socket, Subscription,
+    not_found,
+};
 use wingbeat_client::WebSocket;
 use wingbeat_postgres::Postgres;
 use wingbeat_testkit::{PATIENCE, eventually_async};

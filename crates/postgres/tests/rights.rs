@@ -11,7 +11,9 @@ use crate::node::{Node, Sql, VERSION_1, expect, grants};
 /// Connections of the roles `postgres`, `migrator` and `shop`. The role `node` exists, too.
 async fn roles(server: &Server) -> [Sql; 3] {
     let admin = Sql::connect(&server.url()).await;
-    admin.run("CREATE USER migrator; CREATE USER node; CREATE USER shop; GRANT CREATE ON DATABASE postgres TO migrator").await;
+    admin
+        .run("CREATE USER migrator; CREATE USER node; CREATE USER shop; GRANT CREATE ON DATABASE postgres TO migrator")
+        .await;
     [admin, Sql::connect(&url_of(server, "migrator")).await, Sql::connect(&url_of(server, "shop")).await]
 }
 
@@ -27,7 +29,8 @@ const GENEROUS_DEFAULTS: &str = "ALTER DEFAULT PRIVILEGES GRANT ALL ON SCHEMAS T
     ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO shop; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO shop;
     ALTER DEFAULT PRIVILEGES GRANT ALL ON SEQUENCES TO shop;";
 
-const OVERLOAD: &str = "CREATE FUNCTION wingbeat.take_turn(text) RETURNS void LANGUAGE plpgsql AS 'BEGIN RAISE ''mine''; END'";
+const OVERLOAD: &str =
+    "CREATE FUNCTION wingbeat.take_turn(text) RETURNS void LANGUAGE plpgsql AS 'BEGIN RAISE ''mine''; END'";
 
 #[tokio::test]
 async fn the_grants_of_the_guide_are_needed_and_enough() {
@@ -84,7 +87,11 @@ async fn what_another_role_has_put_there_before_is_named_and_refused() {
         ("CREATE SCHEMA wingbeat", OVERLOAD, "shop owns the function wingbeat.take_turn(text)"),
         (VERSION_1, OVERLOAD, "shop owns the function wingbeat.take_turn(text)"),
         (&with_trigger_right, trigger, "shop owns the function of a trigger on wingbeat.log"),
-        ("CREATE SCHEMA wingbeat", "CREATE FUNCTION wingbeat.version() RETURNS int LANGUAGE sql AS 'SELECT 2'", "shop has created them"),
+        (
+            "CREATE SCHEMA wingbeat",
+            "CREATE FUNCTION wingbeat.version() RETURNS int LANGUAGE sql AS 'SELECT 2'",
+            "shop has created them",
+        ),
     ] {
         migrator.run(&format!("DROP SCHEMA IF EXISTS wingbeat CASCADE; {before}")).await;
         shop.run(planted).await;
@@ -121,7 +128,8 @@ async fn a_node_without_rights_waits_for_the_upgrade_which_keeps_the_owner_and_t
     migrator.run(&format!("{VERSION_1} {} {}", grants("node"), grants("shop"))).await;
     let node = Node::start(Postgres::connect(url_of(&server, "node")));
     assert!(!node.adapter.is_connected());
-    let settings = "SELECT concat_ws(' ', current_user, current_setting('search_path'), current_setting('lock_timeout'))";
+    let settings =
+        "SELECT concat_ws(' ', current_user, current_setting('search_path'), current_setting('lock_timeout'))";
     assert_eq!(admin.run(&(schema() + settings)).await, admin.run(settings).await);
     let mut heard = node.subscribe("t").await;
     shop.say(1).await;

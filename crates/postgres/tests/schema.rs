@@ -146,7 +146,8 @@ async fn renewals_remove_the_owners_of_a_lease_that_has_ended() {
     let sql = Sql::connect(&server.url()).await;
     sql.run(&(Postgres::connect("").schema().unwrap() + "SELECT wingbeat.begin_session(2)")).await;
     sql.run("SELECT wingbeat.begin_lease(began_at, 'infinity', 1, 600000, 'a') FROM wingbeat.run").await;
-    sql.run("INSERT INTO wingbeat.owners SELECT sha256(n::text::bytea), n % 2, n FROM generate_series(1, 25600) n").await;
+    sql.run("INSERT INTO wingbeat.owners SELECT sha256(n::text::bytea), n % 2, n FROM generate_series(1, 25600) n")
+        .await;
     sql.run("SELECT wingbeat.renew_lease(began_at, 'infinity', 1, 0, 600000) FROM wingbeat.run").await;
     let left = async |lease| sql.run(&format!("SELECT count(*) FROM wingbeat.owners WHERE lease_id = {lease}")).await;
     assert!((12_700..12_800).contains(&left(0).await.parse::<u32>().unwrap()));

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 use tokio_postgres::types::Type;
-use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_channels::History;
+use wingbeat_channels::pubsub::Adapter as _;
 use wingbeat_engine::testing::Server;
 use wingbeat_postgres::Postgres;
 use wingbeat_testkit::eventually_async;
