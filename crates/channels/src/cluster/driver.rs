@@ -16,13 +16,13 @@ use super::outage::{Call, Outage};
 use super::outbound::Cluster;
 use super::shared_log::SharedLog;
 use crate::delivery::Broadcast;
-use crate::history::{Feed, LogLimits, Message, Outbox, ReadStep, Reader, SendStep, now};
+use crate::history::{Feed, LogLimits, Loss, Message, Outbox, ReadStep, Reader, SendStep, now};
 use crate::telemetry::Telemetry;
 
 /// How long a flush waits for the next confirmation. The program is about to end, and its supervisor waits, too.
 const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
 
-/// The time between two warnings about messages that were given up.
+/// The time between two warnings about messages that were given up, or about falling behind the log.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// The broker's own messages need space until all nodes have read them, also if no history keeps them.
@@ -45,6 +45,9 @@ pub(crate) trait Destination: Send + 'static {
 
     /// Makes the workers deliver the messages so far.
     fn wake_workers(&self);
+
+    /// The node has [fallen behind](Loss::Behind) the log.
+    fn handle_fallen_behind(&self);
 }
 
 /// Appends to the shared log and reads it.
@@ -311,10 +314,19 @@ impl Driver {
     /// Reads the log into the feed, until the adapter is closed.
     async fn read(&self, destination: &impl Destination) {
         let Some(mut reader) = self.with_outbox(|outbox, now| Reader::new(outbox, now)) else { return };
-        let feed = &*self.feed;
+        let (feed, behind_warnings) = (&*self.feed, LogThrottle::new(WARN_EVERY));
         loop {
             let step = reader.poll_step(feed, Instant::now());
-            reader.take_losses().iter().for_each(|loss| tracing::warn!("{loss}"));
+            for loss in reader.take_losses() {
+                let is_behind = matches!(loss, Loss::Behind);
+                // A node that stays too slow falls behind with each read.
+                if !is_behind || behind_warnings.admit().is_some() {
+                    tracing::warn!("{loss}");
+                }
+                if is_behind {
+                    destination.handle_fallen_behind();
+                }
+            }
             let result = match step {
                 ReadStep::Wait(until) => {
                     sleep_until(until.into()).await;

@@ -29,6 +29,8 @@ pub(crate) enum SocketCommand {
     Kick(Topic),
     /// Ends all channels of the client, whose connection is closing.
     Disconnect,
+    /// Closes the connection, because the node has fallen behind the shared log.
+    FallenBehind,
 }
 
 /// Sends `broadcast` to the members of one worker, each on the path of its lane.

@@ -64,13 +64,18 @@ impl Listing {
         }
     }
 
+    /// The functions that list the clients of each type.
+    pub(super) fn lists(&self) -> Arc<[List]> {
+        self.0.lock().iter().map(|(_, list)| *list).collect()
+    }
+
     /// Asks all workers. Each of them lists its clients in a later turn.
     pub(crate) async fn ask(
         &self,
         workers: &Workers,
         only: Option<ConnectionId>,
     ) -> Vec<(ListedSocket, Vec<ListedChannel>)> {
-        let lists: Arc<[_]> = self.0.lock().iter().map(|(_, list)| *list).collect();
+        let lists = self.lists();
         let (sender, mut listed) = mpsc::unbounded_channel();
         // A worker that has stopped drops its sender, so this channel always ends.
         for worker in workers.ids() {

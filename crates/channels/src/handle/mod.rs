@@ -1,6 +1,7 @@
 //! A handle to the endpoint, for HTTP routes, background jobs and channels. Handles do not keep the server running, but
 //! an adapter to other nodes stops only when the last one is dropped.
 
+mod behind;
 mod leaving;
 mod listing;
 mod tasks;
@@ -131,6 +132,7 @@ impl EndpointHandle {
     /// Starts everything that needs the workers: broadcasts, rooms, and the exchange of presences with other nodes.
     pub(crate) fn serve_from(&self, workers: &Workers, has_threads: bool) {
         self.pubsub().start(workers);
+        self.close_clients_when_behind(workers);
         self.0.tasks.start(workers);
         self.0.presence.flush_at_shutdown(workers);
         self.0.presence.start_replication();

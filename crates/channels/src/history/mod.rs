@@ -65,7 +65,7 @@ pub use options::History;
 pub(crate) use outbox::{Outbox, SendStep};
 pub(crate) use progress::{Excluded, Members, Progress};
 pub(crate) use queue::Serial;
-pub(crate) use reader::{ReadStep, Reader};
+pub(crate) use reader::{Loss, ReadStep, Reader};
 pub(crate) use replay::{Answer, Client, Replay};
 pub(crate) use request::{HistoryRequest, RecoveryState, gap, not_kept};
 pub(crate) use state::{HistoryId, Patterns};

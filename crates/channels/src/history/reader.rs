@@ -13,6 +13,9 @@
 //!
 //! The bounds also show whether the log has lost an entry of this node: one that the broker confirmed before the reader
 //! asked for them must be within them.
+//!
+//! A log can also drop its oldest entries before a slow node has read them. The node has then [fallen
+//! behind](Loss::Behind).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -57,6 +60,9 @@ pub(crate) struct Reader {
     asked_at: Instant,
     /// The newest entry of these bounds, until the node has read it.
     due: Option<u64>,
+    /// The node must read the entries after this offset. It has read the others, or they are older than the node.
+    /// `None` before the first bounds.
+    needs_after: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +91,7 @@ pub(crate) enum ReadStep {
     Wait(Instant),
 }
 
-/// Why clients are told of a gap.
+/// Why clients are told of a gap, or are closed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Loss {
     #[error(
@@ -100,6 +106,13 @@ pub(crate) enum Loss {
     Confirmed,
     #[error("{0}: clients are told of a gap. Check that all nodes run the same release")]
     Unreadable(Unreadable),
+    /// Only for a log with [unkept](super::unkept) messages, whose loss no gap reports.
+    #[error(
+        "this node has fallen behind the shared log, and has missed broadcasts or logouts: it closes all its clients \
+         with 1013, so that they log in and load their state again. Check whether the node is overloaded, or was cut \
+         off from the broker"
+    )]
+    Behind,
 }
 
 impl Reader {
@@ -118,6 +131,7 @@ impl Reader {
             unread: outbox.unread.clone(),
             asked_at: now,
             due: None,
+            needs_after: None,
         }
     }
 
@@ -156,11 +170,14 @@ impl Reader {
 
     pub(crate) fn handle_bounds(&mut self, bounds: LogBounds, feed: &Feed, now: Instant) {
         let is_quiet = std::mem::replace(&mut self.phase, Phase::Reading) == Phase::Quiet;
+        // A log that ends earlier than before is another one, so the node starts at its end again.
+        self.needs_after = Some(self.needs_after.map_or(bounds.last, |offset| offset.min(bounds.last)));
+        let is_behind = self.check_first(bounds.first, feed);
         if self.cursor.as_mut().is_some_and(|cursor| (is_quiet && cursor.is_at_end(bounds)) || cursor.resume(bounds)) {
             self.due = Some(bounds.last);
             return;
         }
-        self.forget_log(feed);
+        self.forget_log(feed, is_behind);
         // The log may have dropped unread entries as too old. That is no loss, so they need no notice.
         self.unread.lock().forget_confirmed_before(self.asked_at);
         if bounds.first > bounds.last || bounds.last == 0 {
@@ -186,8 +203,9 @@ impl Reader {
             self.phase = Phase::Quiet;
         }
         for entry in entries {
-            let Some(cursor) = &mut self.cursor else { return };
             let offset = entry.offset;
+            let is_behind = self.check_first(offset, feed);
+            let Some(cursor) = &mut self.cursor else { return };
             // A full log drops an entry for each new one. A node that started again each time would never get ready.
             if !self.is_live && cursor.skip_to(offset) {
                 feed.restart(cursor.after());
@@ -195,6 +213,7 @@ impl Reader {
             }
             match cursor.take(entry) {
                 Taken::Next(entry, mark) => {
+                    self.needs_after = self.needs_after.max(Some(offset));
                     self.former.iter_mut().for_each(|former| former.handle_entry(offset, mark));
                     self.unread.lock().handle_read(mark);
                     let is_first = std::mem::take(&mut self.was_empty);
@@ -203,7 +222,7 @@ impl Reader {
                     self.losses.extend(unreadable.map(Loss::Unreadable));
                 }
                 Taken::Known => {}
-                Taken::Lost => return self.forget_log(feed),
+                Taken::Lost => return self.forget_log(feed, is_behind),
             }
             if !self.is_live && cursor.is_ready() {
                 self.is_live = true;
@@ -234,11 +253,84 @@ impl Reader {
         None
     }
 
-    /// Forgets the entries that the node has read, because the broker now has another log.
-    fn forget_log(&mut self, feed: &Feed) {
+    /// The node can read no entry before the offset `first`. Returns whether it has [fallen behind](Loss::Behind).
+    fn check_first(&mut self, first: u64, feed: &Feed) -> bool {
+        let dropped = first.saturating_sub(1);
+        let is_behind = feed.has_unkept() && self.needs_after.is_some_and(|offset| offset < dropped);
+        if is_behind {
+            self.needs_after = Some(dropped);
+            self.losses.push(Loss::Behind);
+        }
+        is_behind
+    }
+
+    /// Forgets the entries that the node has read, because it has fallen behind, or the broker now has another log.
+    fn forget_log(&mut self, feed: &Feed, is_behind: bool) {
         if self.cursor.take().is_some() && std::mem::take(&mut self.is_live) {
-            self.losses.push(Loss::OtherLog);
+            self.losses.extend((!is_behind).then_some(Loss::OtherLog));
             self.former = Some(FormerLog::new(feed.restart(0)));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::super::entry::Entry;
+    use super::super::feed::Source;
+    use super::super::state::Patterns;
+    use super::*;
+
+    /// What the log answers, as the first and the last offset.
+    #[derive(Clone, Copy, Debug)]
+    enum Answer {
+        Bounds(u64, u64),
+        Read(u64, u64),
+    }
+    use Answer::{Bounds, Read};
+
+    fn losses(answers: &[Answer], has_unkept: bool) -> String {
+        let now = Moment { instant: Instant::now(), wall: SystemTime::UNIX_EPOCH };
+        let feed = Feed::new(Patterns::new(Vec::new()), Source::Shared { min_window: 0 }, Arc::default(), now.instant);
+        let feed = feed.with_unkept_since(has_unkept.then_some(now.wall));
+        let mut reader = Reader::new(&Outbox::<()>::new(Duration::ZERO, now.instant), now.instant);
+        let entry = |offset| LogEntry { offset, entry: Entry { mark: offset as u32, messages: Vec::new() }.encode() };
+        for &answer in answers {
+            match answer {
+                Bounds(first, last) => reader.handle_bounds(LogBounds { first, last }, &feed, now.instant),
+                Read(first, last) => {
+                    reader.handle_entries(&Vec::from_iter((first..=last).map(entry)), &feed, now, |_| {})
+                }
+            }
+        }
+        format!("{:?}", reader.take_losses())
+    }
+
+    #[test]
+    fn a_node_is_behind_if_the_log_has_dropped_an_unread_entry_that_is_newer_than_the_node() {
+        for (answers, expected) in [
+            // The log drops entries from before the start of the node.
+            (&[Bounds(50, 60), Read(55, 56), Bounds(58, 70), Read(61, 70)][..], "[]"),
+            (&[Bounds(50, 60), Read(62, 70)], "[Behind]"),
+            (&[Bounds(50, 60), Bounds(62, 70), Read(62, 70)], "[Behind]"),
+            (&[Bounds(1, 0), Bounds(2, 9)], "[Behind]"),
+            // The node is live, and reconnects or reads on.
+            (&[Bounds(1, 3), Read(1, 5), Bounds(5, 9), Read(5, 9)], "[]"),
+            (&[Bounds(1, 3), Read(1, 5), Bounds(6, 9), Read(6, 9)], "[OtherLog]"),
+            (&[Bounds(1, 3), Read(1, 5), Bounds(7, 9), Read(7, 9)], "[Behind]"),
+            (&[Bounds(1, 3), Read(1, 5), Bounds(10, 9), Bounds(10, 10)], "[Behind]"),
+            (&[Bounds(1, 3), Read(1, 5), Read(7, 9), Bounds(7, 9), Read(7, 9)], "[Behind]"),
+            // It falls behind again while it reads from the start.
+            (&[Bounds(1, 3), Read(1, 5), Bounds(7, 20), Read(7, 8), Read(10, 20)], "[Behind, Behind]"),
+            // The log is emptied or restored, and later the node falls behind the new one.
+            (&[Bounds(50, 60), Read(50, 60), Bounds(1, 0), Bounds(1, 1), Read(1, 1)], "[OtherLog]"),
+            (&[Bounds(50, 60), Read(50, 60), Bounds(20, 30), Read(25, 30)], "[OtherLog]"),
+            (&[Bounds(50, 60), Read(50, 60), Bounds(1, 2), Read(1, 2), Read(4, 5)], "[OtherLog, Behind]"),
+        ] {
+            assert_eq!(losses(answers, true), expected, "{answers:?}");
+            assert!(!losses(answers, false).contains("Behind"), "{answers:?}");
+        }
+        assert_eq!(losses(&[Bounds(1, 3), Read(1, 5), Read(7, 9)], false), "[OtherLog]");
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A node that reads the log from its start delivers no message of a history, and tells its clients of a gap instead.
 //! Nothing would tell them of these messages. So the node delivers those that are newer than the last one it had.
+//! If the log has dropped some of them, the node has [fallen behind](super::Loss::Behind), and closes its clients.
 
 use std::time::SystemTime;
 

@@ -180,9 +180,12 @@ impl OpenSocket<'_> {
     /// `connect` may have checked the login just before it was revoked. This can be checked only now, when a later
     /// `disconnect` finds the worker of this socket.
     fn handle_open(&mut self, asked_at: Instant, cx: &mut transport::Context<'_>) {
+        let Some(id) = self.client.id.as_deref() else { return };
         let disconnects = &self.pubsub().local().disconnects;
-        if self.client.id.as_deref().is_some_and(|id| disconnects.has_since(id, asked_at)) {
+        if disconnects.has_since(id, asked_at) {
             self.disconnect(CloseCode::GOING_AWAY, "", cx);
+        } else if disconnects.has_missed_since(asked_at) {
+            self.handle_fallen_behind(cx);
         }
     }
 
@@ -268,6 +271,7 @@ impl OpenSocket<'_> {
                 self.client.logged_out.store(true, Ordering::Relaxed);
                 return self.disconnect(CloseCode::GOING_AWAY, "", cx);
             }
+            Ok(SocketCommand::FallenBehind) => return self.handle_fallen_behind(cx),
             Err(_) => return,
         };
         self.notify(instance, notification, cx);
@@ -295,6 +299,12 @@ impl OpenSocket<'_> {
         self.client.logged_out.store(true, Ordering::Relaxed);
         cx.close(CloseCode::GOING_AWAY, Reason::Expired.error());
         self.end_now(&Reason::Expired, cx);
+    }
+
+    /// The node may have missed a broadcast for this client, or its logout.
+    #[cold]
+    fn handle_fallen_behind(&mut self, cx: &mut transport::Context<'_>) {
+        self.disconnect(CloseCode::TRY_AGAIN_LATER, "node fell behind", cx);
     }
 
     fn disconnect(&mut self, code: CloseCode, reason: &str, cx: &mut transport::Context<'_>) {

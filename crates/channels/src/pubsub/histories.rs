@@ -98,6 +98,10 @@ impl Destination for Arc<Histories> {
         // An error only means that a worker has ended.
         let _ = self.local.deliver_history(&self.feed);
     }
+
+    fn handle_fallen_behind(&self) {
+        self.local.disconnects.note_missed();
+    }
 }
 
 impl std::fmt::Debug for Histories {

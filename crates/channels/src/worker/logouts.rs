@@ -6,6 +6,7 @@ use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use wingbeat_phoenix::{Topic, events};
 use wingbeat_transport::ConnectionId;
 
@@ -20,7 +21,11 @@ const MAX_DISMISSED: usize = 256;
 
 /// The ids that were disconnected on this node lately.
 #[derive(Default)]
-pub(crate) struct Disconnects(Mutex<VecDeque<(Instant, Topic)>>);
+pub(crate) struct Disconnects {
+    recent: Mutex<VecDeque<(Instant, Topic)>>,
+    /// When the node last noticed that it has fallen behind the shared log, and may have missed a `disconnect` of any id.
+    missed_at: watch::Sender<Option<Instant>>,
+}
 
 impl Disconnects {
     /// Remembers a broadcast if it is a `disconnect`. Call this before the workers are told. A socket that opens
@@ -34,7 +39,7 @@ impl Disconnects {
 
     #[cold]
     fn add(&self, id: &Topic) {
-        let (mut recent, now) = (self.0.lock(), Instant::now());
+        let (mut recent, now) = (self.recent.lock(), Instant::now());
         while recent.len() == MAX_DISCONNECTS || recent.front().is_some_and(|(at, _)| *at + KEEP_FOR < now) {
             recent.pop_front();
         }
@@ -42,8 +47,22 @@ impl Disconnects {
     }
 
     pub(crate) fn has_since(&self, id: &str, since: Instant) -> bool {
-        let recent = self.0.lock();
+        let recent = self.recent.lock();
         recent.iter().rev().take_while(|(at, _)| *at > since).any(|(_, other)| **other == *id)
+    }
+
+    /// The node has fallen behind the shared log.
+    pub(crate) fn note_missed(&self) {
+        self.missed_at.send_replace(Some(Instant::now()));
+    }
+
+    pub(crate) fn has_missed_since(&self, since: Instant) -> bool {
+        self.missed_at.borrow().is_some_and(|at| at > since)
+    }
+
+    /// Follows the time of the last [`note_missed`](Self::note_missed).
+    pub(crate) fn watch_missed(&self) -> watch::Receiver<Option<Instant>> {
+        self.missed_at.subscribe()
     }
 }
 

@@ -14,7 +14,7 @@ pub(super) fn ready_node(broker: &Broker) -> TestServer {
 }
 
 #[track_caller]
-fn expect_gap(client: &mut Client) {
+pub(super) fn expect_gap(client: &mut Client) {
     let [_, _, _, event, payload]: [Value; 5] = read(&client.recv());
     assert_eq!((&event, &payload["state"]), (&json!("phx_history"), &json!("gap")), "{payload}");
 }

@@ -1,4 +1,4 @@
-//! An adapter whose log a test can empty, or make refuse or lose entries. Its reads do not notice another log.
+//! An adapter whose log a test can empty or trim, or make refuse or lose entries. Its reads do not notice another log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +16,10 @@ pub struct Broker(Arc<watch::Sender<State>>);
 #[derive(Default)]
 pub struct State {
     pub entries: Vec<Bytes>,
+    /// How many of the oldest entries the log has dropped.
+    pub dropped: u64,
+    /// It says that it adds messages of its own to the log, as PostgreSQL does.
+    pub has_messages_in_log: bool,
     pub is_away: bool,
     pub is_full: bool,
     /// It seems connected, but a flush waits.
@@ -82,6 +86,10 @@ impl Adapter for Broker {
         Some(Arc::new(self.clone()))
     }
 
+    fn has_messages_in_log(&self) -> bool {
+        self.0.borrow().has_messages_in_log
+    }
+
     fn is_connected(&self) -> bool {
         self.check().is_ok()
     }
@@ -115,9 +123,11 @@ impl SharedLog for Broker {
     }
 
     fn bounds(&self) -> BoxFuture<'_, Result<LogBounds, AdapterError>> {
-        Box::pin(
-            async move { self.check().map(|()| LogBounds { first: 1, last: self.0.borrow().entries.len() as u64 }) },
-        )
+        Box::pin(async move {
+            self.check()?;
+            let state = self.0.borrow();
+            Ok(LogBounds { first: state.dropped + 1, last: state.entries.len() as u64 })
+        })
     }
 
     fn read(&self, after: u64) -> BoxFuture<'_, Result<Vec<LogEntry>, AdapterError>> {
@@ -126,7 +136,8 @@ impl SharedLog for Broker {
             let has_more = changes.wait_for(|state| state.entries.len() as u64 > after);
             drop(tokio::time::timeout(READ_TIMEOUT, has_more).await);
             self.check()?;
-            let entries = (1..).zip(self.0.borrow().entries.clone()).skip(after as usize);
+            let state = self.0.borrow();
+            let entries = (1..).zip(state.entries.clone()).skip(after.max(state.dropped) as usize);
             Ok(entries.map(|(offset, entry)| LogEntry { offset, entry }).collect())
         })
     }

@@ -108,6 +108,11 @@ impl Feed {
         Self { unkept: start.map(|start| Unkept::since(start).into()), ..self }
     }
 
+    /// Whether the log has [unkept](super::unkept) messages.
+    pub(crate) fn has_unkept(&self) -> bool {
+        self.unkept.is_some()
+    }
+
     /// Creates a queue for each worker. Later calls do nothing.
     pub(crate) fn start(&self, workers: usize) {
         let state = self.state();

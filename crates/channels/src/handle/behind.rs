@@ -1,0 +1,66 @@
+//! Closes all clients of a node that has [fallen behind](crate::history::Loss::Behind) the shared log. The node cannot
+//! know whose broadcasts and logouts it has missed, so each client must log in and load its state again.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::{oneshot, watch};
+use tokio::time::sleep;
+use wingbeat_transport::{ConnectionId, WorkerId, Workers};
+
+use super::EndpointHandle;
+use super::listing::List;
+use crate::delivery::SocketCommand;
+use crate::worker::post;
+
+/// A worker closes this many clients in each interval, so that they do not all come back at once.
+const BATCH_SIZE: usize = 500;
+const BATCH_INTERVAL: Duration = Duration::from_millis(100);
+
+impl EndpointHandle {
+    /// Starts a task on each worker, if the node can fall behind. The tasks hold no handle, so they do not keep the
+    /// adapter running.
+    pub(super) fn close_clients_when_behind(&self, workers: &Workers) {
+        if !self.pubsub().histories().is_some_and(|histories| histories.feed().has_unkept()) {
+            return;
+        }
+        for worker in workers.ids() {
+            let clients = Clients { workers: workers.clone(), worker, lists: self.listing().lists() };
+            let closing = clients.close_after_each(self.pubsub().local().disconnects.watch_missed());
+            // An error only means that the worker has ended.
+            let _ = post::job(workers, worker, move |_| drop(tokio::spawn(closing)));
+        }
+    }
+}
+
+/// The clients of one worker.
+struct Clients {
+    workers: Workers,
+    worker: WorkerId,
+    lists: Arc<[List]>,
+}
+
+impl Clients {
+    /// If the node falls behind again during the batches, one more round follows, for the clients that have come back.
+    async fn close_after_each(self, mut missed_at: watch::Receiver<Option<Instant>>) {
+        let mut handled = None;
+        while let Ok(newest) = missed_at.wait_for(|at| *at != handled).await.map(|at| *at) {
+            handled = newest;
+            for batch in self.connections().await.chunks(BATCH_SIZE) {
+                batch.iter().for_each(|id| post::report(&self.workers.handle(*id), SocketCommand::FallenBehind));
+                sleep(BATCH_INTERVAL).await;
+            }
+        }
+    }
+
+    /// Unlike [`EndpointHandle::list_sockets`], this gets an answer from a worker whose inbox is full.
+    async fn connections(&self) -> Vec<ConnectionId> {
+        let (lists, (answer, connections)) = (self.lists.clone(), oneshot::channel());
+        // A worker that has ended drops the job, and has no clients.
+        let _ = post::job_between_callbacks(&self.workers, self.worker, move |turn| {
+            let sockets = lists.iter().flat_map(|list| list(turn, None));
+            let _ = answer.send(sockets.map(|(socket, _)| socket.connection).collect());
+        });
+        connections.await.unwrap_or_default()
+    }
+}
