@@ -18,6 +18,8 @@ pub mod grace;
 pub mod grace_period;
 #[cfg(feature = "runtime")]
 mod log_throttle;
+#[cfg(feature = "runtime")]
+mod outage_causes;
 pub mod pem;
 #[cfg(feature = "runtime")]
 mod random;
@@ -27,6 +29,8 @@ mod unwind_safe;
 
 #[cfg(feature = "runtime")]
 pub use log_throttle::{LogThrottle, LogThrottles};
+#[cfg(feature = "runtime")]
+pub use outage_causes::OutageCauses;
 #[cfg(feature = "runtime")]
 pub use random::{random_bytes, random_fraction, random_u64};
 pub use seeded_random::SeededRandom;

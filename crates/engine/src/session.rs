@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use wingbeat_base::{random_fraction, warn_throttled};
+use wingbeat_base::{OutageCauses, random_fraction, warn_throttled};
 use wingbeat_channels::pubsub::Inbound;
 
 use crate::Engine;
@@ -256,12 +256,14 @@ impl<E: Engine> Drop for Driver<E> {
     }
 }
 
-/// The state between two connections. An outage writes one log line when it begins and one when it ends.
+/// The state between two connections. An outage writes one log line when it begins, one for each other cause that
+/// lasts, and one when it ends.
 #[derive(Debug, Default)]
 pub(crate) struct Outage {
     since: Option<Instant>,
-    /// Whether this outage has logged that the broker refuses the node.
-    is_refusal_known: bool,
+    unreachable: OutageCauses,
+    /// These are apart, so that the first refusal is logged at once: it lasts until somebody changes a setting.
+    refusals: OutageCauses,
     /// Number of attempts in a row that gave no lasting connection.
     failures: u32,
     connected_at: Option<Instant>,
@@ -269,18 +271,24 @@ pub(crate) struct Outage {
 
 impl Outage {
     fn begin<E: Engine>(&mut self, error: &ConnectError) {
-        let is_new = self.since.is_none();
-        self.since.get_or_insert_with(Instant::now);
+        if !self.handle_error(error, Instant::now()) {
+            return;
+        }
         match error {
-            ConnectError::Refused(error) if !self.is_refusal_known => {
-                self.is_refusal_known = true;
+            ConnectError::Refused(error) => {
                 tracing::error!(%error, "{} refuses this node; other nodes get no broadcasts, trying again", E::NAME);
             }
-            ConnectError::Unreachable(error) if is_new => {
+            ConnectError::Unreachable(error) => {
                 tracing::warn!(%error, "{} cannot be reached; other nodes get no broadcasts, trying again", E::NAME);
             }
-            _ => {}
         }
+    }
+
+    /// Returns whether to log the error.
+    fn handle_error(&mut self, error: &ConnectError, now: Instant) -> bool {
+        self.since.get_or_insert(now);
+        let causes = if matches!(error, ConnectError::Refused(_)) { &mut self.refusals } else { &mut self.unreachable };
+        causes.admit(&error.to_string(), now)
     }
 
     fn end<E: Engine>(&mut self) {
@@ -288,7 +296,7 @@ impl Outage {
             Some(since) => tracing::warn!(away = ?since.elapsed(), "{} is connected again", E::NAME),
             None => tracing::info!("{} is connected", E::NAME),
         }
-        self.is_refusal_known = false;
+        (self.unreachable, self.refusals) = Default::default();
         self.connected_at = Some(Instant::now());
     }
 
@@ -307,5 +315,27 @@ impl Outage {
     /// The delay before the next attempt. `None` before the first one.
     fn delay(&self) -> Option<Duration> {
         self.since.map(|_| backoff::delay(self.failures, random_fraction()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ConnectError::{Refused, Unreachable};
+    use super::*;
+
+    #[test]
+    fn an_outage_logs_its_first_refusal_at_once_and_each_cause_that_lasts() {
+        let (mut outage, start) = (Outage::default(), Instant::now());
+        for (seconds, error, is_logged) in [
+            (0, Unreachable("closed".into()), true),
+            (1, Unreachable("too many connections".into()), false),
+            (6, Unreachable("too many connections".into()), true),
+            (7, Refused("wrong password".into()), true),
+            (8, Refused("no such database".into()), false),
+            (13, Refused("no such database".into()), true),
+            (60, Refused("wrong password".into()), false),
+        ] {
+            assert_eq!(outage.handle_error(&error, start + Duration::from_secs(seconds)), is_logged, "{error}");
+        }
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use async_nats::{ClientError, ConnectErrorKind, ConnectOptions, Event, jetstream};
 use tokio::sync::watch;
+use tokio::time::timeout;
 use wingbeat_engine::ConnectError;
 
 use crate::subjects::Subjects;
@@ -19,6 +20,9 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time between two pings. A connection that has not answered two of them is lost.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How long the link waits for the client to find a server. It then gets the last failure, so that it can log it.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The size of the NATS client's own queue, in commands. When it is full, broadcasts wait in the queue of the link,
 /// which also has a limit in bytes.
@@ -47,8 +51,8 @@ struct Refusals {
 
 #[derive(Clone, Debug, PartialEq)]
 enum State {
-    /// The client looks for a server.
-    Away,
+    /// The client looks for a server. Has the failure of its last attempt, if it has made one.
+    Away(Option<String>),
     /// The client looks for a server, and the last one has refused it.
     Refused(String),
     /// The client has a new connection.
@@ -68,7 +72,7 @@ impl Client {
     ) -> Result<Self, ConnectError> {
         // The server may require TLS even if the URL does not.
         wingbeat_engine::prepare_tls();
-        let state = watch::Sender::new(State::Away);
+        let state = watch::Sender::new(State::Away(None));
         let refusals = Arc::<Refusals>::default();
         let events = Events {
             state: state.clone(),
@@ -101,13 +105,10 @@ impl Client {
     pub(crate) async fn take_connection(&self) -> Result<(), ConnectError> {
         let mut state = self.state.subscribe();
         if matches!(*state.borrow(), State::Taken | State::Unusable(_)) {
-            self.state.send_replace(State::Away);
+            self.state.send_replace(State::Away(None));
             self.nats.force_reconnect().await.map_err(|error| ConnectError::Unreachable(error.into()))?;
         }
-        let state = state.wait_for(|state| *state != State::Away).await.map(|state| state.clone());
-        if let Ok(State::Refused(reason) | State::Unusable(reason)) = state {
-            return Err(ConnectError::Refused(reason.into()));
-        }
+        wait_for_server(&mut state).await?;
         self.refusals.are_counted.store(false, Ordering::Relaxed);
         self.refusals.count.store(0, Ordering::Relaxed);
         self.state.send_replace(State::Taken);
@@ -130,6 +131,19 @@ impl Client {
     }
 }
 
+/// Waits until the client has a connection, at most for [`SEARCH_TIMEOUT`]. The client goes on searching after that.
+async fn wait_for_server(state: &mut watch::Receiver<State>) -> Result<(), ConnectError> {
+    let _ = timeout(SEARCH_TIMEOUT, state.wait_for(|state| !matches!(state, State::Away(_)))).await;
+    match &*state.borrow() {
+        State::Connected | State::Taken => Ok(()),
+        State::Refused(reason) | State::Unusable(reason) => Err(ConnectError::Refused(reason.as_str().into())),
+        State::Away(failure) => {
+            let failure = failure.as_deref().unwrap_or("no answer");
+            Err(ConnectError::Unreachable(format!("found no server within {SEARCH_TIMEOUT:?}: {failure}").into()))
+        }
+    }
+}
+
 /// Turns the events of the NATS client into its state.
 struct Events {
     state: watch::Sender<State>,
@@ -143,12 +157,12 @@ impl Events {
     fn handle(&self, event: Event) {
         let state = match event {
             Event::Connected => State::Connected,
-            Event::Disconnected => State::Away,
+            Event::Disconnected => State::Away(None),
             // An attempt to reconnect has failed. The client reports only the text of the error's kind.
             Event::ClientError(ClientError::Other(error)) => {
                 let unreachable = [ConnectErrorKind::Dns, ConnectErrorKind::Io, ConnectErrorKind::TimedOut];
                 if unreachable.iter().any(|kind| kind.to_string() == error) {
-                    State::Away
+                    State::Away(Some(error))
                 } else {
                     State::Refused(error)
                 }
@@ -208,5 +222,23 @@ fn connect_error(error: async_nats::ConnectError) -> ConnectError {
         }
         _ if is_invalid => ConnectError::Refused(error.into()),
         _ => ConnectError::Unreachable(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_search_for_a_server_returns_its_last_failure() {
+        let (state, mut seen) = watch::channel(State::Taken);
+        let events = Events { state, refusals: Arc::default(), own_subject: String::new(), is_slow: false.into() };
+        for kind in [ConnectErrorKind::Io, ConnectErrorKind::Dns] {
+            events.handle(Event::ClientError(ClientError::Other(kind.to_string())));
+        }
+        let Err(ConnectError::Unreachable(error)) = wait_for_server(&mut seen).await else { panic!() };
+        assert_eq!(error.to_string(), "found no server within 10s: DNS error");
+        events.handle(Event::Connected);
+        wait_for_server(&mut seen).await.expect("a connection");
     }
 }

@@ -18,6 +18,7 @@ use redis::cluster::NodeAddress;
 use redis::{ConnectionAddr, ConnectionInfo, Pipeline, RedisError, RedisResult};
 use tokio::sync::watch;
 use tokio::time::sleep;
+use wingbeat_base::OutageCauses;
 use wingbeat_engine::{ConnectError, Session, TopicKey};
 
 use crate::connections::{Connections, failure};
@@ -155,14 +156,11 @@ impl Tender {
             if !groups.contains(&true) {
                 return;
             }
-            tracing::warn!(
-                %shard,
-                %error,
-                "a shard of Redis cannot be reached; other nodes get no broadcasts of its topics, trying again"
-            );
+            let mut causes = OutageCauses::default();
+            self.log_outage(&error, &mut causes);
             let since = Instant::now();
             let connections = tokio::select! {
-                connections = self.reopen() => Some(connections),
+                connections = self.reopen(&mut causes) => Some(connections),
                 () = self.state.closed() => None,
                 never = self.relocate() => match never {},
             };
@@ -203,14 +201,28 @@ impl Tender {
     }
 
     /// Waits until the server serves slots again.
-    async fn reopen(&self) -> Connections {
+    async fn reopen(&self, causes: &mut OutageCauses) -> Connections {
         loop {
             sleep(RETRY_DELAY).await;
-            if let Ok(connections) = self.open().await
-                && let Ok(true) = connections.check().await
-            {
-                return connections;
+            let attempt = async {
+                let connections = self.open().await?;
+                Ok(connections.check().await?.then_some(connections))
+            };
+            match attempt.await {
+                Ok(Some(connections)) => return connections,
+                Ok(None) => {}
+                Err(error) => self.log_outage(&error, causes),
             }
+        }
+    }
+
+    fn log_outage(&self, error: &RedisError, causes: &mut OutageCauses) {
+        if causes.admit(&error.to_string(), Instant::now()) {
+            tracing::warn!(
+                shard = %self.server.address.addr(),
+                %error,
+                "a shard of Redis cannot be reached; other nodes get no broadcasts of its topics, trying again"
+            );
         }
     }
 

@@ -97,6 +97,7 @@ async fn a_shard_that_is_down_is_two_lines() {
     let node = Node::start(Redis::connect(primary.url()).with_routing(Routing::ByTopic));
     let _member = node.handle.subscribe("room:1");
     node.adapter.flush().await;
+    let killed_at = std::time::Instant::now();
     shard.kill();
     shard.start();
     eventually_async("the topic is subscribed again", async || {
@@ -105,7 +106,9 @@ async fn a_shard_that_is_down_is_two_lines() {
     })
     .await;
     let log = take_log();
-    let [down, back] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 2 lines: {log}") };
+    let [down, ref causes @ .., back] = log.lines().collect::<Vec<_>>()[..] else { panic!("expected 2 lines: {log}") };
+    // On a busy machine, the outage can last long enough for further causes to be logged.
+    assert!(causes.is_empty() || killed_at.elapsed() >= wingbeat_base::OutageCauses::LASTING, "{log}");
     assert!(down.contains("a shard of Redis cannot be reached") && down.contains(&shard.address()), "{log}");
     assert!(back.contains("can be reached again"), "{log}");
 }

@@ -60,6 +60,23 @@ fn metrics_and_the_log_show_loads_saves_failed_saves_and_changes_of_owner() {
     }
     log.take();
     an_outage_writes_a_few_lines_with_counts(&log);
+    log.take();
+    each_lasting_cause_of_a_missing_lease_is_one_line(&log);
+}
+
+fn each_lasting_cause_of_a_missing_lease_is_one_line(log: &LogBuffer) {
+    run(async {
+        let link = Link::new(&Hub::new(), "a");
+        link.traffic().refuses_leases = Some("the first cause");
+        let _node = Node::on(link.clone(), &Store::default(), &RoomOptions::new());
+        for (cause, seconds) in [("the first cause", 1), ("a short cause", 2), ("a lasting cause", 20)] {
+            link.traffic().refuses_leases = Some(cause);
+            sleep(seconds * SECOND).await;
+        }
+    });
+    let lines = log.text();
+    let counts = ["the first cause", "a short cause", "a lasting cause"].map(|cause| lines.matches(cause).count());
+    assert_eq!(counts, [1, 0, 1], "{lines}");
 }
 
 /// Not a test of its own, because a process has one log.

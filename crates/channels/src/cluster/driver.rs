@@ -293,7 +293,7 @@ impl Driver {
 
     fn note_failure(&self, call: Call, error: &AdapterError) {
         let is_connected = self.adapter.upgrade().is_some_and(|adapter| adapter.is_connected());
-        if !self.outage.lock().handle_failure(call, is_connected, Instant::now()) {
+        if !self.outage.lock().handle_failure(call, &error.to_string(), is_connected, Instant::now()) {
             return tracing::debug!(%error, ?call, "a call to the shared log failed; trying again");
         }
         tracing::warn!(

@@ -1,6 +1,8 @@
-//! Whether the broker refuses the shared log. The node retries without end, but warns only once.
+//! Whether the broker refuses the shared log. The node retries without end, but warns only once of each cause.
 
 use std::time::{Duration, Instant};
+
+use wingbeat_base::OutageCauses;
 
 /// How long calls must fail before they count as refused. Shorter failures are normal, for example during an election.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -17,25 +19,26 @@ pub(crate) enum Call {
 pub(crate) struct Outage {
     /// By [`Call`].
     failing_since: [Option<Instant>; 2],
-    is_refused: bool,
+    /// `Some` while the broker counts as refusing.
+    causes: Option<OutageCauses>,
 }
 
 impl Outage {
     pub(crate) fn is_refused(&self) -> bool {
-        self.is_refused
+        self.causes.is_some()
     }
 
     /// Returns whether to warn now. The adapter itself warns of a lost connection.
-    pub(crate) fn handle_failure(&mut self, call: Call, is_connected: bool, now: Instant) -> bool {
+    pub(crate) fn handle_failure(&mut self, call: Call, error: &str, is_connected: bool, now: Instant) -> bool {
         let since = &mut self.failing_since[call as usize];
         *since = is_connected.then(|| since.unwrap_or(now));
-        since.is_some_and(|since| now >= since + PATIENCE) && !std::mem::replace(&mut self.is_refused, true)
+        since.is_some_and(|since| now >= since + PATIENCE) && self.causes.get_or_insert_default().admit(error, now)
     }
 
     /// Returns whether this ends an outage that the node has warned of.
     pub(crate) fn handle_success(&mut self, call: Call) -> bool {
         self.failing_since[call as usize] = None;
-        self.failing_since == [None; 2] && std::mem::take(&mut self.is_refused)
+        self.failing_since == [None; 2] && self.causes.take().is_some()
     }
 }
 
@@ -47,11 +50,19 @@ mod tests {
     fn a_lasting_refusal_is_reported_once_and_so_is_its_end() {
         let (mut outage, start) = (Outage::default(), Instant::now());
         let mut fail =
-            |call, is_connected, seconds| outage.handle_failure(call, is_connected, start + seconds * PATIENCE);
+            |call, is_connected, seconds| outage.handle_failure(call, "full", is_connected, start + seconds * PATIENCE);
         assert_eq!([0, 5].map(|at| fail(Call::Read, false, at)), [false; 2], "the adapter has warned");
         assert_eq!([6, 7, 8].map(|at| fail(Call::Read, true, at)), [false, true, false]);
         assert_eq!([8, 9].map(|at| fail(Call::Append, true, at)), [false; 2]);
         assert_eq!((outage.handle_success(Call::Read), outage.is_refused()), (false, true));
         assert_eq!([(); 2].map(|()| outage.handle_success(Call::Append)), [true, false]);
+    }
+
+    #[test]
+    fn another_cause_is_reported_when_it_has_lasted() {
+        let (mut outage, start) = (Outage::default(), Instant::now());
+        let mut fail = |error, seconds| outage.handle_failure(Call::Append, error, true, start + seconds * PATIENCE);
+        assert_eq!([0, 1].map(|at| fail("no answer", at)), [false, true]);
+        assert_eq!([2, 6, 7, 60].map(|at| fail("full", at)), [false, false, true, false]);
     }
 }

@@ -3,9 +3,11 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use tracing::Level;
+use wingbeat_base::OutageCauses;
 use wingbeat_channels::pubsub::Adapter;
 
 use super::{Node, Server};
@@ -56,6 +58,7 @@ pub async fn an_outage_is_two_lines_without_credentials<A: Adapter>(
     tracing_subscriber::fmt().with_max_level(Level::TRACE).with_ansi(false).with_writer(move || writer.clone()).init();
     let node = Node::start(connect());
     assert_eq!(lines.warnings(), [""; 0]);
+    let killed_at = Instant::now();
     server.kill();
     node.connected(false).await;
     // The first attempt of this node fails, and the other node has tried again by then.
@@ -66,12 +69,15 @@ pub async fn an_outage_is_two_lines_without_credentials<A: Adapter>(
     }
     let warnings = lines.warnings();
     let count = |text: &str| warnings.iter().filter(|line| line.contains(text)).count();
+    // On a busy machine, the outage can last long enough for further causes to be logged.
+    let is_long = killed_at.elapsed() >= OutageCauses::LASTING;
+    let causes = if is_long { count("cannot be reached").max(2) } else { 2 };
     let counts = [count("cannot be reached"), count("is connected again"), warnings.len()];
-    assert_eq!(counts, [2, 2, 4], "{warnings:#?}");
+    assert_eq!(counts, [causes, 2, causes + 2], "{warnings:#?}");
 
     let refused = Node::start(refused);
     assert!(!refused.adapter.is_connected());
-    let warnings = lines.warnings();
-    assert!(warnings.len() == 5 && warnings[4].contains("refuses this node"), "{warnings:#?}");
+    let later = lines.warnings().split_off(warnings.len());
+    assert!(later.len() == 1 && later[0].contains("refuses this node"), "{later:#?}");
     assert!(!lines.text().contains(secret), "the log contains a credential");
 }

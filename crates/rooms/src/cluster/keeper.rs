@@ -11,7 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
-use wingbeat_base::LogThrottle;
+use wingbeat_base::{LogThrottle, OutageCauses};
 use wingbeat_channels::Topic;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 
@@ -86,12 +86,14 @@ impl Keeper {
     /// Holds one lease after the other, for ever. `wake_rooms` must make all rooms look at their lease.
     pub(crate) async fn keep(&self, wake_rooms: impl Fn()) {
         let (mut known_epoch, mut claims_from, mut has_lost_data) = (None, Instant::now(), false);
+        let mut causes = OutageCauses::default();
         loop {
             let (id, sent_at) = (random_id(), Instant::now());
             let epoch = match request(self.leases.begin(id)).await {
                 Ok(epoch) => epoch,
                 Err(error) => {
-                    if !matches!(self.set(State::BrokerAway), State::BrokerAway) {
+                    self.set(State::BrokerAway);
+                    if causes.admit(&error, Instant::now().into_std()) {
                         tracing::error!(
                             error,
                             "the broker gives this node no lease; rooms are unavailable, trying again"
@@ -101,6 +103,7 @@ impl Keeper {
                     continue;
                 }
             };
+            causes = OutageCauses::default();
             has_lost_data |= known_epoch.replace(epoch).is_some_and(|known| known != epoch);
             if std::mem::take(&mut has_lost_data) && !planted!(IgnoresEpoch) {
                 let pause = lease::DURATION;
@@ -117,7 +120,7 @@ impl Keeper {
             self.has_had_lease.store(true, Ordering::Relaxed);
             has_lost_data = tokio::select! {
                 biased;
-                end = self.renew(&lease) => end == LeaseEnd::Forgotten,
+                end = self.renew(&lease, &mut causes) => end == LeaseEnd::Forgotten,
                 never = wake_in_doubt(&lease, &wake_rooms) => match never {},
             };
             lease.give_up();
@@ -126,8 +129,8 @@ impl Keeper {
         }
     }
 
-    /// Returns when the lease no longer serves.
-    async fn renew(&self, lease: &Lease) -> LeaseEnd {
+    /// Returns when the lease no longer serves. If that begins an outage, `causes` gets its first cause.
+    async fn renew(&self, lease: &Lease, causes: &mut OutageCauses) -> LeaseEnd {
         let mut next = Instant::now() + RENEWAL_INTERVAL;
         let mut error = "this process was paused or blocked".to_owned();
         loop {
@@ -153,6 +156,7 @@ impl Keeper {
         if Instant::now() >= lease.serves_until() {
             let rooms = lease.rooms();
             tracing::error!(rooms, error, "this node has not renewed its lease in time; its rooms end");
+            causes.admit(&error, Instant::now().into_std());
             self.set(State::BrokerAway);
         }
         LeaseEnd::Over

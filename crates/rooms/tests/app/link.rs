@@ -33,6 +33,8 @@ pub(crate) struct Traffic {
     /// Removes the requests for acknowledgements, as a node of an earlier release does not send them.
     pub(crate) is_old: bool,
     pub(crate) fails_releases: bool,
+    /// The error with which the broker refuses a new lease.
+    pub(crate) refuses_leases: Option<&'static str>,
     /// The broker no longer has the lease at its next renewal, and keeps its epoch.
     pub(crate) forgets_lease: bool,
     /// The time that each claim takes.
@@ -168,6 +170,9 @@ impl Adapter for Link {
 
 impl Leases for Link {
     fn begin(&self, lease: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
+        if let Some(error) = self.traffic().refuses_leases {
+            return Box::pin(async move { Err(AdapterError::Engine(error.into())) });
+        }
         self.ask(|leases| leases.begin(lease))
     }
 
