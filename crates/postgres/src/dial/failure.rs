@@ -8,6 +8,8 @@ use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
 use wingbeat_engine::{ConnectError, Fault};
 
+use super::verifier::RootOutOfDate;
+
 /// Returns one line with the server's message and hint, or with all causes. It leaves out the server's detail, which
 /// can quote a row.
 pub(crate) fn describe(error: &Error) -> Fault {
@@ -75,11 +77,20 @@ fn tls_error(error: &Error) -> Option<&rustls::Error> {
 }
 
 fn advice(error: &rustls::Error) -> Option<&'static str> {
-    use CertificateError::{BadSignature, NotValidForName, NotValidForNameContext, Other, UnknownIssuer};
+    use CertificateError::{
+        BadSignature, Expired, ExpiredContext, NotValidForName, NotValidForNameContext, Other, UnknownIssuer,
+    };
 
     match error {
         rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => {
             Some("connect by the name in the server's certificate, or add this host to its subjectAltName")
+        }
+        rustls::Error::InvalidCertificate(Other(other)) if other.0.is::<RootOutOfDate>() => Some(
+            "the root certificate has expired or is not valid yet; put the authority's current certificate into \
+             sslrootcert, by default ~/.postgresql/root.crt, or correct this machine's clock",
+        ),
+        rustls::Error::InvalidCertificate(Expired | ExpiredContext { .. }) => {
+            Some("renew the server's certificate or its intermediate authority, or correct this machine's clock")
         }
         rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature | Other(_)) => Some(
             "sslrootcert, by default ~/.postgresql/root.crt, must have the server's certificate or its authority; for \

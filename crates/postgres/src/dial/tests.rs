@@ -183,3 +183,49 @@ async fn each_silent_host_gets_its_own_timeout() {
     assert_eq!(error.to_string(), format!("{a}: no answer within 5s; {b}: no answer within 5s"));
     assert_eq!(start.elapsed().as_secs(), 10);
 }
+
+/// PostgreSQL is not needed for a handshake, so this test plays the server.
+#[tokio::test]
+async fn a_root_certificate_must_be_valid_now() {
+    use std::io::{Read as _, Write as _};
+
+    use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
+
+    wingbeat_engine::prepare_tls();
+    let (root_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    let root = |from, to| {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(rcgen::DnType::CommonName, "root");
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        (params.not_before, params.not_after) = (date_time_ymd(from, 1, 1), date_time_ymd(to, 1, 1));
+        params
+    };
+    let (expired, current, early) = (root(1990, 2000), root(2000, 4000), root(4000, 4001));
+    let certificate = CertificateParams::default().signed_by(&key, &Issuer::from_params(&current, &root_key)).unwrap();
+    let config = rustls::ServerConfig::builder().with_no_client_auth();
+    let config = config.with_single_cert(vec![certificate.der().clone()], key.serialize_der().try_into().unwrap());
+    let config = std::sync::Arc::new(config.unwrap());
+    let folder = wingbeat_testkit::Folder::new("roots");
+    for (roots, is_trusted) in [(&[&expired][..], false), (&[&early], false), (&[&expired, &current], true)] {
+        let pem = |root: &&CertificateParams| {
+            let body =
+                base64::Engine::encode(&base64::prelude::BASE64_STANDARD, root.self_signed(&root_key).unwrap().der());
+            format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n")
+        };
+        let file = folder.write("root.crt", roots.iter().map(pem).collect::<String>());
+        let (listener, config) = (TcpListener::bind("127.0.0.1:0").unwrap(), config.clone());
+        let port = listener.local_addr().unwrap().port();
+        let handshake = std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            stream.read_exact(&mut [0; 8]).and_then(|()| stream.write_all(b"S")).unwrap();
+            rustls::ServerConnection::new(config).unwrap().complete_io(&mut stream).is_ok()
+        });
+        let file = utf8_percent_encode(file.to_str().unwrap(), NON_ALPHANUMERIC);
+        let error =
+            connect(&format!("postgres://u@127.0.0.1:{port}?sslmode=verify-ca&sslrootcert={file}")).await.unwrap_err();
+        assert_eq!(handshake.join().unwrap(), is_trusted, "{error}");
+        let is_advised =
+            matches!(&error, ConnectError::Refused(it) if it.to_string().contains("root certificate has expired"));
+        assert_eq!(is_advised, !is_trusted, "{error}");
+    }
+}

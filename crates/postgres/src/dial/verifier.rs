@@ -6,13 +6,18 @@
 //! - a certificate that is itself in the file;
 //! - a certificate of X.509 version 1 whose direct issuer is in the file;
 //! - the host in the common name, if the certificate has no alternative names.
+//!
+//! rustls ignores the dates of a root. libpq checks them, and so does this.
+
+use std::sync::Arc;
+use std::{error, fmt};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
 use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
 use x509_cert::der::{Decode as _, Encode as _, EncodeValue as _};
 use x509_cert::ext::pkix::{BasicConstraints, NameConstraints, SubjectAltName};
@@ -30,32 +35,61 @@ pub(super) struct Verifier {
 /// The certificates that the user trusts.
 #[derive(Debug)]
 pub(super) struct Trust {
-    authorities: RootCertStore,
+    authorities: Vec<CertificateDer<'static>>,
     /// Empty for the roots of the system.
     file: Vec<CertificateDer<'static>>,
 }
 
+/// Only a root that has expired, or is not valid yet, vouches for the server's certificate.
+#[derive(Debug)]
+pub(super) struct RootOutOfDate;
+
+impl fmt::Display for RootOutOfDate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the root certificate has expired or is not valid yet")
+    }
+}
+
+impl error::Error for RootOutOfDate {}
+
 impl Trust {
-    pub(super) fn public(roots: Vec<CertificateDer<'static>>) -> Self {
-        let mut authorities = RootCertStore::empty();
-        authorities.add_parsable_certificates(roots);
+    pub(super) fn public(authorities: Vec<CertificateDer<'static>>) -> Self {
         Self { authorities, file: Vec::new() }
     }
 
     pub(super) fn private(file: Vec<CertificateDer<'static>>) -> Self {
-        let Self { authorities, .. } = Self::public(file.iter().filter(|der| may_issue(der)).cloned().collect());
-        Self { authorities, file }
+        Self { authorities: file.iter().filter(|der| may_issue(der)).cloned().collect(), file }
     }
 }
 
 impl Verifier {
-    /// Whether a root from the file has signed the certificate. Only rustls checks name constraints, so a root that has
+    /// Checks that one of the `roots` vouches for the certificate. It ignores the dates of the roots.
+    fn check_chain(
+        &self,
+        roots: &[CertificateDer<'_>],
+        der: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        if let Some(certificate) = parse_version_1(der) {
+            let is_private = self.trust.as_ref().is_some_and(|trust| !trust.file.is_empty());
+            if !is_private || !self.has_issuer_in(roots, &certificate) {
+                return Err(CertificateError::UnknownIssuer.into());
+            }
+            return Ok(check_dates(&certificate.tbs_certificate, now)?);
+        }
+        let (certificate, mut store) = (ParsedCertificate::try_from(der)?, RootCertStore::empty());
+        store.add_parsable_certificates(roots.iter().cloned());
+        verify_server_cert_signed_by_trust_anchor(&certificate, &store, intermediates, now, self.algorithms.all)
+    }
+
+    /// Whether one of the `roots` has signed the certificate. Only rustls checks name constraints, so a root that has
     /// them does not count.
-    fn has_issuer_in(&self, file: &[CertificateDer<'_>], certificate: &Certificate) -> bool {
+    fn has_issuer_in(&self, roots: &[CertificateDer<'_>], certificate: &Certificate) -> bool {
         let Ok(signed) = certificate.tbs_certificate.to_der() else { return false };
         let mut algorithms = self.algorithms.all.to_vec();
         algorithms.retain(|it| is_algorithm(&certificate.signature_algorithm, &it.signature_alg_id()));
-        let roots = file.iter().filter(|der| may_issue(der) && is_unconstrained(der)).flat_map(parse);
+        let roots = roots.iter().filter(|der| is_unconstrained(der)).flat_map(parse);
         roots.map(|root| root.tbs_certificate).any(|root| {
             root.subject == certificate.tbs_certificate.issuer
                 && has_signed(&root, &algorithms, &signed, certificate.signature.raw_bytes())
@@ -75,20 +109,13 @@ impl ServerCertVerifier for Verifier {
         let Some(Trust { authorities, file }) = &self.trust else { return Ok(ServerCertVerified::assertion()) };
         if file.contains(der) {
             check_dates(&parse(der)?.tbs_certificate, now)?;
-        } else if let Some(certificate) = parse_version_1(der) {
-            if !self.has_issuer_in(file, &certificate) {
-                return Err(CertificateError::UnknownIssuer.into());
-            }
-            check_dates(&certificate.tbs_certificate, now)?;
         } else {
-            let certificate = ParsedCertificate::try_from(der)?;
-            verify_server_cert_signed_by_trust_anchor(
-                &certificate,
-                authorities,
-                intermediates,
-                now,
-                self.algorithms.all,
-            )?;
+            let current = Vec::from_iter(authorities.iter().filter(|root| !is_out_of_date(root, now)).cloned());
+            if let Err(error) = self.check_chain(&current, der, intermediates, now) {
+                let out_of_date = CertificateError::Other(OtherError(Arc::new(RootOutOfDate)));
+                let has_other_fault = self.check_chain(authorities, der, intermediates, now).is_err();
+                return Err(if has_other_fault { error } else { out_of_date.into() });
+            }
         }
         if self.checks_name {
             // rustls does not apply name constraints to the common name.
@@ -148,6 +175,10 @@ fn may_issue(der: &CertificateDer<'_>) -> bool {
 
 fn is_unconstrained(der: &CertificateDer<'_>) -> bool {
     parse(der).is_ok_and(|it| it.tbs_certificate.get::<NameConstraints>() == Ok(None))
+}
+
+fn is_out_of_date(der: &CertificateDer<'_>, now: UnixTime) -> bool {
+    parse(der).is_ok_and(|it| check_dates(&it.tbs_certificate, now).is_err())
 }
 
 fn check_dates(TbsCertificate { validity, .. }: &TbsCertificate, now: UnixTime) -> Result<(), CertificateError> {
