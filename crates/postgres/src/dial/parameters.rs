@@ -1,4 +1,4 @@
-//! Knows the names of libpq's parameters, and the variables that give their defaults. No error shows a value.
+//! Knows the names of the parameters, and the variables that give their defaults. No error shows a value.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -23,6 +23,9 @@ const SUPPORTED: &[(&str, Option<&str>)] = &[
     ("passfile", Some("PGPASSFILE")),
     ("password", Some("PGPASSWORD")),
     ("port", Some("PGPORT")),
+    // libpq has neither of these names. Ecto has both, and asyncpg has `ssl`.
+    ("socket_dir", None),
+    ("ssl", None),
     ("ssl_max_protocol_version", Some("PGSSLMAXPROTOCOLVERSION")),
     ("ssl_min_protocol_version", Some("PGSSLMINPROTOCOLVERSION")),
     ("sslcert", Some("PGSSLCERT")),
@@ -64,6 +67,19 @@ const IGNORED: &[&str] = &[
     "schema",
     "supa",
     "uselibpqcompat",
+    // These tune the pool of Ecto, or a driver of SQLAlchemy.
+    "async_fallback",
+    "command_timeout",
+    "idle_interval",
+    "max_overflow",
+    "pool_count",
+    "pool_size",
+    "prepare_threshold",
+    "prepared_statement_cache_size",
+    "queue_interval",
+    "queue_target",
+    "statement_cache_size",
+    "timeout",
 ];
 
 /// The values of the supported parameters. It has no `Debug`, because one is the password.
@@ -75,9 +91,7 @@ impl Parameters {
         let variable = |name: &str| variable(name).filter(|value| !value.is_empty());
         let mut values = BTreeMap::new();
         for (name, value) in syntax::split(text)? {
-            if name == "ssl" && value == "true" {
-                values.insert("sslmode".to_owned(), "require".to_owned());
-            } else if SUPPORTED.iter().any(|it| it.0 == name) || UNSUPPORTED.iter().any(|it| it.0 == name) {
+            if SUPPORTED.iter().any(|it| it.0 == name) || UNSUPPORTED.iter().any(|it| it.0 == name) {
                 values.insert(name, value);
             } else if !IGNORED.contains(&name.as_str()) {
                 return Err(unknown(&name, text));

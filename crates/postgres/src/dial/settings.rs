@@ -88,7 +88,14 @@ impl Host {
 }
 
 fn hosts(parameters: &Parameters, default_host: &str) -> Result<Vec<Host>, String> {
-    let [names, addresses, ports] = ["host", "hostaddr", "port"].map(|name| parameters.list(name));
+    let [mut names, mut addresses, ports] = ["host", "hostaddr", "port"].map(|name| parameters.list(name));
+    // The URL of Ecto must have a host, even if it connects to a Unix socket.
+    if let Some(folder) = parameters.text("socket_dir") {
+        if !folder.starts_with('/') {
+            return Err(expected("an absolute path", "socket_dir"));
+        }
+        (names, addresses) = (vec![folder], Vec::new());
+    }
     let count = names.len().max(addresses.len()).max(1);
     if !names.is_empty() && !addresses.is_empty() && names.len() != addresses.len() {
         return Err(expected("as many addresses as hosts", "hostaddr"));
@@ -179,7 +186,9 @@ fn tls(parameters: &Parameters) -> Result<TlsSettings, String> {
         Some("system") => (Roots::System, Mode::VerifyFull),
         Some(file) => (Roots::File(file.into()), Mode::Prefer),
     };
-    let mode = parameters.choice("sslmode", &modes)?.unwrap_or(default_mode);
+    let ssl = parameters.choice("ssl", &[&[("true", Mode::Require), ("false", Mode::Disable)][..], &modes].concat())?;
+    // The stricter one counts, so that neither parameter turns off a check that the other asks for.
+    let mode = parameters.choice("sslmode", &modes)?.max(ssl).unwrap_or(default_mode);
     // Anybody can get a certificate for some name from a public authority.
     if roots == Roots::System && mode != Mode::VerifyFull {
         return Err("sslrootcert=system needs sslmode=verify-full".to_owned());

@@ -1,4 +1,5 @@
-//! Splits a connection string into its parameters, as libpq does (PostgreSQL's manual, "Connection Strings").
+//! Splits a connection string into its parameters, as libpq does (PostgreSQL's manual, "Connection Strings"). It also
+//! reads the URLs of Ecto and SQLAlchemy, so that a node can share the `DATABASE_URL` of an application.
 //!
 //! In a malformed string, any part may belong to a password. So errors are constant texts, and a string is refused if
 //! libpq would take a part of its password for a host, a user or a database: later errors show those.
@@ -13,10 +14,19 @@ const NOT_ENCODED: &str = "expected a URL such as postgres://user:password@host/
 /// The names and values of parameters, in their order.
 pub(super) type Pairs = Vec<(String, String)>;
 
+/// Whose URL it is, by its scheme.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Dialect {
+    Libpq,
+    Ecto,
+    /// SQLAlchemy's `postgresql+DRIVER`, or Django's `postgis`.
+    Python,
+}
+
 /// Reads a URL, or pairs of the form `name=value`.
 pub(super) fn split(text: &str) -> Result<Pairs, &'static str> {
-    let url = ["postgres://", "postgresql://"].iter().find_map(|scheme| text.trim_ascii().strip_prefix(scheme));
-    let pairs = url.map_or_else(|| split_keywords(text), split_url)?;
+    let url = text.trim_ascii().split_once("://").and_then(|(scheme, rest)| Some((dialect(scheme)?, rest)));
+    let pairs = url.map_or_else(|| split_keywords(text), |(dialect, rest)| split_url(dialect, rest))?;
     for (name, value) in &pairs {
         if value.contains('\0') {
             return Err("expected a connection string without a zero byte");
@@ -28,6 +38,16 @@ pub(super) fn split(text: &str) -> Result<Pairs, &'static str> {
         }
     }
     Ok(pairs)
+}
+
+fn dialect(scheme: &str) -> Option<Dialect> {
+    match (scheme, scheme.split_once('+')) {
+        ("postgres" | "postgresql", _) => Some(Dialect::Libpq),
+        ("ecto", _) => Some(Dialect::Ecto),
+        ("postgis", _) => Some(Dialect::Python),
+        (_, Some(("postgres" | "postgresql", driver))) if is_name(driver) => Some(Dialect::Python),
+        _ => None,
+    }
 }
 
 fn split_keywords(text: &str) -> Result<Pairs, &'static str> {
@@ -58,7 +78,7 @@ fn split_keywords(text: &str) -> Result<Pairs, &'static str> {
 }
 
 /// Reads what follows the scheme.
-fn split_url(text: &str) -> Result<Pairs, &'static str> {
+fn split_url(dialect: Dialect, text: &str) -> Result<Pairs, &'static str> {
     let (login, rest) = text.split_once('@').filter(|(login, _)| !login.contains('/')).unwrap_or(("", text));
     let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
     if place.contains('@') || login.contains("?password=") || login.contains("&password=") {
@@ -77,6 +97,14 @@ fn split_url(text: &str) -> Result<Pairs, &'static str> {
             pairs.push((name.to_owned(), decode(value)?));
         }
     }
+    pairs.extend(split_query(dialect, query)?);
+    Ok(pairs)
+}
+
+fn split_query(dialect: Dialect, query: &str) -> Result<Pairs, &'static str> {
+    // Only libpq takes a `+` literally.
+    let query = if dialect == Dialect::Libpq { query.to_owned() } else { query.replace('+', " ") };
+    let mut pairs = Pairs::new();
     for pair in query.split_terminator('&') {
         // libpq refuses a second `=`. Other drivers accept it, so people have `options=endpoint=name`.
         let (name, value) = pair.split_once('=').ok_or(NOT_ENCODED)?;
@@ -86,7 +114,42 @@ fn split_url(text: &str) -> Result<Pairs, &'static str> {
         }
         pairs.push((name, decode(value)?));
     }
+    join_hosts(dialect, &mut pairs)?;
+    // With `ssl=true`, Ecto's driver verifies the server by the system's roots. libpq would accept any certificate.
+    let is_on = |(name, value): &(String, String)| name == "ssl" && value.eq_ignore_ascii_case("true");
+    if dialect == Dialect::Ecto && pairs.iter().any(is_on) && !has(&pairs, "sslmode") {
+        // Of two values the last counts, so the URL's own `sslrootcert` wins.
+        let defaults = [("sslmode", "verify-full"), ("sslrootcert", "system")];
+        pairs.splice(..0, defaults.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    }
     Ok(pairs)
+}
+
+/// Turns SQLAlchemy's `host=a:1&host=b:2` into libpq's `host=a,b&port=1,2`. For libpq, `host=a&host=b` means only `b`,
+/// so in its URLs the hosts are a list only if one has a port.
+fn join_hosts(dialect: Dialect, query: &mut Pairs) -> Result<(), &'static str> {
+    let is_port = |(_, port): &(&str, &str)| !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
+    let values = query.iter().filter(|(name, _)| name == "host").map(|(_, value)| value.as_str());
+    // The folder of a Unix socket and an IPv6 address can have colons.
+    let addresses = values.map(|value| {
+        split_address(value).ok().filter(|address| is_port(address) && !value.starts_with('/')).unwrap_or((value, ""))
+    });
+    let (hosts, ports): (Vec<_>, Vec<_>) = addresses.unzip();
+    let has_ports = ports.iter().any(|port| !port.is_empty());
+    if has_ports && has(query, "port") {
+        return Err("expected either host=a:1&host=b:2 or host=a,b&port=1,2, but found a port in both forms");
+    }
+    if has_ports || (dialect != Dialect::Libpq && hosts.len() > 1) {
+        let (host, port) = (hosts.join(","), ports.join(","));
+        query.retain(|(name, _)| name != "host");
+        query.push(("host".to_owned(), host));
+        query.extend(has_ports.then(|| ("port".to_owned(), port)));
+    }
+    Ok(())
+}
+
+fn has(pairs: &Pairs, name: &str) -> bool {
+    pairs.iter().any(|pair| pair.0 == name)
 }
 
 /// Returns the host and the port. Each may be empty.

@@ -49,6 +49,45 @@ fn both_forms_mean_what_they_mean_to_libpq() {
 }
 
 #[test]
+fn the_urls_of_ecto_and_sqlalchemy_mean_what_they_mean_there() {
+    for (text, expected) in [
+        ("ecto://u:p@db/shop?pool_size=10&timeout=15000&ssl=false", "db:5432|u|p|shop|Disable"),
+        ("ecto://u@localhost:1/shop?socket_dir=/run/pg", "/run/pg:1|u||shop|Prefer"),
+        ("postgis://u:a+b@db/shop", "db:5432|u|a+b|shop|Prefer"),
+        ("postgresql+asyncpg://db?ssl=verify-ca&prepared_statement_cache_size=0", "db:5432||||VerifyCa"),
+        ("postgresql+psycopg_async://db?password=a+b%2B", "db:5432||a b+||Prefer"),
+        ("postgresql://db?password=a+b", "db:5432||a+b||Prefer"),
+        ("postgresql+psycopg2://u@/shop?host=a:1&host=b&host=[::1]:3", "a:1,b:5432,::1:3|u||shop|Prefer"),
+        ("postgresql+psycopg2://?host=a&host=b&port=1", "a:1,b:1||||Prefer"),
+        ("postgresql://?host=a:1&host=b:2", "a:1,b:2||||Prefer"),
+        // libpq accepts these, so they keep its meaning.
+        ("postgresql://?host=a&host=b", "b:5432||||Prefer"),
+        ("postgresql://?host=::1", "::1:5432||||Prefer"),
+        ("postgresql://?host=/run/a:1", "/run/a:1:5432||||Prefer"),
+    ] {
+        assert_eq!(read(text, &[]).map(summary).as_deref(), Ok(expected), "{text}");
+    }
+}
+
+#[test]
+fn the_parameter_ssl_never_weakens_tls() {
+    use settings::Roots;
+
+    for (text, mode, roots) in [
+        ("postgres://db?sslmode=verify-full&ssl=true", Mode::VerifyFull, Roots::Default),
+        ("postgres://db?sslmode=require&ssl=false", Mode::Require, Roots::Default),
+        ("postgres://db?ssl=require&sslmode=prefer", Mode::Require, Roots::Default),
+        ("ecto://db/shop?ssl=true", Mode::VerifyFull, Roots::System),
+        ("ecto://db/shop?ssl=true&sslrootcert=ca.pem", Mode::VerifyFull, Roots::File("ca.pem".into())),
+        ("ecto://db/shop?ssl=true&sslmode=require", Mode::Require, Roots::Default),
+    ] {
+        let tls = read(text, &[]).unwrap().tls;
+        assert!(tls.mode == mode && tls.roots == roots, "{text}");
+    }
+    assert_eq!(read("postgres://db?ssl=false", &[("PGSSLMODE", "require")]).unwrap().tls.mode, Mode::Require);
+}
+
+#[test]
 fn variables_give_what_the_string_leaves_out() {
     let variables = [("PGHOST", "h"), ("PGPORT", "1"), ("PGUSER", "u"), ("PGPASSWORD", "p"), ("PGSSLMODE", "require")];
     for (text, expected) in [
@@ -73,6 +112,12 @@ fn errors_name_the_mistake_and_never_the_password() {
     for (text, expected) in [
         ("u:s3cr3t@db/shop", "expected a URL"),
         ("jdbc:postgresql://u:s3cr3t@db?ssl=true", "expected a URL"),
+        ("mysql+pymysql://u:s3cr3t@db", "expected a URL"),
+        ("ecto://u:s3cr3t@db?ssl=yes", "one of true, false, disable"),
+        ("ecto://u:s3cr3t@db?ssl_opts=a", "unknown parameter ssl_opts;"),
+        ("ecto://u:s3cr3t@db?socket_dir=run", "an absolute path for socket_dir"),
+        ("postgres://?host=a:1&port=2", "in both forms"),
+        ("postgres://?host=u:s3cr3t", "for host"),
         ("postgres://u:a@s3cr3t@db", "percent-encode"),
         ("postgres://u:1/s3cr3t@db", "percent-encode"),
         ("postgres://u:1/?s3cr3t=@db", "percent-encode"),
