@@ -1,7 +1,10 @@
 //! Runs the tests of the adapters, and the campaign of faults, with a current NATS, Valkey and PostgreSQL. The other
 //! steps use the system's brokers, which are years older. The current ones are unpacked in `target/brokers`; remove this
 //! folder to get newer ones. If root runs the tests, PostgreSQL runs as `nobody`, who must be able to read that folder.
+//!
+//! The tests of the PostgreSQL adapter also run with version 13, the oldest that it supports.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
@@ -13,23 +16,16 @@ use crate::workspace::{Failure, Workspace};
 /// Runs the tests.
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     let folder = workspace.target.join("brokers");
-    let programs = folder.join("bin");
-    fs::create_dir_all(&programs)?;
-    // The tests look for these names in PATH.
-    for (name, download) in [("nats-server", nats as Install), ("redis-server", valkey), ("postgres", postgres)] {
-        let program = programs.join(name);
-        if !program.exists() {
-            download(workspace, &folder, &program).map_err(|error| {
-                Failure(format!("{error}\nplease put a current server at {}: the tests need it", program.display()))
-            })?;
-        }
-    }
-    let inherited = env::var_os("PATH").unwrap_or_default();
-    let path = env::join_paths([programs].into_iter().chain(env::split_paths(&inherited)));
-    let path = path.map_err(|error| Failure(error.to_string()))?;
-    let mut test = workspace.cargo(["test", "--tests", "--all-features", "--locked", "--no-fail-fast"]);
-    test.args(["-p", "wingbeat-nats", "-p", "wingbeat-redis", "-p", "wingbeat-postgres"]);
-    let mut tally = unit_tests::run(workspace, test.args(["--", "--skip", "erlang::"]).env("PATH", &path))?;
+    let current = [("nats-server", nats as Install), ("redis-server", valkey), ("postgres", postgres)];
+    let path = install(workspace, &folder, &current)?;
+    let path_of_13 = install(workspace, &folder.join("13"), &[("postgres", postgres_13)])?;
+    let test = |packages: &[&str], path: &OsString| {
+        let mut test = workspace.cargo(["test", "--tests", "--all-features", "--locked", "--no-fail-fast"]);
+        test.args(packages.iter().flat_map(|package| ["-p", package]));
+        unit_tests::run(workspace, test.args(["--", "--skip", "erlang::"]).env("PATH", path))
+    };
+    let mut tally = test(&["wingbeat-nats", "wingbeat-redis", "wingbeat-postgres"], &path)?;
+    tally += test(&["wingbeat-postgres"], &path_of_13)?;
 
     let app = workspace.build(REFERENCE_APP)?;
     let setups = ["nats", "sentinel", "cluster"].into_iter();
@@ -45,6 +41,23 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
 
 /// Downloads a server into the folder, and makes it available as the program.
 type Install = fn(&Workspace, &Path, &Path) -> Result<(), Failure>;
+
+/// Installs the servers that are missing in the folder's `bin`, and returns a `PATH` in which the tests find them first.
+fn install(workspace: &Workspace, folder: &Path, servers: &[(&str, Install)]) -> Result<OsString, Failure> {
+    let programs = folder.join("bin");
+    fs::create_dir_all(&programs)?;
+    for (name, download) in servers {
+        let program = programs.join(name);
+        if !program.exists() {
+            download(workspace, folder, &program).map_err(|error| {
+                Failure(format!("{error}\nplease put the server at {}: the tests need it", program.display()))
+            })?;
+        }
+    }
+    let inherited = env::var_os("PATH").unwrap_or_default();
+    let path = env::join_paths([programs].into_iter().chain(env::split_paths(&inherited)));
+    path.map_err(|error| Failure(error.to_string()))
+}
 
 /// Takes NATS from Debian unstable, on the system's mirror. It is a single program, so it also runs on older releases.
 /// apt gets lists of its own, and changes nothing in the system.
@@ -80,11 +93,20 @@ fn valkey(workspace: &Workspace, folder: &Path, program: &Path) -> Result<(), Fa
     link(workspace, &programs.join("valkey-server"), program)
 }
 
-/// Takes PostgreSQL from conda-forge, with the tools that must have the server's version.
 fn postgres(workspace: &Workspace, folder: &Path, program: &Path) -> Result<(), Failure> {
-    let programs = conda(workspace, "postgresql", &folder.join("postgresql"))?;
+    conda_postgres(workspace, "postgresql", folder, program)
+}
+
+fn postgres_13(workspace: &Workspace, folder: &Path, program: &Path) -> Result<(), Failure> {
+    conda_postgres(workspace, "postgresql=13", folder, program)
+}
+
+/// Takes PostgreSQL from conda-forge, with the tools that must have the server's version.
+fn conda_postgres(workspace: &Workspace, package: &str, folder: &Path, program: &Path) -> Result<(), Failure> {
+    let programs = conda(workspace, package, &folder.join("postgresql"))?;
     // The server is last, because its link shows that the installation is complete.
-    let names = ["initdb", "pg_basebackup", "pg_ctl", "pg_rewind", "pgbench", "psql", "postgres"];
+    let names =
+        ["initdb", "pg_basebackup", "pg_ctl", "pg_dump", "pg_restore", "pg_rewind", "pgbench", "psql", "postgres"];
     names.iter().try_for_each(|name| link(workspace, &programs.join(name), &program.with_file_name(name)))
 }
 

@@ -196,7 +196,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("old-nodes", MeasuresTime, old_nodes::check,
         "nodes of each release work in one cluster with new ones").needs(&[BROKERS, POSTGRES, NPM]).long(),
     Step::new("brokers", MeasuresTime, brokers::check,
-        "the adapters and a campaign of faults, with a current NATS, Valkey and PostgreSQL")
+        "the adapters and a campaign of faults, with a current NATS, Valkey and PostgreSQL; also PostgreSQL 13")
         .needs(&[NPM, &[program("pgbouncer")]]).long(),
     Step::new("wine", MeasuresTime, wine::tests,
         "the tests of server and clients for Windows").long(),
