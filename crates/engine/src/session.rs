@@ -164,8 +164,12 @@ impl<E: Engine> Driver<E> {
         };
         match connected {
             Ok(connection) => {
+                let was_away = self.outage.since.is_some();
                 self.outage.end::<E>();
                 self.shared.set_current(Some(OpenConnection::new(connection.clone())));
+                if was_away {
+                    self.inbound.handle_reconnected();
+                }
                 attempted();
                 let error = self.serve(&session, &connection).await;
                 self.shared.set_current(None);

@@ -25,10 +25,13 @@ impl Cluster {
         let nodes = self.nodes();
         if !nodes.has_left.load(Ordering::Relaxed) {
             let own = nodes.own();
-            let is_known = nodes.is_known.load(Ordering::Relaxed);
+            let is_known = nodes.is_known.swap(true, Ordering::Relaxed);
+            if !is_known {
+                nodes.handle_connected();
+            }
             let is_sent =
                 self.send_announcement(&if is_known { Announcement::Alive(own) } else { Announcement::Hello(own) });
-            nodes.is_known.store(is_sent, Ordering::Relaxed);
+            nodes.is_known.fetch_and(is_sent, Ordering::Relaxed);
         }
     }
 

@@ -191,6 +191,7 @@ impl Driver {
     /// Waits until the log has this node's checkpoint and its reports of gaps, or the broker confirms nothing any more.
     /// There may be no other node that would write them.
     pub(crate) async fn finish_notes(&self) {
+        self.feed.handle_ending();
         let begun = Instant::now();
         loop {
             let settled = self.settled.notified();

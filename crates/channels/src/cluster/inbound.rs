@@ -65,6 +65,14 @@ impl Inbound {
         delivered.and(self.local.deliver_all(broadcasts).map_err(warn))
     }
 
+    /// Reports that the adapter has connected again, so it may have missed envelopes. The node also polls
+    /// [`Adapter::is_connected`](super::Adapter::is_connected), but would not notice a short outage that way.
+    #[doc(hidden)]
+    pub fn handle_reconnected(&self) {
+        self.nodes.handle_disconnected();
+        self.nodes.asked.notify_one();
+    }
+
     /// Delivers a broadcast that has come without an envelope, and logs an error.
     pub(crate) fn deliver_unwrapped(&self, topic: &str, event: &str, payload: Payload) {
         let _ = self.local.deliver(&self.local.broadcast(Topic::from(topic), event, payload, None)).map_err(warn);

@@ -149,9 +149,9 @@ impl LogState {
         }
     }
 
-    /// The next part of this node's checkpoint, with up to `max_bytes`.
-    pub(super) fn poll_part(&mut self, max_bytes: usize) -> Option<Note> {
-        self.carrier.poll_part(&self.memories, self.marks.runs()?, max_bytes)
+    /// The next part of this node's checkpoint, see [`Carrier::poll_part`].
+    pub(super) fn poll_part(&mut self, max_bytes: usize, now: Option<Instant>) -> Option<Note> {
+        self.carrier.poll_part(&self.memories, self.marks.runs()?, max_bytes, now)
     }
 
     /// Call this instead of [`add`](Self::add) if messages up to `place` cannot be read. They may belong to any topic,

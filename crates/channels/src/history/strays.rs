@@ -35,12 +35,14 @@ struct Batch {
     events: HashMap<Topic, HashSet<String>>,
     bytes: usize,
     patterns: HashSet<String>,
+    /// Whether this node has missed some of the broadcasts.
+    is_missed: bool,
 }
 
 impl Strays {
     /// Adds the topic and the event of a broadcast; `None` stands for any. `pattern` is that of its history.
     pub(super) fn add(&mut self, broadcast: Option<(&Topic, &str)>, pattern: &str) {
-        let Batch { events, bytes, patterns } = &mut self.waiting;
+        let Batch { events, bytes, patterns, .. } = &mut self.waiting;
         match broadcast {
             Some((topic, event)) if events.get(topic).is_some_and(|events| events.contains(event)) => {}
             Some((topic, event)) if *bytes + topic.len() + event.len() <= MAX_BYTES => {
@@ -50,6 +52,12 @@ impl Strays {
             _ if patterns.contains(pattern) => {}
             _ => _ = patterns.insert(pattern.to_owned()),
         }
+    }
+
+    /// As [`add`](Self::add) for any broadcast, if this node may not have delivered it.
+    pub(super) fn add_missed(&mut self, pattern: &str) {
+        self.add(None, pattern);
+        self.waiting.is_missed = true;
     }
 
     pub(super) fn contains(&self, topic: &str, pattern: &str) -> bool {
@@ -72,9 +80,10 @@ impl Strays {
         Some(Note::Strays { id: *id, broadcasts, patterns: batch.patterns.iter().cloned().collect() })
     }
 
-    /// The node has read the note with this id, which any node may have written.
-    pub(super) fn handle_read(&mut self, id: u64) {
-        self.sent.take_if(|(sent, _)| *sent == id);
+    /// The node has read the note with this id, which any node may have written. Returns whether the node's connected
+    /// clients have missed its broadcasts.
+    pub(super) fn handle_read(&mut self, id: u64) -> bool {
+        self.sent.take_if(|(sent, _)| *sent == id).is_some_and(|(_, batch)| batch.is_missed)
     }
 }
 

@@ -1,5 +1,9 @@
 //! Tests nodes that start late, and nodes whose histories differ.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use wingbeat_channels::pubsub::{AdapterError, HubNode, Inbound, SharedLog};
 use wingbeat_testkit::{block_on, eventually};
 
 use super::*;
@@ -8,8 +12,12 @@ use super::*;
 const SMALL: History = History::new().with_max_bytes(1 << 20);
 
 fn start(hub: &Hub, name: &str, histories: &[(&str, History)]) -> TestServer {
+    start_with(hub.node(name), histories)
+}
+
+fn start_with(adapter: impl Adapter, histories: &[(&str, History)]) -> TestServer {
     let add = |endpoint: Endpoint, (pattern, history): &(&str, History)| endpoint.with_history(pattern, *history);
-    let endpoint = histories.iter().fold(endpoint().with_adapter(hub.node(name)), add);
+    let endpoint = histories.iter().fold(endpoint().with_adapter(adapter), add);
     let server = TestServer { handle: endpoint.handle(), running: endpoint.start(not_found()).expect("a port") };
     eventually("the node is ready", || server.handle.is_ready().then_some(()));
     server
@@ -92,6 +100,65 @@ fn a_broadcast_while_no_node_with_the_history_runs_is_a_gap() {
     drop(old);
     other.say(1);
     assert_eq!(recover(&start(&hub, "new", &[("chat:*", SMALL)]), &at).0, "gap");
+}
+
+/// A node whose envelopes a test can lose, and whose reconnects it can report.
+struct Unsteady {
+    node: HubNode,
+    inbound: OnceLock<Inbound>,
+    is_mute: AtomicBool,
+}
+
+impl Unsteady {
+    fn new(node: HubNode, is_mute: bool) -> Arc<Self> {
+        Arc::new(Self { node, inbound: OnceLock::new(), is_mute: is_mute.into() })
+    }
+}
+
+impl Adapter for Unsteady {
+    fn node_name(&self) -> &str {
+        self.node.node_name()
+    }
+
+    fn start(&self, inbound: Inbound) -> Result<(), AdapterError> {
+        self.node.start(self.inbound.get_or_init(|| inbound).clone())
+    }
+
+    fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        if self.is_mute.load(Ordering::Relaxed) { Ok(()) } else { self.node.broadcast(topic, envelope) }
+    }
+
+    fn direct_broadcast(&self, node: &str, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        self.node.direct_broadcast(node, topic, envelope)
+    }
+
+    fn shutdown(&self) {
+        self.node.shutdown();
+    }
+
+    fn log(&self, limits: LogLimits) -> Option<Arc<dyn SharedLog>> {
+        self.node.log(limits)
+    }
+}
+
+#[test]
+fn all_clients_get_a_gap_if_their_node_could_not_hear_a_node_without_the_history() {
+    let hub = Hub::new();
+    let (to_keeper, to_other) = (Unsteady::new(hub.node("keeper"), false), Unsteady::new(hub.node("other"), true));
+    let (keeper, _third) =
+        (start_with(to_keeper.clone(), &[("chat:*", SMALL)]), start(&hub, "third", &[("chat:*", SMALL)]));
+    let reconnect = || to_keeper.inbound.get().expect("it has started").handle_reconnected();
+    let mut connected = keeper.connect("2.0.0");
+    join(&mut connected, &json!({}));
+    let _other = start_with(to_other.clone(), &[]);
+    // The keeper learns of the other node only from its answer. At the second time, it knows that node.
+    for is_mute in [false, true] {
+        to_other.is_mute.store(is_mute, Ordering::Relaxed);
+        let at = position(&keeper);
+        reconnect();
+        super::outages::expect_gap(&mut connected);
+        assert_eq!(recover(&keeper, &at).0, "gap");
+    }
 }
 
 #[test]

@@ -51,7 +51,7 @@ pub(crate) struct Nodes {
     pub(super) is_known: AtomicBool,
     /// Whether this node has said goodbye.
     pub(super) has_left: AtomicBool,
-    /// Notified when another node says hello.
+    /// Notified when another node says hello, or this one has to.
     pub(super) asked: Notify,
 }
 
@@ -122,16 +122,29 @@ impl Nodes {
         }
     }
 
-    /// The other nodes have had time to answer a hello. While this node was away, one of them may have broadcast past a
+    /// The other nodes have had time to answer a hello. Before this node started, one of them may have broadcast past a
     /// history that it lacks. If no third node has reported that, all clients that were away get a gap.
     pub(super) fn handle_answered(&self) {
-        if let Some(feed) = self.feed() {
+        if let Some(feed) = self.feed().filter(|_| !self.have_answered()) {
             let histories = feed.patterns().iter().filter(|(_, history)| self.roster.read().has_unseen_strays(history));
             histories.for_each(|(history, _)| feed.handle_stray(history, None));
         }
         self.roster.write().set_caught_up(true);
         self.have_answered.store(true, Ordering::Release);
         self.log.get().inspect(|(_, wake)| wake.notify_one());
+    }
+
+    pub(super) fn handle_connected(&self) {
+        let others = Vec::from_iter(self.roster.read().others().map(|(_, node)| node.clone()));
+        others.iter().for_each(|node| self.handle_unheard(node));
+    }
+
+    /// This node has been serving clients while it could not hear `node`. If that lacks a history, all clients get a gap.
+    fn handle_unheard(&self, node: &Profile) {
+        let Some((feed, wake)) = self.log.get().filter(|_| self.have_answered()) else { return };
+        let lacked = feed.patterns().iter().filter(|(_, history)| !node.has(history));
+        lacked.for_each(|(history, _)| feed.handle_missed_strays(history));
+        wake.notify_one();
     }
 
     pub(super) fn handle_disconnected(&self) {
@@ -152,7 +165,13 @@ impl Nodes {
                 self.asked.notify_one();
                 profile
             }
-            Ok(Announcement::Alive(profile)) => profile,
+            Ok(Announcement::Alive(profile)) => {
+                // This node has missed the other one's hello, or gets a late answer to its own.
+                if self.roster.read().get(node).is_none() {
+                    self.handle_unheard(&profile);
+                }
+                profile
+            }
             Ok(Announcement::Goodbye(())) => return self.change(|roster| roster.handle_goodbye(node)),
             Err(error) => return warn_throttled!(node, %error, "ignoring a malformed announcement of another node"),
         };

@@ -52,14 +52,22 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest time for which a new node waits for checkpoints.
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
+/// A node spreads a checkpoint over time, because the messages of nodes with slow links wait behind its parts. It writes
+/// this many bytes a second, or more for a history whose checkpoint would take longer than [`MAX_SPREAD`].
+const BYTES_PER_SECOND: u64 = 8 << 20;
+const MAX_SPREAD: Duration = Duration::from_secs(8);
+
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Carrier {
     /// In the order of the node's memories.
     histories: Box<[Carried]>,
     needs: Needs,
-    /// The bytes of all entries that the node has read, without the checkpoints.
+    /// The bytes of all entries that the node has read since the first note, without the checkpoints.
     written: u64,
+    /// Without a note, only an older release has written the log. Its nodes keep the log short, so a checkpoint would push
+    /// out the messages that they need after a rollback.
+    has_read_note: bool,
     /// The checkpoint that is being written.
     current: Option<Checkpoint>,
     /// The offset of the newest part, or of the newest claim that has counted.
@@ -97,6 +105,8 @@ struct Checkpoint {
     of: Holding,
     /// The offset of its claim, and `written` at that claim.
     claimed_at: (u64, u64),
+    /// When the node has read the claim.
+    began_at: Instant,
     /// The number of parts that the node has read.
     parts: u32,
     /// For each history of this node that gains from it.
@@ -128,6 +138,7 @@ impl Carrier {
             histories: histories.iter().map(carried).collect(),
             needs: Needs::new(histories, min_window),
             written: 0,
+            has_read_note: false,
             current: None,
             last_part: 0,
             busy_until: None,
@@ -145,7 +156,9 @@ impl Carrier {
 
     /// Counts bytes of the log that are not part of a checkpoint.
     pub(super) fn count(&mut self, bytes: usize) {
-        self.written += bytes as u64;
+        if self.has_read_note {
+            self.written += bytes as u64;
+        }
     }
 
     /// The log has a message with this age. A history that would not keep it lacks nothing from before the log's start.
@@ -157,7 +170,8 @@ impl Carrier {
 
     /// Whether a new node should wait for a checkpoint before it answers clients. It has had all old entries `since` then.
     pub(super) fn awaits_checkpoint(&self, since: Instant, now: Instant) -> bool {
-        let may_come = self.is_busy(now) || now < self.heard_at.map_or(since, |at| at.max(since)) + ANSWER_TIMEOUT;
+        // If a writer stops, another node claims only after `busy_until`.
+        let may_come = now < self.heard_at.max(self.busy_until).map_or(since, |at| at.max(since)) + ANSWER_TIMEOUT;
         self.histories.iter().any(Carried::is_lacking) && may_come && now < since + MAX_WAIT
     }
 
@@ -187,9 +201,23 @@ impl Carrier {
         self.histories_note()
     }
 
-    /// Returns the next part of this node's checkpoint, with up to `max_bytes`.
-    pub(super) fn poll_part(&mut self, memories: &[Memory], runs: &Runs, max_bytes: usize) -> Option<Note> {
-        let (index, writer) = self.current.as_mut()?.writer.as_mut()?;
+    /// Returns the next part of this node's checkpoint, with up to `max_bytes`, if it is due by `now`. Without a time, it
+    /// is due at once.
+    pub(super) fn poll_part(
+        &mut self,
+        memories: &[Memory],
+        runs: &Runs,
+        max_bytes: usize,
+        now: Option<Instant>,
+    ) -> Option<Note> {
+        let Checkpoint { of, claimed_at: (_, written), began_at, writer, .. } = self.current.as_mut()?;
+        let (index, writer) = writer.as_mut()?;
+        let rate = BYTES_PER_SECOND.max(of.history.max_bytes / MAX_SPREAD.as_secs());
+        let by_time = now.map_or(u64::MAX, |now| (now.duration_since(*began_at).as_secs_f64() * rate as f64) as u64);
+        // The checkpoint must be complete before the messages have filled the next window.
+        if writer.taken_bytes() > by_time.max(2 * (self.written - *written)) {
+            return None;
+        }
         writer.take_part(&memories[*index], runs, max_bytes).map(Note::Part)
     }
 
@@ -210,14 +238,16 @@ impl Carrier {
         Some(Note::Claim { id, seen, of: history.own.clone() })
     }
 
-    pub(super) fn handle_histories(&mut self, holdings: &[Holding], Reading { age, now, .. }: Reading) {
+    pub(super) fn handle_histories(&mut self, holdings: &[Holding], Reading { place, age, now }: Reading) {
+        self.has_read_note = true;
         for Holding { history: other, lacks } in holdings {
             self.needs.add(other, age, now.instant);
             for history in &mut self.histories {
                 if history.own.history == *other {
                     history.handle_named(age, now.instant);
                 }
-                if history.own.history.includes(other) && history.own.lacks < *lacks {
+                // A note that waited in an outbox can name an offset of a former log. No checkpoint would ever cover it.
+                if history.own.history.includes(other) && history.own.lacks < *lacks && *lacks < place.offset {
                     history.wanted_after = history.wanted_after.max(*lacks);
                 }
             }
@@ -225,6 +255,7 @@ impl Carrier {
     }
 
     pub(super) fn handle_claim(&mut self, id: u64, seen: u64, of: Holding, memories: &[Memory], reading: Reading) {
+        self.has_read_note = true;
         self.needs.add(&of.history, reading.age, reading.now.instant);
         let own = self.claim.take_if(|(own, ..)| *own == id);
         if !(self.last_part..reading.place.offset).contains(&seen) {
@@ -240,7 +271,8 @@ impl Carrier {
         let loaders = (0..memories.len()).filter(|index| writer.is_none() && gains(index));
         let loaders = loaders.map(|index| (index, Loader::new(&memories[index]))).collect();
         let claimed_at = (reading.place.offset, self.written);
-        self.current = Some(Checkpoint { id, of, claimed_at, parts: 0, loaders, writer });
+        self.current =
+            Some(Checkpoint { id, of, claimed_at, began_at: reading.now.instant, parts: 0, loaders, writer });
     }
 
     pub(super) fn handle_part(&mut self, part: &Part, memories: &mut [Memory], runs: &mut Runs, reading: Reading) {

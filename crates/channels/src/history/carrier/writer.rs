@@ -29,6 +29,7 @@ pub(super) struct Writer {
     next: Option<(usize, Place)>,
     output: BytesMut,
     parts: u32,
+    taken_bytes: u64,
 }
 
 impl Writer {
@@ -36,7 +37,12 @@ impl Writer {
     pub(super) fn new(id: u64, upto: Place, max_bytes: u64) -> Self {
         let max_runs = usize::try_from(max_bytes / RUNS_SHARE).unwrap_or(usize::MAX) / RUN_BYTES;
         let next = Some((0, Place::default()));
-        Self { id, upto, max_runs: max_runs.max(MIN_RUNS), next, output: BytesMut::new(), parts: 0 }
+        Self { id, upto, max_runs: max_runs.max(MIN_RUNS), next, output: BytesMut::new(), parts: 0, taken_bytes: 0 }
+    }
+
+    /// The size of the parts so far.
+    pub(super) fn taken_bytes(&self) -> u64 {
+        self.taken_bytes
     }
 
     /// The next part, with up to `max_bytes` of the checkpoint. `None` after the last one.
@@ -50,6 +56,7 @@ impl Writer {
         let bytes = self.output.split_to(max_bytes.min(self.output.len())).freeze();
         let (number, is_last) = (self.parts, self.next.is_none() && self.output.is_empty());
         self.parts += 1;
+        self.taken_bytes += bytes.len() as u64;
         (!bytes.is_empty()).then_some(Part { id: self.id, number, is_last, bytes })
     }
 

@@ -45,6 +45,8 @@ pub(crate) struct Feed {
     live_since: OnceLock<Instant>,
     /// Set once the node waits for no checkpoint any more.
     is_settled: AtomicBool,
+    /// Set once the node waits for its last notes.
+    is_ending: AtomicBool,
 }
 
 /// Where the entries of a feed come from.
@@ -99,6 +101,7 @@ impl Feed {
             unkept: None,
             strays: Mutex::default(),
             live_since: OnceLock::new(),
+            is_ending: false.into(),
             is_settled: matches!(source, Source::Own { .. }).into(),
         }
     }

@@ -51,9 +51,10 @@ impl Feed {
     ) -> Option<Message> {
         let mut state = self.state();
         let (seen, part_bytes) = (state.last().place.offset, max_entry_bytes.min(MAX_PART_BYTES));
+        let paced_at = (!self.is_ending.load(Ordering::Relaxed)).then_some(now.instant);
         let note = (self.strays.lock().poll_note(now.instant, &mut random))
             .or_else(|| state.carrier.poll_histories(now.instant))
-            .or_else(|| state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD)))
+            .or_else(|| state.poll_part(part_bytes.saturating_sub(PART_OVERHEAD), paced_at))
             // Before that, this node's checkpoint would lack messages, and delay the one that it waits for.
             .or_else(|| self.is_settled().then(|| state.carrier.poll_claim(seen, now.instant, &mut random))?)?;
         drop(state);
@@ -66,6 +67,11 @@ impl Feed {
         encode(&note, max_entry_bytes, now, random)
     }
 
+    /// The node shuts down, so it writes the rest of its checkpoint without pauses.
+    pub(crate) fn handle_ending(&self) {
+        self.is_ending.store(true, Ordering::Relaxed);
+    }
+
     /// Whether this node has begun a checkpoint that is not complete yet, or has broadcasts to report.
     pub(crate) fn is_writing(&self, now: Instant) -> bool {
         self.state().carrier.is_writing(now) || !self.strays.lock().is_empty()
@@ -75,6 +81,11 @@ impl Feed {
     /// the node delivers it. With `None`, any broadcast may have done so.
     pub(crate) fn handle_stray(&self, history: HistoryId, broadcast: Option<(&Topic, &str)>) {
         self.strays.lock().add(broadcast, self.patterns.text(history));
+    }
+
+    /// This node may not even have got such broadcasts, so its connected clients get a gap, too.
+    pub(crate) fn handle_missed_strays(&self, history: HistoryId) {
+        self.strays.lock().add_missed(self.patterns.text(history));
     }
 
     /// Whether `topic` has had such a broadcast, and the memory does not show that yet.

@@ -95,8 +95,8 @@ impl Feed {
             let reading = Reading { place: position.place, age, now };
             let bytes = message.len() + if position.place.index == 1 { ENTRY_OVERHEAD } else { 0 };
             if let Some(payload) = Note::payload_of(&envelope) {
-                self.add_note(&mut state, Note::decode(payload.clone()), bytes, reading);
-                post(Item::Passed(position));
+                let is_gap = self.add_note(&mut state, Note::decode(payload.clone()), bytes, reading);
+                post(if is_gap { Item::Gap(position) } else { Item::Passed(position) });
                 continue;
             }
             state.carrier.count(bytes);
@@ -109,16 +109,16 @@ impl Feed {
         unreadable
     }
 
-    fn add_note(&self, state: &mut LogState, note: Option<Note>, bytes: usize, reading: Reading) {
+    /// Returns whether the connected clients must be told of a gap.
+    fn add_note(&self, state: &mut LogState, note: Option<Note>, bytes: usize, reading: Reading) -> bool {
         match note {
             Some(Note::Claim { .. } | Note::Part(_)) => {}
             _ => state.carrier.count(bytes),
         }
-        if let Some(Note::Strays { id, .. }) = note {
-            // A join that no longer finds its topic there waits for the lock of the state, which then has the gap.
-            self.strays.lock().handle_read(id);
-        }
+        // A join that no longer finds its topic there waits for the lock of the state, which then has the gap.
+        let is_gap = matches!(note, Some(Note::Strays { id, .. }) if self.strays.lock().handle_read(id));
         state.add_note(note, &self.patterns, reading);
+        is_gap
     }
 
     /// Returns the broadcast if the node delivers it.

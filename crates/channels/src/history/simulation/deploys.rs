@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::history::marks::Check;
+use crate::history::note::{Holding, Note};
 
 const SCHEDULES: u64 = 100;
 const STEPS: usize = 600;
@@ -155,10 +156,9 @@ fn a_node_gets_ready_although_the_log_drops_entries_before_each_of_its_calls() {
     assert!(broker.has_dropped() && late.is_ready());
 }
 
-/// An operator, or a node of an older release, may keep the log shorter than the nodes ask for.
-#[test]
-fn a_new_node_asks_for_a_checkpoint_that_the_log_has_lost() {
-    let world = &mut World::new(0, None, connection());
+/// Returns a new node and a running one, whose log has lost all but its last entry. An operator, or a node of an older
+/// release, may keep the log shorter than the nodes ask for.
+fn with_short_log(world: &mut World) -> Cluster {
     let mut cluster = Cluster::new(world);
     cluster.history = cluster.history.with_max_bytes(ROOMY);
     (cluster.nodes, cluster.witness) = (vec![new_node(cluster.history, world)], new_node(cluster.history, world));
@@ -167,11 +167,65 @@ fn a_new_node_asks_for_a_checkpoint_that_the_log_has_lost() {
     cluster.rest(world);
     cluster.broker.trim(0);
     cluster.nodes.insert(0, new_node(cluster.history, world));
+    cluster
+}
+
+fn work_until_the_first_is_ready(cluster: &mut Cluster, world: &mut World) {
     while !cluster.nodes[0].is_ready() {
         world.now += Duration::from_millis(10);
         cluster.nodes.iter_mut().for_each(|node| _ = node.work(Some(&mut cluster.broker), world));
     }
+}
+
+#[test]
+fn a_new_node_asks_for_a_checkpoint_that_the_log_has_lost() {
+    let world = &mut World::new(0, None, connection());
+    let mut cluster = with_short_log(world);
+    work_until_the_first_is_ready(&mut cluster, world);
     cluster.nodes.truncate(1);
     cluster.rest(world);
     assert_eq!(cluster.check(world), Ok(()));
+}
+
+#[test]
+fn a_checkpoint_takes_time_and_a_new_node_waits_for_the_next_writer_if_the_first_dies() {
+    let world = &mut World::new(0, None, connection());
+    let mut cluster = with_short_log(world);
+    let before = world.reach;
+    world.has_faults = false;
+    while cluster.nodes.iter_mut().fold(false, |works, node| works | node.work(Some(&mut cluster.broker), world)) {}
+    assert!(world.reach.checkpoint_bytes > before.checkpoint_bytes && world.reach.checkpoints == before.checkpoints);
+    // The witness has all messages, but appends nothing before it is one of the nodes.
+    cluster.nodes[1] = std::mem::replace(&mut cluster.witness, new_node(cluster.history, world));
+    work_until_the_first_is_ready(&mut cluster, world);
+    assert_eq!(world.reach.checkpoints, before.checkpoints + 1);
+}
+
+#[test]
+fn a_note_about_a_former_log_causes_no_checkpoints() {
+    let world = &mut World::new(0, None, connection());
+    world.has_faults = false;
+    let mut cluster = Cluster::new(world);
+    cluster.rest(world);
+    let history = cluster.nodes[0].feed.patterns().summaries()[0].clone();
+    let note = Note::Histories(vec![Holding { history, lacks: 500 }]).encode(1, world.moment().wall);
+    cluster.broker.append(1, &Entry { mark: 1, messages: vec![note] }.encode(), None, world);
+    let before = cluster.broker.bounds().expect("a log").last;
+    cluster.rest(world);
+    assert_eq!(cluster.broker.bounds().expect("a log").last, before);
+}
+
+#[test]
+fn the_log_of_an_older_release_gets_no_checkpoint_at_once() {
+    let world = &mut World::new(0, Some(Fault::NoNotes), connection());
+    world.has_faults = false;
+    let mut cluster = Cluster::new(world);
+    cluster.rest(world);
+    (0..STEPS).for_each(|_| cluster.step(world));
+    cluster.rest(world);
+    cluster.broker.trim(cluster.history.max_bytes * 2);
+    world.fault = None;
+    cluster.nodes = vec![new_node(cluster.history, world)];
+    cluster.rest(world);
+    assert!(cluster.nodes[0].is_ready() && world.reach.checkpoint_bytes == 0);
 }
