@@ -45,6 +45,8 @@ pub(crate) struct Feed {
     live_since: OnceLock<Instant>,
     /// Set once the node waits for no checkpoint any more.
     is_settled: AtomicBool,
+    /// Set once the node waits for its last notes.
+    is_ending: AtomicBool,
 }
 
 /// Where the entries of a feed come from.
@@ -99,6 +101,7 @@ impl Feed {
             unkept: None,
             strays: Mutex::default(),
             live_since: OnceLock::new(),
+            is_ending: false.into(),
             is_settled: matches!(source, Source::Own { .. }).into(),
         }
     }
@@ -106,6 +109,11 @@ impl Feed {
     /// Delivers the [unkept](super::unkept) messages from `start` on, also while the node reads old entries.
     pub(crate) fn with_unkept_since(self, start: Option<SystemTime>) -> Self {
         Self { unkept: start.map(|start| Unkept::since(start).into()), ..self }
+    }
+
+    /// Whether the log has [unkept](super::unkept) messages.
+    pub(crate) fn has_unkept(&self) -> bool {
+        self.unkept.is_some()
     }
 
     /// Creates a queue for each worker. Later calls do nothing.
