@@ -23,8 +23,9 @@ SET LOCAL lock_timeout = '2s';
 -- The schema has one creator at a time.
 PERFORM pg_advisory_xact_lock(x'57494e47'::integer, 0);
 
--- CREATE SCHEMA IF NOT EXISTS needs the right to create one, even if it exists.
-IF to_regnamespace('wingbeat') IS NULL THEN
+-- CREATE SCHEMA IF NOT EXISTS needs the right to create one, even if it exists. And to_regnamespace could answer from a
+-- cache that is older than the lock.
+IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = btrim('wingbeat', '"')) THEN
   CREATE SCHEMA wingbeat;
 END IF;
 EXECUTE inspection INTO old_version, creator, distrust, strangers;
