@@ -300,7 +300,7 @@ mod tests {
             match answer {
                 Bounds(first, last) => reader.handle_bounds(LogBounds { first, last }, &feed, now.instant),
                 Read(first, last) => {
-                    reader.handle_entries(&Vec::from_iter((first..=last).map(entry)), &feed, now, |_| {})
+                    reader.handle_entries(&Vec::from_iter((first..=last).map(entry)), &feed, now, |_| {});
                 }
             }
         }

@@ -98,3 +98,25 @@ fn clients_stay_and_are_told_of_a_gap_if_the_log_carries_only_histories() {
     server.say(1);
     assert_eq!(said(&mut client).1, 1);
 }
+
+#[cfg(feature = "testing")]
+#[tokio::test(start_paused = true)]
+async fn a_worker_closes_its_clients_in_batches() {
+    let broker = Broker::default();
+    broker.change(|state| state.has_messages_in_log = true);
+    let endpoint = wingbeat_channels::testing::TestEndpoint::start(endpoint().with_adapter(broker.clone()));
+    endpoint.run(endpoint.handle().ready()).await;
+    let mut sockets = Vec::new();
+    for _ in 0..501 {
+        sockets.push(endpoint.connect::<User>(json!({})).await.expect("a socket"));
+    }
+    // The thread that reads the log runs in real time.
+    let clock = wingbeat_testkit::hold_clock();
+    overtake(&broker);
+    for socket in &sockets[..500] {
+        assert_eq!(socket.closed().await.value(), 1013);
+    }
+    sockets[500].heartbeat().await;
+    drop(clock);
+    assert_eq!(sockets[500].closed().await.value(), 1013);
+}
