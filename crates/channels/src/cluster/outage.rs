@@ -8,7 +8,7 @@ use wingbeat_base::OutageCauses;
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// A kind of call to the log. A broker can refuse one kind and accept the others.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Call {
     Append,
     Read,
@@ -19,26 +19,34 @@ pub(crate) enum Call {
 pub(crate) struct Outage {
     /// By [`Call`].
     failing_since: [Option<Instant>; 2],
-    /// `Some` while the broker counts as refusing.
-    causes: Option<OutageCauses>,
+    /// `Some` while the broker counts as refusing. The node reports the errors of one kind of call until it succeeds,
+    /// because a broker can describe one cause in other words for each kind.
+    reported: Option<(Call, OutageCauses)>,
 }
 
 impl Outage {
     pub(crate) fn is_refused(&self) -> bool {
-        self.causes.is_some()
+        self.reported.is_some()
     }
 
     /// Returns whether to warn now. The adapter itself warns of a lost connection.
     pub(crate) fn handle_failure(&mut self, call: Call, error: &str, is_connected: bool, now: Instant) -> bool {
         let since = &mut self.failing_since[call as usize];
         *since = is_connected.then(|| since.unwrap_or(now));
-        since.is_some_and(|since| now >= since + PATIENCE) && self.causes.get_or_insert_default().admit(error, now)
+        if since.is_none_or(|since| now < since + PATIENCE) {
+            return false;
+        }
+        let (reported, causes) = self.reported.get_or_insert_with(|| (call, OutageCauses::default()));
+        if self.failing_since[*reported as usize].is_none() {
+            *reported = call;
+        }
+        *reported == call && causes.admit(error, now)
     }
 
     /// Returns whether this ends an outage that the node has warned of.
     pub(crate) fn handle_success(&mut self, call: Call) -> bool {
         self.failing_since[call as usize] = None;
-        self.failing_since == [None; 2] && self.causes.take().is_some()
+        self.failing_since == [None; 2] && self.reported.take().is_some()
     }
 }
 
@@ -64,5 +72,17 @@ mod tests {
         let mut fail = |error, seconds| outage.handle_failure(Call::Append, error, true, start + seconds * PATIENCE);
         assert_eq!([0, 1].map(|at| fail("no answer", at)), [false, true]);
         assert_eq!([2, 6, 7, 60].map(|at| fail("full", at)), [false, false, true, false]);
+    }
+
+    #[test]
+    fn the_cause_of_the_other_call_is_reported_once_it_alone_prolongs_the_outage() {
+        let (mut outage, start) = (Outage::default(), Instant::now());
+        let fail = |outage: &mut Outage, call, error, seconds: [u32; 3]| {
+            seconds.map(|seconds| outage.handle_failure(call, error, true, start + seconds * PATIENCE))
+        };
+        assert_eq!(fail(&mut outage, Call::Append, "full", [0, 1, 2]), [false, true, false]);
+        assert_eq!(fail(&mut outage, Call::Read, "forbidden", [2, 3, 20]), [false; 3]);
+        assert!(!outage.handle_success(Call::Append));
+        assert_eq!(fail(&mut outage, Call::Read, "forbidden", [21, 26, 60]), [false, true, false]);
     }
 }
