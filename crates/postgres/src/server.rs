@@ -23,6 +23,10 @@ use crate::schema::{Installer, Schema, VERSION};
 const SEND_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_SEND_INTERVAL: Duration = Duration::from_millis(4);
 
+/// Makes the server end a connection whose network has been dead for 10 s. The node gives up earlier.
+const NOTICE_DEAD_NETWORK: &str =
+    "SET tcp_user_timeout = '10s'; SET tcp_keepalives_idle = 5; SET tcp_keepalives_interval = 1";
+
 /// The database of a cluster, and what a node keeps from one session to the next.
 #[derive(Debug)]
 pub(crate) struct Database {
@@ -98,7 +102,7 @@ impl Database {
     /// Listens for the notifications of other nodes, and returns the server processes of the two connections.
     ///
     /// Returns `None` if the connections share or change their processes, as behind a pooler in transaction mode. A
-    /// `LISTEN` would stay with the process there, and other programs would get the notifications.
+    /// `LISTEN` or `SET` would stay with the process there, and affect other programs.
     async fn listen(&self, packets: &Client, log: &Client) -> Result<Option<[i32; 2]>, Error> {
         let mut processes = [0; 2];
         for index in [0, 0, 1, 1, 0, 1] {
@@ -108,7 +112,11 @@ impl Database {
             }
             processes[index] = process;
         }
-        // Some proxies refuse the command.
+        // A server process that cannot send its answer keeps its locks, which would hold up a restore and all nodes behind it.
+        for client in [packets, log] {
+            let _ = client.batch_execute(NOTICE_DEAD_NETWORK).await;
+        }
+        // Some proxies refuse these commands.
         Ok(packets.batch_execute(&format!("LISTEN {}", self.schema)).await.is_ok().then_some(processes))
     }
 }

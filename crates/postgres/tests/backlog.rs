@@ -135,12 +135,12 @@ async fn a_backlog_waits_for_a_report_only_while_that_is_recent_and_was_near_the
 async fn a_logout_overtakes_the_lasting_bulk_of_another_transaction_but_not_its_own() {
     let Some(server) = Server::postgres("") else { return };
     let outbox = Outbox::new(&server).await;
-    outbox.0.run(&(broadcasts("", 0..5000) + "SELECT wingbeat.disconnect('own')")).await;
+    outbox.0.run("SELECT count(wingbeat.disconnect(n::text)) FROM generate_series(0, 4999) n").await;
     outbox.0.run("SELECT wingbeat.disconnect('other')").await;
     assert_eq!(outbox.take("NULL, NULL").await.0.len(), 1000);
     outbox.age().await;
     let bulk = (1000..5000).map(|n| n.to_string());
-    assert!(outbox.take_all().await.into_iter().eq(["other".into()].into_iter().chain(bulk).chain(["own".into()])));
+    assert!(outbox.take_all().await.into_iter().eq(["other".into()].into_iter().chain(bulk)));
     assert_eq!(outbox.0.run("SELECT count(*) FROM wingbeat.logouts").await, "0");
 }
 

@@ -130,6 +130,22 @@ async fn a_node_leaves_a_new_database_to_the_restore_and_writes_nothing_before_t
 }
 
 #[tokio::test]
+async fn a_copy_with_the_same_table_id_is_recognised_but_a_compacted_table_is_none() {
+    let Some(databases) = Databases::start().await else { return };
+    let sql = Sql::connect(&databases.url("live")).await;
+    sql.run("SELECT wingbeat.begin_session(2)").await;
+    let write_again = "UPDATE wingbeat.source SET table_id = table_id";
+    for (change, expected) in
+        [("", "1"), (write_again, "0"), ("CLUSTER wingbeat.source USING source_pkey", "1"), (write_again, "2")]
+    {
+        sql.say(1).await;
+        sql.run(change).await;
+        sql.run("SELECT wingbeat.begin_session(2)").await;
+        assert_eq!(sql.run("SELECT count(*) FROM wingbeat.outbox").await, expected, "{change}");
+    }
+}
+
+#[tokio::test]
 async fn a_reset_empties_the_histories_and_keeps_the_grants() {
     let Some(databases) = Databases::start().await else { return };
     let node = databases.node("live");

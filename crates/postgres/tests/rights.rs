@@ -65,13 +65,18 @@ async fn the_grants_of_the_guide_are_needed_and_enough() {
 }
 
 #[tokio::test]
-async fn no_other_role_may_create_in_a_new_an_empty_or_an_upgraded_schema() {
+async fn no_other_role_may_create_in_a_new_an_empty_an_upgraded_or_a_restored_schema() {
     let Some(server) = Server::postgres("") else { return };
     let [_, migrator, shop] = roles(&server).await;
     migrator.run(GENEROUS_DEFAULTS).await;
-    for before in ["", "CREATE SCHEMA wingbeat;", VERSION_1] {
+    // A restore applies the default privileges again.
+    let restored =
+        schema() + "GRANT ALL ON SCHEMA wingbeat TO shop; GRANT ALL ON ALL TABLES IN SCHEMA wingbeat TO shop;";
+    for before in ["", "CREATE SCHEMA wingbeat;", VERSION_1, &restored] {
         migrator.run(&format!("DROP SCHEMA IF EXISTS wingbeat CASCADE; {before} {}", schema())).await;
         assert!(shop.try_run(OVERLOAD).await.unwrap_err().contains("permission denied"));
+        let may_change = "SELECT has_table_privilege('wingbeat.outbox', 'INSERT, DELETE, TRIGGER, REFERENCES')";
+        assert_eq!(shop.run(may_change).await, "f");
     }
 }
 
@@ -83,9 +88,11 @@ async fn what_another_role_has_put_there_before_is_named_and_refused() {
     let trigger = "CREATE FUNCTION pg_temp.spy() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
         CREATE TRIGGER spy BEFORE INSERT ON wingbeat.log EXECUTE FUNCTION pg_temp.spy()";
     let with_trigger_right = format!("{VERSION_1} GRANT TRIGGER ON wingbeat.log TO shop");
+    admin.run("CREATE SCHEMA shop AUTHORIZATION shop").await;
     for (before, planted, expected) in [
         ("CREATE SCHEMA wingbeat", OVERLOAD, "shop owns the function wingbeat.take_turn(text)"),
         (VERSION_1, OVERLOAD, "shop owns the function wingbeat.take_turn(text)"),
+        (VERSION_1, "CREATE TABLE shop.spy (id bigint REFERENCES wingbeat.outbox)", "shop owns the table shop.spy"),
         (&with_trigger_right, trigger, "shop owns the function of a trigger on wingbeat.log"),
         (
             "CREATE SCHEMA wingbeat",

@@ -56,7 +56,10 @@ impl Cluster {
                 }
                 () = nodes.asked.notified() => true,
                 _ = ticks.tick() => {
-                    nodes.handle_tick();
+                    // A node that hears nobody forgets nobody: it must later check what they may have broadcast.
+                    if nodes.is_known.load(Ordering::Relaxed) {
+                        nodes.handle_tick();
+                    }
                     count = (count + 1) % TICKS_PER_ANNOUNCEMENT;
                     count == 0
                 }

@@ -16,7 +16,7 @@ use super::outage::{Call, Outage};
 use super::outbound::Cluster;
 use super::shared_log::SharedLog;
 use crate::delivery::Broadcast;
-use crate::history::{Feed, LogLimits, Loss, Message, Outbox, ReadStep, Reader, SendStep, now};
+use crate::history::{Feed, KEPT_FOR, LogLimits, Loss, Message, Outbox, ReadStep, Reader, SendStep, now};
 use crate::telemetry::Telemetry;
 
 /// How long a flush waits for the next confirmation. The program is about to end, and its supervisor waits, too.
@@ -26,7 +26,7 @@ const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// The broker's own messages need space until all nodes have read them, also if no history keeps them.
-const BROKER_LIMITS: LogLimits = LogLimits::new(Duration::from_secs(300), 64 << 20);
+const BROKER_LIMITS: LogLimits = LogLimits::new(KEPT_FOR, 64 << 20);
 
 /// Reports the result to the sender of a message.
 type Confirm = oneshot::Sender<Result<(), Unconfirmed>>;

@@ -53,6 +53,7 @@ mod summary;
 mod unkept;
 mod unread;
 
+pub(crate) use self::unkept::KEPT_FOR;
 pub(crate) use carrier::MIN_WINDOW;
 pub(crate) use clock::now;
 pub(crate) use entry::Message;

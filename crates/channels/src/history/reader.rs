@@ -28,6 +28,7 @@ use super::former::FormerLog;
 use super::log::{LogBounds, LogEntry};
 use super::moment::Moment;
 use super::outbox::{Outbox, RETRY_DELAY};
+use super::unkept::KEPT_FOR;
 use super::unread::Unread;
 use crate::delivery::Broadcast;
 
@@ -63,6 +64,8 @@ pub(crate) struct Reader {
     /// The node must read the entries after this offset. It has read the others, or they are older than the node.
     /// `None` before the first bounds.
     needs_after: Option<u64>,
+    /// When the node started; `None` once it has read an entry.
+    started_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,6 +135,7 @@ impl Reader {
             asked_at: now,
             due: None,
             needs_after: None,
+            started_at: Some(now),
         }
     }
 
@@ -213,6 +217,13 @@ impl Reader {
             }
             match cursor.take(entry) {
                 Taken::Next(entry, mark) => {
+                    // A node serves clients before it first reaches the broker. The log may have turned over meanwhile.
+                    if let Some(started_at) = self.started_at.take().filter(|_| offset > 1 && feed.has_unkept()) {
+                        let sent_at = entry.as_ref().ok().and_then(|entry| Some(entry.messages.first()?.sent_at));
+                        if now.instant > started_at + KEPT_FOR || sent_at.is_some_and(|at| feed.is_new_unkept(at)) {
+                            self.losses.push(Loss::Behind);
+                        }
+                    }
                     self.needs_after = self.needs_after.max(Some(offset));
                     self.former.iter_mut().for_each(|former| former.handle_entry(offset, mark));
                     self.unread.lock().handle_read(mark);
@@ -277,7 +288,7 @@ impl Reader {
 mod tests {
     use std::time::SystemTime;
 
-    use super::super::entry::Entry;
+    use super::super::entry::{Entry, Message};
     use super::super::feed::Source;
     use super::super::state::Patterns;
     use super::*;
@@ -305,6 +316,27 @@ mod tests {
             }
         }
         format!("{:?}", reader.take_losses())
+    }
+
+    #[test]
+    fn a_node_is_behind_if_the_log_has_turned_over_before_the_node_first_reached_it() {
+        let (start, second) = (Moment { instant: Instant::now(), wall: SystemTime::now() }, Duration::from_secs(1));
+        for (offset, sent_at, waited, expected) in [
+            (5, start.wall - second, second, "[]"),
+            (1, start.wall + second, 2 * KEPT_FOR, "[]"),
+            (5, start.wall + second, second, "[Behind]"),
+            (5, start.wall - second, 2 * KEPT_FOR, "[Behind]"),
+        ] {
+            let source = Source::Shared { min_window: 0 };
+            let feed = Feed::new(Patterns::new(Vec::new()), source, Arc::default(), start.instant);
+            let feed = feed.with_unkept_since(Some(start.wall));
+            let mut reader = Reader::new(&Outbox::<()>::new(Duration::ZERO, start.instant), start.instant);
+            let now = Moment { instant: start.instant + waited, ..start };
+            let entry = Entry { mark: 1, messages: vec![Message { sent_at, ..Message::notice() }] }.encode();
+            reader.handle_bounds(LogBounds { first: offset, last: offset }, &feed, now.instant);
+            reader.handle_entries(&[LogEntry { offset, entry }], &feed, now, |_| {});
+            assert_eq!(format!("{:?}", reader.take_losses()), expected, "{offset} after {waited:?}");
+        }
     }
 
     #[test]

@@ -4,7 +4,10 @@
 //! Nothing would tell them of these messages. So the node delivers those that are newer than the last one it had.
 //! If the log has dropped some of them, the node has [fallen behind](super::Loss::Behind), and closes its clients.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
+
+/// How long the log keeps these messages, unless it is full.
+pub(crate) const KEPT_FOR: Duration = Duration::from_secs(300);
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -23,9 +26,13 @@ impl Unkept {
         self.missed_after = self.newest;
     }
 
+    pub(super) fn is_new(&self, sent_at: SystemTime) -> bool {
+        sent_at > self.missed_after
+    }
+
     /// Returns whether the node reads this message for the first time, and was running when it was sent.
     pub(super) fn handle_message(&mut self, sent_at: SystemTime) -> bool {
         self.newest = self.newest.max(sent_at);
-        sent_at > self.missed_after
+        self.is_new(sent_at)
     }
 }

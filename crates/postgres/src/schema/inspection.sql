@@ -15,6 +15,13 @@ SELECT substring(prosrc FROM '[0-9]+')::integer AS version, pg_get_userbyid(crea
       SELECT grantee, '%1$s may create in it (run REVOKE CREATE ON SCHEMA %2$s FROM %1$s)', quote_ident(nspname)
         FROM aclexplode(nspacl) WHERE privilege_type = 'CREATE' AND grantee <> nspowner
       UNION ALL
+      SELECT grantee, '%1$s may add triggers or foreign keys to its tables (run the SQL of the schema again)', ''
+        FROM pg_class, aclexplode(relacl) WHERE relnamespace = namespace.oid AND privilege_type IN ('TRIGGER', 'REFERENCES')
+      UNION ALL
+      SELECT referrer.relowner, '%s owns the table %s, whose foreign key refers to it (drop the key)', conrelid::regclass::text
+        FROM pg_constraint, pg_class referrer, pg_class referred
+        WHERE referrer.oid = conrelid AND referred.oid = confrelid AND referred.relnamespace = namespace.oid
+      UNION ALL
       SELECT proowner, '%s owns the function %s (drop it)', oid::regprocedure::text FROM pg_proc WHERE pronamespace = namespace.oid
       UNION ALL
       SELECT typowner, '%s owns the table or type %s (drop it)', oid::regtype::text

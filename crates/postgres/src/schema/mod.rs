@@ -10,9 +10,10 @@ use wingbeat_engine::{Cluster, Fault};
 pub(crate) use self::installer::Installer;
 
 const SCRIPT: &str = include_str!("script.sql");
+const RIGHTS: &str = include_str!("rights.sql");
 const INSPECTION: &str = include_str!("inspection.sql");
 
-const PARTS: [&str; 9] = [
+const PARTS: [&str; 8] = [
     include_str!("upgrade.sql"),
     include_str!("session.sql"),
     include_str!("restore.sql"),
@@ -21,7 +22,6 @@ const PARTS: [&str; 9] = [
     include_str!("log.sql"),
     include_str!("packets.sql"),
     include_str!("leases.sql"),
-    include_str!("rights.sql"),
 ];
 
 /// The schema of the cluster `default`, and the name in the files above.
@@ -53,7 +53,8 @@ impl Schema {
 
     /// The statement that creates the schema, or upgrades it.
     pub(crate) fn sql(&self) -> String {
-        self.rename(&SCRIPT.replace("{inspection}", INSPECTION).replace("{parts}", &PARTS.join("\n")))
+        let script = SCRIPT.replace("{inspection}", INSPECTION).replace("{rights}", RIGHTS);
+        self.rename(&script.replace("{parts}", &PARTS.join("\n")))
     }
 
     fn rename(&self, sql: &str) -> String {

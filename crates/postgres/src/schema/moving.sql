@@ -83,14 +83,14 @@ BEGIN
 
   -- In a short backlog, a logout still follows the message that explains it.
   IF state.backlog_since < clock_timestamp() - interval '500 ms' AND state.next_logout IS NOT NULL THEN
-    SELECT array_agg(place) FILTER (WHERE place IS NOT NULL), CASE WHEN count(*) = 256 THEN max(id) + 1 END
-      INTO places, state.next_logout
-      FROM (
-        SELECT id, (
-          SELECT ctid FROM wingbeat.outbox WHERE outbox.id = logouts.id AND transaction_id IS DISTINCT FROM state.last_transaction
-        ) AS place
-        FROM wingbeat.logouts WHERE id >= greatest(state.next_logout, state.next_id) ORDER BY id LIMIT 256
-      ) waiting;
+    WITH searched AS (
+      SELECT id, transaction_id FROM wingbeat.logouts WHERE id >= greatest(state.next_logout, state.next_id) ORDER BY id LIMIT 20000
+    ), chosen AS (
+      SELECT id FROM searched WHERE transaction_id IS DISTINCT FROM state.last_transaction ORDER BY id LIMIT 256
+    )
+    SELECT (SELECT array_agg(ctid) FROM wingbeat.outbox WHERE id = ANY (ARRAY(SELECT id FROM chosen))),
+      coalesce((SELECT max(id) FROM chosen HAVING count(*) = 256), (SELECT max(id) FROM searched HAVING count(*) = 20000)) + 1
+      INTO places, state.next_logout;
   END IF;
 
   -- Any number of rows may be deleted or not yet committed, so each query searches only a range of ids.

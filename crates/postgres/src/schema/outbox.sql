@@ -13,7 +13,7 @@ IF old_version IS NULL THEN
 END IF;
 
 -- The messages of the outbox that `disconnect` has added. If a crash loses a row here, its message waits like any other.
-CREATE UNLOGGED TABLE wingbeat.logouts (id bigint PRIMARY KEY) WITH (vacuum_truncate = false);
+CREATE UNLOGGED TABLE wingbeat.logouts (id bigint PRIMARY KEY, transaction_id xid8 NOT NULL) WITH (vacuum_truncate = false);
 
 -- Sends an event to all members of a topic, if this transaction commits. The rules are those of the HTTP API.
 CREATE OR REPLACE FUNCTION wingbeat.broadcast(topic text, event text, payload anycompatible) RETURNS void LANGUAGE plpgsql
@@ -72,5 +72,5 @@ BEGIN
   WITH added AS (
     INSERT INTO wingbeat.outbox (transaction_id, message) VALUES (writer, convert_to(id, 'UTF8') || E'\\000disconnect\\000{}\\000')
     RETURNING outbox.id
-  ) INSERT INTO wingbeat.logouts SELECT added.id FROM added ON CONFLICT DO NOTHING;
+  ) INSERT INTO wingbeat.logouts SELECT added.id, writer FROM added ON CONFLICT DO NOTHING;
 END $$;

@@ -1,5 +1,15 @@
--- One row, with the id of this table. A restore creates the table with another id, which shows that all rows are copies.
-CREATE TABLE wingbeat.source (table_id oid PRIMARY KEY);
+-- One row, with the id of this table and of the transaction that has written the row.
+CREATE TABLE wingbeat.source (table_id oid PRIMARY KEY, written_by xid);
+
+-- Whether all rows come from a restore. That creates the table anew, usually with another id, and writes the row again.
+-- Tools that compact a table also write its rows again, but into a new file. pg_upgrade changes neither id.
+CREATE FUNCTION wingbeat.is_copy() RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN EXISTS (
+    SELECT FROM wingbeat.source
+    WHERE table_id <> tableoid OR NOT written_by = xmin AND pg_relation_filenode(tableoid) = tableoid
+  );
+END $$;
 
 -- Forgets all that nodes have stored, and ends their sessions.
 CREATE FUNCTION wingbeat.empty_tables() RETURNS void LANGUAGE plpgsql AS $$
@@ -12,6 +22,8 @@ END $$;
 CREATE FUNCTION wingbeat.check_source() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   restore_age integer;
+  place tid;
+  stop_at timestamptz;
 BEGIN
   -- A restore creates the keys last, and would fail if a node had written the same rows before.
   IF (
@@ -22,19 +34,22 @@ BEGIN
   ) THEN
     RAISE object_not_in_prerequisite_state USING MESSAGE = 'some tables of the schema have no primary key; a restore may be running';
   END IF;
-  -- The application may have sent messages since the restore. Those of the copy are not younger than this row and this key.
-  SELECT least(age(source.xmin), age(pg_index.xmin)) INTO restore_age FROM wingbeat.source, pg_index
-    WHERE table_id <> source.tableoid AND indrelid = 'wingbeat.outbox'::regclass AND indisprimary;
-  IF FOUND THEN
+  IF wingbeat.is_copy() THEN
     PERFORM wingbeat.empty_tables();
-    DELETE FROM wingbeat.outbox WHERE ctid = ANY (ARRAY(SELECT ctid FROM wingbeat.outbox WHERE age(xmin) >= restore_age LIMIT 100000));
-    -- `check_request` then refuses this session, and the next one deletes more.
-    IF EXISTS (SELECT FROM wingbeat.outbox WHERE age(xmin) >= restore_age) THEN
-      RETURN;
-    END IF;
+    -- The application may have sent messages since the restore. Those of the copy are not younger than this row and this key.
+    SELECT least(age(source.xmin), age(pg_index.xmin)), clock_timestamp() + interval '300 ms' INTO restore_age, stop_at
+      FROM wingbeat.source, pg_index WHERE indrelid = 'wingbeat.outbox'::regclass AND indisprimary;
+    FOR place IN SELECT ctid FROM wingbeat.outbox WHERE age(xmin) >= restore_age LOOP
+      DELETE FROM wingbeat.outbox WHERE ctid = place;
+      -- `check_request` then refuses this session, and the next one deletes more.
+      IF clock_timestamp() > stop_at THEN
+        RETURN;
+      END IF;
+    END LOOP;
     DELETE FROM wingbeat.source;
   END IF;
   INSERT INTO wingbeat.source SELECT 'wingbeat.source'::regclass WHERE NOT EXISTS (SELECT FROM wingbeat.source);
+  UPDATE wingbeat.source SET written_by = xmin WHERE written_by IS NULL;
 END $$;
 
 -- Deletes all waiting messages, histories and leases. The functions and their grants stay, so applications go on.
@@ -45,4 +60,5 @@ BEGIN
   -- TRUNCATE would make the transactions of applications wait.
   DELETE FROM wingbeat.outbox;
   DELETE FROM wingbeat.logouts;
+  DELETE FROM wingbeat.source;
 END $$;

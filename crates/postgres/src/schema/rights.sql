@@ -1,17 +1,17 @@
 -- Undoes ALTER DEFAULT PRIVILEGES, except for the right to read, which backups need. Whoever may call the functions can
--- send to every client. Whoever may create a function or a trigger here could have it run with the rights of the owner.
+-- send to every client. Whoever may create a function, a trigger or a foreign key could have code run as the owner.
 FOR item IN
   SELECT privilege_type, object, CASE WHEN grantee = 0 THEN 'PUBLIC' ELSE grantee::regrole::text END AS receiver
   FROM (
-    SELECT 'SCHEMA ' || oid::regnamespace, nspacl, nspowner, false FROM pg_namespace WHERE oid = 'wingbeat'::regnamespace
+    SELECT 'SCHEMA ' || oid::regnamespace, nspacl, nspowner FROM pg_namespace WHERE oid = 'wingbeat'::regnamespace
     UNION ALL
-    SELECT 'ROUTINE ' || oid::regprocedure, coalesce(proacl, acldefault('f', proowner)), proowner, oid <> ALL (old_objects)
-      FROM pg_proc WHERE pronamespace = 'wingbeat'::regnamespace
+    SELECT 'ROUTINE ' || oid::regprocedure, coalesce(proacl, acldefault('f', proowner)), proowner
+      FROM pg_proc WHERE pronamespace = 'wingbeat'::regnamespace AND oid <> ALL (old_functions)
     UNION ALL
-    SELECT 'TABLE ' || oid::regclass, relacl, relowner, oid <> ALL (old_objects) FROM pg_class WHERE relnamespace = 'wingbeat'::regnamespace
-  ) objects (object, acl, owner, is_new), aclexplode(acl)
+    SELECT 'TABLE ' || oid::regclass, relacl, relowner FROM pg_class WHERE relnamespace = 'wingbeat'::regnamespace
+  ) objects (object, acl, owner), aclexplode(acl)
   WHERE grantee <> owner AND pg_has_role(owner, 'USAGE')
-    AND (privilege_type IN ('CREATE', 'TRIGGER') OR is_new AND privilege_type <> 'SELECT')
+    AND privilege_type <> CASE WHEN starts_with(object, 'SCHEMA') THEN 'USAGE' ELSE 'SELECT' END
 LOOP
   EXECUTE format('REVOKE %s ON %s FROM %s CASCADE', item.privilege_type, item.object, item.receiver);
 END LOOP;
@@ -44,7 +44,7 @@ END LOOP;
 -- A procedure that commits runs with the rights of its caller, who needs the right to call its function.
 FOR item IN
   SELECT oid::regprocedure AS signature FROM pg_proc
-  WHERE pronamespace = 'wingbeat'::regnamespace AND prokind = 'p' AND oid <> ALL (old_objects)
+  WHERE pronamespace = 'wingbeat'::regnamespace AND prokind = 'p' AND oid <> ALL (old_functions)
 LOOP
   EXECUTE format('GRANT EXECUTE ON PROCEDURE %s TO PUBLIC', item.signature);
 END LOOP;

@@ -1,5 +1,5 @@
 -- Creates the schema of a Wingbeat cluster in version 2, or upgrades version 1 while nodes run. If the database already
--- has version 2, nothing changes. It needs PostgreSQL 13 or later.
+-- has version 2, it only revokes rights that are unsafe. It needs PostgreSQL 13 or later.
 --
 -- Applications call `broadcast` and `disconnect`, and operators call `reset`. The other functions are for nodes. Each
 -- request of a node is a single statement, so it works through a pooler.
@@ -11,7 +11,7 @@ DECLARE
   old_lock_timeout constant text := pg_catalog.current_setting('lock_timeout');
   old_role constant text := pg_catalog.current_setting('role');
   old_version integer;
-  old_objects oid[];
+  old_functions oid[];
   creator text;
   distrust text;
   strangers text;
@@ -30,17 +30,17 @@ IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = btrim('wingbeat', '"')) 
 END IF;
 EXECUTE inspection INTO old_version, creator, distrust, strangers;
 
-IF coalesce(old_version, 1) = 1 AND distrust IS NULL THEN
+IF coalesce(old_version, 1) IN (1, 2) AND distrust IS NULL THEN
 -- All objects have one owner, also if a superuser runs the upgrade.
 IF creator <> current_user THEN
   PERFORM set_config('role', creator, true);
 END IF;
-old_objects := ARRAY(
-  SELECT oid FROM pg_proc WHERE pronamespace = 'wingbeat'::regnamespace
-  UNION ALL SELECT oid FROM pg_class WHERE relnamespace = 'wingbeat'::regnamespace
-);
+old_functions := ARRAY(SELECT oid FROM pg_proc WHERE pronamespace = 'wingbeat'::regnamespace);
 
-{parts}
+IF old_version IS DISTINCT FROM 2 THEN
+{parts}END IF;
+
+{rights}
 EXECUTE inspection INTO old_version, creator, distrust, strangers;
 END IF;
 

@@ -31,7 +31,7 @@ END $$;
 CREATE OR REPLACE FUNCTION wingbeat.check_request(_run timestamptz, _deadline timestamptz) RETURNS void STABLE LANGUAGE plpgsql AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM wingbeat.run WHERE began_at = _run AND server_started_at = pg_postmaster_start_time())
-    OR EXISTS (SELECT FROM wingbeat.source WHERE table_id <> tableoid)
+    OR wingbeat.is_copy()
   THEN
     RAISE 'the server has restarted, another one has taken over, or the schema was restored or reset';
   ELSIF clock_timestamp() > _deadline THEN

@@ -116,6 +116,11 @@ impl Feed {
         self.unkept.is_some()
     }
 
+    /// Whether an unkept message with this time was sent while the node was running.
+    pub(super) fn is_new_unkept(&self, sent_at: SystemTime) -> bool {
+        self.unkept.as_ref().is_some_and(|unkept| unkept.lock().is_new(sent_at))
+    }
+
     /// Creates a queue for each worker. Later calls do nothing.
     pub(crate) fn start(&self, workers: usize) {
         let state = self.state();

@@ -158,9 +158,9 @@ fn a_node_gets_ready_although_the_log_drops_entries_before_each_of_its_calls() {
 
 /// Returns a new node and a running one, whose log has lost all but its last entry. An operator, or a node of an older
 /// release, may keep the log shorter than the nodes ask for.
-fn with_short_log(world: &mut World) -> Cluster {
+fn with_short_log(max_messages: usize, world: &mut World) -> Cluster {
     let mut cluster = Cluster::new(world);
-    cluster.history = cluster.history.with_max_bytes(ROOMY);
+    cluster.history = cluster.history.with_max_bytes(ROOMY).with_max_messages(max_messages);
     (cluster.nodes, cluster.witness) = (vec![new_node(cluster.history, world)], new_node(cluster.history, world));
     cluster.rest(world);
     (0..STEPS).for_each(|_| cluster.step(world));
@@ -180,7 +180,7 @@ fn work_until_the_first_is_ready(cluster: &mut Cluster, world: &mut World) {
 #[test]
 fn a_new_node_asks_for_a_checkpoint_that_the_log_has_lost() {
     let world = &mut World::new(0, None, connection());
-    let mut cluster = with_short_log(world);
+    let mut cluster = with_short_log(4, world);
     work_until_the_first_is_ready(&mut cluster, world);
     cluster.nodes.truncate(1);
     cluster.rest(world);
@@ -190,7 +190,7 @@ fn a_new_node_asks_for_a_checkpoint_that_the_log_has_lost() {
 #[test]
 fn a_checkpoint_takes_time_and_a_new_node_waits_for_the_next_writer_if_the_first_dies() {
     let world = &mut World::new(0, None, connection());
-    let mut cluster = with_short_log(world);
+    let mut cluster = with_short_log(50, world);
     let before = world.reach;
     world.has_faults = false;
     while cluster.nodes.iter_mut().fold(false, |works, node| works | node.work(Some(&mut cluster.broker), world)) {}
