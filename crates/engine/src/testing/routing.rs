@@ -160,7 +160,7 @@ async fn a_leave_and_a_join_keep_the_subscription<A: Adapter>(sender: &Node<A>, 
 
 async fn both_hear_each_broadcast_once<A: Adapter>(nodes: [&Node<A>; 2]) {
     // Each pair has its own topic, so that no broadcast of the pair before is still on its way.
-    let topic = format!("routed:{}", nodes[0].adapter.node_name());
+    let topic = format!("routed:{}:{}", nodes[0].adapter.node_name(), nodes[1].adapter.node_name());
     let mut subscriptions = [nodes[0].subscribe(&topic).await, nodes[1].subscribe(&topic).await];
     for (n, sender) in (0..).zip([0, 0, 1, 1, 0]) {
         nodes[sender].say(&topic, n);
