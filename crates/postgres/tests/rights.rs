@@ -106,6 +106,10 @@ async fn what_another_role_has_put_there_before_is_named_and_refused() {
         assert!(error.contains(expected), "{error}");
         assert!(!Node::start(Postgres::connect(url_of(&server, "migrator"))).adapter.is_connected());
     }
+    migrator
+        .run(&format!("DROP SCHEMA wingbeat CASCADE; {} GRANT REFERENCES (id) ON wingbeat.outbox TO shop", schema()))
+        .await;
+    assert!(migrator.try_run(&schema()).await.unwrap_err().contains("shop may add foreign keys to a column"));
     admin.run("DROP SCHEMA wingbeat CASCADE; CREATE SCHEMA wingbeat AUTHORIZATION shop").await;
     assert!(admin.try_run(&schema()).await.unwrap_err().contains("shop owns it"));
 }
@@ -143,4 +147,5 @@ async fn a_node_without_rights_waits_for_the_upgrade_which_keeps_the_owner_and_t
     expect(&mut heard, [1]).await;
     let owners = "SELECT string_agg(DISTINCT proowner::regrole::text, ' ') FROM pg_proc WHERE pronamespace = 'wingbeat'::regnamespace";
     assert_eq!(admin.run(owners).await, "migrator");
+    shop.run(&schema()).await;
 }

@@ -219,8 +219,9 @@ impl Reader {
                 Taken::Next(entry, mark) => {
                     // A node serves clients before it first reaches the broker. The log may have turned over meanwhile.
                     if let Some(started_at) = self.started_at.take().filter(|_| offset > 1 && feed.has_unkept()) {
-                        let sent_at = entry.as_ref().ok().and_then(|entry| Some(entry.messages.first()?.sent_at));
-                        if now.instant > started_at + KEPT_FOR || sent_at.is_some_and(|at| feed.is_new_unkept(at)) {
+                        let oldest =
+                            entry.iter().flat_map(|entry| &entry.messages).find(|message| !message.is_notice());
+                        if oldest.map_or(now.instant > started_at + KEPT_FOR, |it| feed.is_new_unkept(it.sent_at)) {
                             self.losses.push(Loss::Behind);
                         }
                     }
@@ -288,8 +289,9 @@ impl Reader {
 mod tests {
     use std::time::SystemTime;
 
-    use super::super::entry::{Entry, Message};
+    use super::super::entry::Entry;
     use super::super::feed::Source;
+    use super::super::note::Note;
     use super::super::state::Patterns;
     use super::*;
 
@@ -322,17 +324,19 @@ mod tests {
     fn a_node_is_behind_if_the_log_has_turned_over_before_the_node_first_reached_it() {
         let (start, second) = (Moment { instant: Instant::now(), wall: SystemTime::now() }, Duration::from_secs(1));
         for (offset, sent_at, waited, expected) in [
-            (5, start.wall - second, second, "[]"),
-            (1, start.wall + second, 2 * KEPT_FOR, "[]"),
-            (5, start.wall + second, second, "[Behind]"),
-            (5, start.wall - second, 2 * KEPT_FOR, "[Behind]"),
+            (5, Some(start.wall - second), 2 * KEPT_FOR, "[]"),
+            (1, Some(start.wall + second), 2 * KEPT_FOR, "[]"),
+            (5, Some(start.wall + second), second, "[Behind]"),
+            (5, None, second, "[]"),
+            (5, None, 2 * KEPT_FOR, "[Behind]"),
         ] {
             let source = Source::Shared { min_window: 0 };
             let feed = Feed::new(Patterns::new(Vec::new()), source, Arc::default(), start.instant);
             let feed = feed.with_unkept_since(Some(start.wall));
             let mut reader = Reader::new(&Outbox::<()>::new(Duration::ZERO, start.instant), start.instant);
             let now = Moment { instant: start.instant + waited, ..start };
-            let entry = Entry { mark: 1, messages: vec![Message { sent_at, ..Message::notice() }] }.encode();
+            let messages = Vec::from_iter(sent_at.map(|at| Note::Histories(Vec::new()).encode(1, at)));
+            let entry = Entry { mark: 1, messages }.encode();
             reader.handle_bounds(LogBounds { first: offset, last: offset }, &feed, now.instant);
             reader.handle_entries(&[LogEntry { offset, entry }], &feed, now, |_| {});
             assert_eq!(format!("{:?}", reader.take_losses()), expected, "{offset} after {waited:?}");

@@ -18,6 +18,10 @@ SELECT substring(prosrc FROM '[0-9]+')::integer AS version, pg_get_userbyid(crea
       SELECT grantee, '%1$s may add triggers or foreign keys to its tables (run the SQL of the schema again)', ''
         FROM pg_class, aclexplode(relacl) WHERE relnamespace = namespace.oid AND privilege_type IN ('TRIGGER', 'REFERENCES')
       UNION ALL
+      SELECT grantee, '%s may add foreign keys to a column of %s (revoke REFERENCES)', attrelid::regclass::text
+        FROM pg_class, pg_attribute, aclexplode(attacl)
+        WHERE relnamespace = namespace.oid AND attrelid = pg_class.oid AND privilege_type = 'REFERENCES'
+      UNION ALL
       SELECT referrer.relowner, '%s owns the table %s, whose foreign key refers to it (drop the key)', conrelid::regclass::text
         FROM pg_constraint, pg_class referrer, pg_class referred
         WHERE referrer.oid = conrelid AND referred.oid = confrelid AND referred.relnamespace = namespace.oid

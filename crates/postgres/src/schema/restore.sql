@@ -49,6 +49,8 @@ BEGIN
     DELETE FROM wingbeat.source;
   END IF;
   INSERT INTO wingbeat.source SELECT 'wingbeat.source'::regclass WHERE NOT EXISTS (SELECT FROM wingbeat.source);
+  -- `xmin` is that of the row before the update, so the first update lets this transaction write the row.
+  UPDATE wingbeat.source SET written_by = NULL WHERE NOT written_by = xmin;
   UPDATE wingbeat.source SET written_by = xmin WHERE written_by IS NULL;
 END $$;
 

@@ -30,7 +30,7 @@ IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = btrim('wingbeat', '"')) 
 END IF;
 EXECUTE inspection INTO old_version, creator, distrust, strangers;
 
-IF coalesce(old_version, 1) IN (1, 2) AND distrust IS NULL THEN
+IF distrust IS NULL AND (coalesce(old_version, 1) = 1 OR old_version = 2 AND pg_has_role(creator, 'MEMBER')) THEN
 -- All objects have one owner, also if a superuser runs the upgrade.
 IF creator <> current_user THEN
   PERFORM set_config('role', creator, true);
