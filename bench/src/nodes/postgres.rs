@@ -141,8 +141,8 @@ async fn measure_cost(app: &Path) -> Result<(), Failure> {
     for count in [2, 8] {
         let (server, sql) = start_server(&format!("{SETTINGS}\n{COUNTING}")).await?;
         let nodes = (0..count).map(|_| start_app(app, &server)).collect::<Result<Vec<_>, _>>()?;
-        // Each node counts the others every 5 s.
-        sleep(Duration::from_secs(6)).await;
+        // A node has counted the others after 10 s.
+        sleep(Duration::from_secs(11)).await;
         for (kind, topic, push) in [("without history", "room:1", "shout"), ("with history", "log:1", "say")] {
             let mut senders = nodes.iter().map(|node| node.join(topic)).collect::<Result<Vec<_>, _>>()?;
             let (mut listener, total) = (nodes[0].join(topic)?, 10 * RATE as usize);

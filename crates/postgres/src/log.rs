@@ -171,8 +171,11 @@ impl LogSession {
         if entry.is_none() {
             self.move_id.store(id, Ordering::Relaxed);
         }
-        self.nodes.store(answer.get::<i64>("nodes")?.cast_unsigned(), Ordering::Relaxed);
-        self.mover.lock().handle_moved(entry, answer.get("has_more")?, finds, Instant::now());
+        let (mut mover, now) = (self.mover.lock(), Instant::now());
+        if mover.trusts_count(now) {
+            self.nodes.store(answer.get::<i64>("nodes")?.cast_unsigned(), Ordering::Relaxed);
+        }
+        mover.handle_moved(entry, answer.get("has_more")?, finds, now);
         Ok(())
     }
 

@@ -20,6 +20,9 @@ const SLOW_START: Duration = Duration::from_secs(3);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 const REPORT_BYTES: usize = 2 << 20;
 
+/// `move_outbox` counts the nodes that have reported within this time.
+const COUNTED_FOR: Duration = Duration::from_secs(6);
+
 /// The moves of one session.
 #[derive(Debug)]
 pub(crate) struct Mover {
@@ -55,6 +58,11 @@ impl Mover {
         } else {
             (self.has_more || finds != self.finds).then(|| self.moved_at + MOVE_INTERVAL)
         }
+    }
+
+    /// Whether the count of nodes is free of those that had left before this session, such as the node that it replaces.
+    pub(crate) fn trusts_count(&self, now: Instant) -> bool {
+        now >= self.connected_at + COUNTED_FOR
     }
 
     pub(crate) fn handle_moved(&mut self, entry: Option<u64>, has_more: bool, finds: u64, now: Instant) {

@@ -115,7 +115,7 @@ BEGIN
 END $$;
 
 -- Moves the oldest committed messages to one entry of the log. A node with a `_reader` also reports that it has read the
--- entry `_read`, or that it starts, if that is NULL. `nodes` counts those that keep up.
+-- entry `_read`, or that it starts, if that is NULL. `nodes` counts the reports of the last 6 s.
 CREATE FUNCTION wingbeat.move_outbox(
   _run timestamptz, _deadline timestamptz, _max_age_ms bigint, _max_bytes bigint, _id bigint, _reader bigint, _read bigint,
   OUT last_entry bigint, OUT has_more boolean, OUT nodes bigint
@@ -145,8 +145,9 @@ BEGIN
       AND (reader = _reader OR reported_at NOT BETWEEN clock - interval '15 s' AND clock);
     INSERT INTO wingbeat.readers VALUES (clock, _reader, read_bytes);
   END IF;
-  SELECT count(*), state.next_id IS NOT NULL AND coalesce(total - min(total_bytes), 0) > 16777216 INTO nodes, is_held
-    FROM wingbeat.readers WHERE reported_at BETWEEN clock - interval '15 s' AND clock;
+  SELECT count(*) FILTER (WHERE reported_at > clock - interval '6 s'),
+    state.next_id IS NOT NULL AND coalesce(total - min(total_bytes), 0) > 16777216
+    INTO nodes, is_held FROM wingbeat.readers WHERE reported_at BETWEEN clock - interval '15 s' AND clock;
 
   SELECT * INTO plan FROM wingbeat.plan_move(is_held, state);
   state := plan.state;
