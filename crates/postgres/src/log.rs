@@ -103,13 +103,13 @@ impl SharedLog for PostgresLog {
                 let Answer(rows) = open.log.connection.call("read_log", arguments).await?;
                 let entries = rows.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
                 let is_behind = entries.last().is_some_and(|(entry, _)| entry.offset < last);
+                reporter.lock().handle_read(entries.iter().map(|(entry, _)| entry.entry.len()).sum(), is_behind);
                 let factor = if begun.elapsed() < FAST_READ { 2 } else { 1 };
                 Ok((entries, if is_behind { MAX_READ_BYTES.min(factor * bytes) } else { MIN_READ_BYTES }))
             });
             // After an error, the caller compares the log by itself.
             let (entries, bytes) = read.await.inspect_err(|_| *self.newest.lock() = None)?;
             self.read_bytes.store(bytes, Ordering::Relaxed);
-            self.reporter.lock().handle_read(entries.iter().map(|(entry, _)| entry.entry.len()).sum());
             *self.newest.lock() = entries.last().map(|(entry, time)| (entry.offset, *time)).or(known);
             Ok(entries.into_iter().map(|(entry, _)| entry).collect())
         })

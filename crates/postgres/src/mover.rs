@@ -16,7 +16,7 @@ const MOVE_INTERVAL: Duration = Duration::from_millis(50);
 /// this time to come back and report.
 const SLOW_START: Duration = Duration::from_secs(3);
 
-/// A node reports after this time, or after it has read this much.
+/// A node reports after this time, or when it has read this much and reached the end of the log.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 const REPORT_BYTES: usize = 2 << 20;
 
@@ -79,9 +79,9 @@ impl Reporter {
         self.due
     }
 
-    pub(crate) fn handle_read(&mut self, bytes: usize) {
+    pub(crate) fn handle_read(&mut self, bytes: usize, is_behind: bool) {
         self.bytes += bytes;
-        if self.bytes >= REPORT_BYTES {
+        if self.bytes >= REPORT_BYTES && !is_behind {
             self.due = self.due.min(Instant::now());
         }
     }
