@@ -35,7 +35,7 @@ async fn all_nodes_get_a_bulk_although_one_is_slow(count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes half a minute, and shows little more than three nodes do"]
+#[ignore = "takes a minute, and shows little more than three nodes do"]
 async fn one_slow_node_gets_five_times_the_log() {
     all_nodes_get_a_bulk_although_one_is_slow(1).await;
 }
@@ -46,7 +46,7 @@ async fn three_nodes_get_five_times_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes a minute of CPU"]
+#[ignore = "takes minutes of CPU"]
 async fn eight_nodes_get_five_times_the_log() {
     all_nodes_get_a_bulk_although_one_is_slow(8).await;
 }
