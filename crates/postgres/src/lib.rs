@@ -78,6 +78,8 @@ impl Postgres {
     /// - `postgres://shop:password@10.0.0.5,10.0.0.6/shop?sslmode=verify-full&sslrootcert=ca.pem`
     /// - `host=/run/postgresql dbname=shop`
     ///
+    /// It also takes the URLs of Ecto and SQLAlchemy, such as `ecto://shop@10.0.0.5/shop?pool_size=10`.
+    ///
     /// Of several hosts, the adapter uses the first that is a primary, so it follows a failover. If the string is
     /// malformed, the endpoint does not start.
     #[must_use]

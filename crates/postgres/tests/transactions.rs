@@ -63,6 +63,7 @@ async fn messages_wait_while_no_node_runs_and_then_enter_the_history_in_order() 
     sql.run(&Postgres::connect("").schema().unwrap()).await;
     let payload = "json_build_object('n', n, 'text', repeat('x', CASE WHEN n % 2500 < 3 THEN 200000 END))";
     sql.run(&format!("SELECT wingbeat.broadcast('t', 'said', {payload}) FROM generate_series(1, 10000) n")).await;
+    sql.run("ALTER ROLE postgres SET statement_timeout = '1s'").await;
     for node in &[with_history(&server.url()), with_history(&server.url())] {
         eventually_async("the history has all", async || node.handle.history("t").last().map(number) == Some(10_000))
             .await;
