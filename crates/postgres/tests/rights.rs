@@ -1,4 +1,4 @@
-//! Who may call the functions of the schema, and who may change them.
+//! Tests which roles may call the functions of the schema, and which may change them.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Who creates and upgrades the schema, and how its old rows go.
+//! Tests how nodes create and upgrade the schema, and how they delete old rows.
 
 use std::thread;
 use std::time::Duration;

@@ -295,7 +295,7 @@ mod tests {
     use super::super::state::Patterns;
     use super::*;
 
-    /// What the log answers, as the first and the last offset.
+    /// An answer of the log, with its first and its last offset.
     #[derive(Clone, Copy, Debug)]
     enum Answer {
         Bounds(u64, u64),
