@@ -126,7 +126,7 @@ impl LogSession {
         Self { connection, news, mover, move_id: random_u64().into(), nodes: 1.into() }
     }
 
-    /// The number of nodes that kept up with the log at the last move.
+    /// The number of nodes that have reported lately. It is 1 in the first seconds of a session.
     pub(crate) fn nodes(&self) -> u32 {
         self.nodes.load(Ordering::Relaxed).try_into().unwrap_or(u32::MAX)
     }
