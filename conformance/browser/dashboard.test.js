@@ -206,11 +206,12 @@ test("a page ignores a snapshot from before a gap, and replaces one that was los
   await tab.isAwayDuring(() => tab.held.snapshot.pop());
   await tab.receives("snapshot", 2);
 
-  // The nodes create their schema again, and report a gap on the open connection. If the DROP deadlocks with a node's
-  // query, that query must be the one to fail.
+  // The nodes lose their log, and report a gap on the open connection. If the reset deadlocks with a node's query, that
+  // query must be the one to fail.
   await database.sql(`
     SET deadlock_timeout = '1min';
-    BEGIN; DELETE FROM dashboard.orders WHERE id = 1; DROP SCHEMA wingbeat CASCADE; COMMIT`);
+    BEGIN; DELETE FROM dashboard.orders WHERE id = 1; SELECT wingbeat.reset(); COMMIT`);
+  await tab.receives("gap");
   await tab.receives("snapshot", 3);
   tab.held.snapshot.reverse();
   tab.release("snapshot");
