@@ -7,6 +7,7 @@ pub mod broker;
 pub mod client;
 #[path = "../../../transport/tests/support/clock.rs"]
 pub mod clock;
+pub mod peer;
 pub mod poller;
 pub mod room;
 pub mod stay;

@@ -7,9 +7,9 @@ use wingbeat_testkit::eventually;
 use wingbeat_transport::Drain;
 
 use crate::Case;
-use crate::peer::{Peer, Transport};
 use crate::site::{Setup, Site};
 use crate::support::clock::{Clock, PRECISION};
+use crate::support::peer::{Peer, Transport};
 
 fn end_channel(transport: Transport, event: &str) -> String {
     let site = Site::start(|_| {});
@@ -45,7 +45,7 @@ fn end_connection(transport: Transport, change: fn(&mut Setup), act: fn(&mut Sit
 /// Sends a message that the server does not accept, and reads up to the end of the connection.
 fn break_rule(ada: &mut Peer, text: &str) {
     assert!(ada.send(text).is_none_or(|status| status == 408));
-    assert_eq!(ada.recv(), crate::peer::END);
+    assert_eq!(ada.recv(), crate::support::peer::END);
 }
 
 pub(crate) fn cases() -> Vec<Case> {

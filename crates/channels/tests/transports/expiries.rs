@@ -6,9 +6,9 @@ use serde_json::json;
 
 use crate::Case;
 use crate::logouts::see_ada_leave;
-use crate::peer::{Peer, Transport};
 use crate::site::{BLOCK, Site};
 use crate::support::clock::{Clock, PRECISION};
+use crate::support::peer::{Peer, Transport};
 
 const LIFETIME: Duration = BLOCK.saturating_sub(Duration::from_secs(1));
 

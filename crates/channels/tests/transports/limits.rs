@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use wingbeat_channels::{Rate, RateLimits};
 
-use crate::peer::Transport;
 use crate::site::{Setup, Site};
+use crate::support::peer::Transport;
 use crate::{Case, log};
 
 const ATTEMPTS: usize = 10;

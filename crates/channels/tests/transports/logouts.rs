@@ -5,8 +5,8 @@ use serde_json::json;
 use wingbeat_testkit::eventually;
 
 use crate::Case;
-use crate::peer::{Peer, Transport};
 use crate::site::Site;
+use crate::support::peer::{Peer, Transport};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Logout {

@@ -9,11 +9,10 @@ mod expiries;
 mod limits;
 mod log;
 mod logouts;
-mod peer;
 mod refusals;
 mod site;
 
-use peer::Transport;
+use support::peer::Transport;
 
 /// A row: runs over one transport, and returns what it has observed.
 struct Case {

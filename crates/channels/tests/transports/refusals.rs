@@ -5,10 +5,10 @@ use std::time::Duration;
 use wingbeat_channels::{LongPollOptions, Rate, RateLimits};
 use wingbeat_testkit::eventually;
 
-use crate::peer::Transport;
 use crate::site::{Setup, Site};
 use crate::support::Client;
 use crate::support::clock::{Clock, PRECISION};
+use crate::support::peer::Transport;
 use crate::{Case, log};
 
 const ATTEMPTS: u64 = 10;

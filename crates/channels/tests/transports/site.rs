@@ -16,8 +16,8 @@ use wingbeat_channels::{
 use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::Listener;
 
-use crate::peer::{Peer, Transport};
 use crate::support::clock::block_for;
+use crate::support::peer::{Peer, Transport};
 
 /// Longer than any test.
 pub(crate) const LONG: Duration = Duration::from_secs(3600);
