@@ -203,7 +203,7 @@ pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
     if workspace.is_thorough && std::env::var_os("WINGBEAT_BROKERS").is_none() {
         // PostgreSQL has no routing by topic.
         let by_topic = [("WINGBEAT_ROUTING", "by-topic"), ("WINGBEAT_BROKERS", "nats,redis")];
-        let files = ["failures.test.js", "rooms/joins.test.js"];
+        let files = ["failures.test.js", "logouts.test.js", "rooms/joins.test.js"];
         outcomes.push(workspace.try_run(command("nodes").envs(by_topic).args(files))?);
         outcomes.push(workspace.try_run(command("promises").envs(by_topic))?);
     }

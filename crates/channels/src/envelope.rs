@@ -123,7 +123,7 @@ impl Envelope {
         Ok(Self { origin: origin.into(), topic: topic.into(), event: event.into(), payload })
     }
 
-    /// The node that sent it.
+    /// The node that sent it. A text that begins with a zero byte is no name, and has a meaning only for Wingbeat.
     pub fn origin(&self) -> &str {
         &self.origin
     }

@@ -56,6 +56,7 @@ mod presence_cluster;
 mod presence_load;
 mod pubsub;
 mod raw;
+mod removals;
 mod routing;
 #[cfg(feature = "testing")]
 mod scopes;

@@ -137,10 +137,7 @@ fn an_expiry_does_not_wait_for_a_callback() {
     client.expect_silence();
     // The channel expired while it was joining.
     server.open_gate(1);
-    client.expect(&[
-        &format!(r#"["1","1","stay:a","phx_reply",{OK}]"#),
-        r#"["1","1","stay:a","phx_error",{"reason":"token_expired"}]"#,
-    ]);
+    client.expect(&[r#"["1","1","stay:a","phx_reply",{"response":{"reason":"token_expired"},"status":"error"}]"#]);
     assert_eq!(server.logged(), "stay:a expired");
 }
 

@@ -9,11 +9,12 @@ use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 use tokio::runtime::Runtime;
 use wingbeat_channels::{
-    Config, ConnectInfo, Endpoint, LongPollOptions, MountOptions, Params, Refusal, Routes, Socket,
+    Config, ConnectInfo, Endpoint, LoginTime, LongPollOptions, MountOptions, Params, Refusal, Routes, Socket,
 };
 use wingbeat_testkit::{PATIENCE, ask};
 
 use crate::support::client::upgrade;
+use crate::support::peer::Transport;
 use crate::support::poller::get;
 
 #[derive(Clone)]
@@ -39,6 +40,10 @@ impl Socket for Reporter {
         let user = cx.extensions().get::<User>().map(|user| &user.0);
         cx.state().send(format!("{user:?} {:?}", cx.authorization())).expect("the test waits");
         Ok(Self)
+    }
+
+    fn id(&self) -> Option<String> {
+        Some("ada".into())
     }
 }
 
@@ -89,5 +94,30 @@ fn middleware_passes_the_user_to_connect() {
         }
         let status = runtime.block_on(async { tokio::time::timeout(PATIENCE, connect_over_http2(address)).await });
         assert_eq!((status, reported(&reports).as_str()), (Ok(200), ada));
+    }
+}
+
+#[test]
+fn a_logout_closes_a_login_that_middleware_has_checked_before_it() {
+    let (runtime, (report, _reports)) = (Runtime::new().expect("a runtime"), channel());
+    let endpoint = Endpoint::new(Config::new().with_threads(1))
+        .with_state(report)
+        .socket_with::<Reporter>("/socket", MountOptions::new().with_longpoll(LongPollOptions::new()));
+    let handle = endpoint.handle();
+    let log_in = move |mut request: Request, next: Next| {
+        request.extensions_mut().insert(LoginTime::now());
+        // Later requests of a long-poll session end with its token.
+        if request.uri().query().is_some_and(|query| query.ends_with("logs_out")) {
+            handle.disconnect("ada").expect("the worker runs");
+        }
+        next.run(request)
+    };
+    let (app, _running): (Router, _) = endpoint.router().expect("workers");
+    let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).expect("a loopback port");
+    let address = listener.local_addr().expect("an address");
+    runtime.spawn(axum::serve(listener, app.layer(from_fn(log_in))).into_future());
+    for transport in [Transport::WebSocket, Transport::LongPoll] {
+        let answers = ["logs_out", "stays"].map(|query| transport.connect(address, query).ask("phoenix", "heartbeat"));
+        assert_eq!(answers, ["end", "ok"], "{transport:?}");
     }
 }

@@ -89,7 +89,7 @@ pub use wingbeat_channels::typescript;
 pub use wingbeat_channels::{
     ApiOptions, Broadcast, BroadcastError, BroadcastKey, CallError, Caller, Channel, ChannelHandle, Config,
     ConnectInfo, Context, DROPPED, Delivery, Endpoint, EndpointHandle, Error, History, Info, Intercepted, Joined,
-    KeyFn, Lagged, Limit, LongPollOptions, MountOptions, Msgpack, Outcome, Param, Params, Payload, Presence,
+    KeyFn, Lagged, Limit, LoginTime, LongPollOptions, MountOptions, Msgpack, Outcome, Param, Params, Payload, Presence,
     PresenceOptions, PushError, Rate, RateError, RateLimits, RawChannel, RawContext, RawEvent, Reason, Refusal, Reply,
     ReplyError, RouteOptions, Routes, Running, Socket, SocketRef, SubscribeError, Subscription, Topic, TrackError,
     Tracked, TryChannel, View, WhenSlow, presence, pubsub, token,

@@ -69,6 +69,9 @@ pub(crate) trait Actor: Send {
         message_ref: &Ref<'_>,
     ) -> Result<Activation, Box<dyn Actor>>;
 
+    /// Whether the time of [`Context::expire_at`](crate::Context::expire_at) has come, even if its alarm has not.
+    fn has_expired(&self) -> bool;
+
     /// Begins `handle_info`.
     fn handle_info(self: Box<Self>, info: Info) -> Activation;
 

@@ -206,7 +206,8 @@ impl<C: Channel> Context<C> {
     ///
     /// After the expiry, the channel handles no more messages of the client, and its presences are gone. A waiting
     /// callback has [`MountOptions::shutdown_grace`](crate::MountOptions) to finish, and its pushes are dropped. A
-    /// `reauth` that is queued behind that callback does not renew the channel.
+    /// `reauth` that is queued behind that callback does not renew the channel. If the time has passed when `join`
+    /// returns, the server refuses the join with the reason `token_expired`, and the client gets nothing of the topic.
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -263,6 +264,8 @@ impl<C: Channel> Context<C> {
         SocketRef {
             local: self.endpoint().pubsub().local().clone(),
             channel: self.member(),
+            id: self.client.id.clone(),
+            checked: self.client.checked.clone(),
             serializer: self.client.mounted.serializers.get(self.client.serializer).clone(),
             topic: self.topic.clone(),
             join_ref: self.join_ref.clone(),
@@ -343,7 +346,7 @@ impl<C: Channel> Context<C> {
         &self,
         post: impl FnOnce(&ConnectionHandle) -> Result<(), SendError>,
     ) -> Result<(), SendError> {
-        let sent = match is_dismissed() {
+        let sent = match is_dismissed(&self.client, &self.topic) {
             true => Ok(()),
             false if self.has_lost_message.load(Ordering::Relaxed) => Err(SendError::Busy),
             false => post(&self.client.connection),

@@ -10,6 +10,7 @@ use wingbeat_transport::TaskGuard;
 use super::actor::{Activation, Done};
 use super::info::Info;
 use super::outcome::Outcome;
+use super::right::Right;
 use crate::callback::{discard, within};
 
 /// An event or info that has waited for a callback. The channel handles it even after its connection has ended.
@@ -34,9 +35,14 @@ impl Grace {
         done
     }
 
-    /// Lets a callback finish, and then handles what has waited for it. Nothing begins after the grace period. Returns
-    /// the result of the last callback.
-    pub(super) async fn run_with(&self, activation: Activation, mut queued: VecDeque<QueuedWork>) -> Option<Done> {
+    /// Lets a callback finish, and then handles what has waited for it. Nothing begins after the grace period, or once
+    /// `right` has ended. Returns the result of the last callback.
+    pub(super) async fn run_with(
+        &self,
+        activation: Activation,
+        mut queued: VecDeque<QueuedWork>,
+        right: Option<&Right>,
+    ) -> Option<Done> {
         let (begun, topic) = (Instant::now(), &self.topic);
         let mut done = self.run(activation).await;
         while begun.elapsed() < self.period && !queued.is_empty() {
@@ -46,6 +52,9 @@ impl Grace {
                 Some(_) => return done,
                 None => break,
             };
+            if actor.has_expired() || right.and_then(Right::loss).is_some() {
+                return Some(Done::Handled(actor, Outcome::NoReply));
+            }
             let activation = match queued.pop_front()? {
                 QueuedWork::Info(info) => Ok(actor.handle_info(info)),
                 QueuedWork::Event(event) => {
@@ -75,9 +84,9 @@ impl Grace {
     }
 
     /// Continues a `terminate` that waits as a task, and drops `kept` after it.
-    pub(crate) fn detach(self, terminating: Activation, kept: impl Send + 'static) {
+    pub(crate) fn detach(self, terminating: Activation, right: Right, kept: impl Send + 'static) {
         self.guard.clone().spawn(async move {
-            self.terminate(terminating).await;
+            Right::watch_during(Some(&right), self.terminate(terminating)).await;
             drop(kept);
         });
     }

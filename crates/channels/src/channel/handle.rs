@@ -14,7 +14,7 @@ use super::info::Info;
 use super::outcome::Reply;
 use crate::delivery::{Author, MemberId, SubscriberId};
 use crate::serializers::encode;
-use crate::worker::{Local, post};
+use crate::worker::{CheckedUpTo, Local, post};
 
 /// How long [`ChannelHandle::call`] waits for an answer, as Elixir's `GenServer.call` does.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -193,6 +193,8 @@ wingbeat_base::debug_as_sentence!(CallError);
 pub struct SocketRef {
     pub(super) local: Arc<Local>,
     pub(super) channel: MemberId,
+    pub(super) id: Option<Box<str>>,
+    pub(super) checked: CheckedUpTo,
     pub(super) serializer: Arc<dyn Serializer>,
     pub(super) topic: Topic,
     pub(super) join_ref: RefBuf,
@@ -216,7 +218,12 @@ impl SocketRef {
             status: &reply.status,
             payload: reply.payload.as_ref(),
         };
-        Ok(self.local.reply_late(self.channel, encode(&*self.serializer, &outgoing)?)?)
+        let reply = encode(&*self.serializer, &outgoing)?;
+        // The worker may not have ended the channel yet, or the client may have left it before the kick.
+        if self.local.removals.find(self.id.as_deref(), Some(&self.topic), &self.checked).is_some() {
+            return Ok(());
+        }
+        Ok(self.local.reply_late(self.channel, reply)?)
     }
 }
 

@@ -197,6 +197,10 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         }
     }
 
+    fn has_expired(&self) -> bool {
+        self.cx.has_expired()
+    }
+
     fn handle_timeout(mut self: Box<Self>) -> Activation {
         self.cx.cancel_timeout();
         Box::pin(async move {

@@ -14,6 +14,7 @@ mod info;
 pub(crate) mod joined;
 mod outcome;
 pub(crate) mod raw;
+mod right;
 mod task;
 mod tracking;
 
@@ -30,6 +31,7 @@ pub use joined::Joined;
 pub use outcome::{Outcome, Reply};
 pub(crate) use raw::{Panicked, Raw, RawJoin};
 pub use raw::{RawChannel, RawContext};
+pub(crate) use right::Right;
 pub(crate) use task::{Finished, SpareTask, Task, TimeLimit, Units};
 use tracing::Level;
 use wingbeat_base::warn_throttled;

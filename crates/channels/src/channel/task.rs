@@ -13,13 +13,16 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use wingbeat_phoenix::Topic;
 use wingbeat_transport::{ConnectionHandle, timeout};
 
 use super::actor::{Activation, Done};
 use super::command::ChannelCommand;
 use super::grace::{Grace, QueuedWork};
+use super::right::Right;
 use crate::callback::{discard, poll_once};
 use crate::reason::Reason;
+use crate::socket::Client;
 use crate::worker::post;
 
 tokio::task_local! {
@@ -27,11 +30,18 @@ tokio::task_local! {
     static SPARE: Cell<Option<SpareTask>>;
 }
 
-/// Whether the current callback finishes its work for a client that was [dismissed](Reason::is_dismissal) meanwhile.
-/// The callback has borrowed its context, so only its task can tell it.
+/// Whether the current callback finishes its work for a client that was [dismissed](Reason::is_dismissal) or logged out
+/// meanwhile. The callback has borrowed its context, so only its task can tell it. A callback that never waits is not
+/// concerned: the worker runs it in order with the removal.
 #[inline]
-pub(super) fn is_dismissed() -> bool {
-    IS_DISMISSED.try_with(|is_dismissed| is_dismissed.load(Ordering::Relaxed)).unwrap_or(false)
+pub(super) fn is_dismissed(client: &Client, topic: &Topic) -> bool {
+    let check = |flag: &Arc<AtomicBool>| flag.load(Ordering::Relaxed) || client.removal(Some(topic)).is_some();
+    IS_DISMISSED.try_with(check).unwrap_or(false)
+}
+
+/// As [`Task::dismiss`], from inside the task.
+pub(super) fn dismiss_current() {
+    let _ = IS_DISMISSED.try_with(|flag| flag.store(true, Ordering::Relaxed));
 }
 
 /// What a task reports to the multiplexer that started it.
@@ -52,13 +62,15 @@ struct Cancel {
     reason: Reason,
     queued: VecDeque<QueuedWork>,
     units: Units,
+    /// Set if the connection has ended.
+    right: Option<Box<Right>>,
 }
 
 /// The share of a mount's memory that the waiting pushes of one client hold.
 pub(crate) type Units = Option<Arc<OwnedSemaphorePermit>>;
 
 impl Cancel {
-    const CLOSED: Self = Self { reason: Reason::Closed, queued: VecDeque::new(), units: None };
+    const CLOSED: Self = Self { reason: Reason::Closed, queued: VecDeque::new(), units: None, right: None };
 }
 
 impl Finished {
@@ -145,14 +157,18 @@ impl Task {
     /// Tells the callback to end within its grace period, then terminates the channel with `reason`. The task then
     /// reports `Terminated`.
     pub(crate) fn cancel(&mut self, reason: Reason) {
-        self.cancel_after(VecDeque::new(), None, reason);
+        self.send(Cancel { reason, ..Cancel::CLOSED });
     }
 
-    /// As [`cancel`](Self::cancel), but the channel also handles `queued` within its grace period, and holds
-    /// `units` until it has ended.
-    pub(crate) fn cancel_after(&mut self, queued: VecDeque<QueuedWork>, units: Units, reason: Reason) {
-        if let Some(cancel) = self.cancel.take() {
-            let _ = cancel.send(Cancel { reason, queued, units });
+    /// As [`cancel`](Self::cancel), for a connection that has ended. The channel also handles `queued` within its grace
+    /// period, for as long as `right` lasts. It holds `units` until it has ended.
+    pub(crate) fn cancel_after(&mut self, queued: VecDeque<QueuedWork>, units: Units, right: Right, reason: Reason) {
+        self.send(Cancel { reason, queued, units, right: Some(Box::new(right)) });
+    }
+
+    fn send(&mut self, cancel: Cancel) {
+        if let Some(sender) = self.cancel.take() {
+            let _ = sender.send(cancel);
         }
     }
 }
@@ -220,7 +236,7 @@ async fn run(
         }
     };
     if let TimeLimit::Grace = limit {
-        Box::pin(grace.terminate(activation)).await;
+        Box::pin(Right::watch_during(cancel.right.as_deref(), grace.terminate(activation))).await;
         return Done::Terminated;
     }
     // Few callbacks get here, so the others need no space for this future.
@@ -229,9 +245,17 @@ async fn run(
 }
 
 /// Lets the channel finish its work, and terminates it.
-async fn end(activation: Activation, Cancel { reason, queued, units: _units }: Cancel, grace: &Grace) {
-    if let Some(actor) = grace.run_with(activation, queued).await.and_then(Done::into_actor) {
-        // `terminate` knows the reason, so it may push its last words.
-        IS_DISMISSED.scope(Arc::default(), grace.terminate(actor.terminate(reason))).await;
-    }
+async fn end(activation: Activation, Cancel { reason, queued, units: _units, right }: Cancel, grace: &Grace) {
+    let right = right.as_deref();
+    let work = async {
+        if let Some(actor) = grace.run_with(activation, queued, right).await.and_then(Done::into_actor) {
+            let reason = match right {
+                Some(_) if actor.has_expired() => Reason::Expired,
+                _ => right.and_then(Right::loss).cloned().unwrap_or(reason),
+            };
+            // `terminate` knows the reason, so it may push its last words.
+            IS_DISMISSED.scope(Arc::default(), grace.terminate(actor.terminate(reason))).await;
+        }
+    };
+    Right::watch_during(right, work).await;
 }

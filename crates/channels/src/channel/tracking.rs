@@ -83,7 +83,7 @@ impl<C: Channel> Context<C> {
         let service = self.client.endpoint().handle.presence_service();
         let (tracked, phx_ref) = service.track(self.topic.clone(), key, meta, Some(self.member()))?;
         // The client was sent away while this callback waited, so nobody may see the presence.
-        if is_dismissed() || self.client.is_logged_out() {
+        if is_dismissed(&self.client, &self.topic) || self.client.is_logged_out() {
             tracked.untrack_when(self.after_callback());
             return Ok(phx_ref);
         }
@@ -269,8 +269,9 @@ impl<C: Channel> Context<C> {
     /// Ends the presences of a channel that ends. If the client has only lost its connection, they linger first.
     pub(super) fn end_tracked(&mut self, reason: &Reason) {
         let Some(rare) = &mut self.rare else { return };
-        let may_come_back =
-            matches!(reason, Reason::Closed | Reason::Inactive | Reason::Duplicate) && !self.client.is_logged_out();
+        let may_come_back = matches!(reason, Reason::Closed | Reason::Inactive | Reason::Duplicate)
+            && !self.client.is_logged_out()
+            && self.client.removal(Some(&self.topic)).is_none();
         for tracked in std::mem::take(&mut rare.tracked) {
             if may_come_back {
                 tracked.linger();

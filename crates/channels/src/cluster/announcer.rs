@@ -29,16 +29,18 @@ impl Cluster {
             if !is_known {
                 nodes.handle_connected();
             }
-            let is_sent =
-                self.send_announcement(&if is_known { Announcement::Alive(own) } else { Announcement::Hello(own) });
+            let is_sent = self
+                .send_announcement(None, &if is_known { Announcement::Alive(own) } else { Announcement::Hello(own) });
             nodes.is_known.fetch_and(is_sent, Ordering::Relaxed);
+            self.offer_removals(false);
         }
     }
 
     /// Tells the other nodes that this one shuts down.
     pub(crate) fn say_goodbye(&self) {
         self.nodes().has_left.store(true, Ordering::Relaxed);
-        self.send_announcement(&Announcement::Goodbye(()));
+        self.offer_removals(true);
+        self.send_announcement(None, &Announcement::Goodbye(()));
     }
 
     /// Announces this node, and forgets silent ones, for as long as the cluster exists.
@@ -55,7 +57,9 @@ impl Cluster {
                     false
                 }
                 () = nodes.asked.notified() => true,
+                () = nodes.catch_up.has_messages.notified() => false,
                 _ = ticks.tick() => {
+                    nodes.catch_up.handle_tick();
                     // A node that hears nobody forgets nobody: it must later check what they may have broadcast.
                     if nodes.is_known.load(Ordering::Relaxed) {
                         nodes.handle_tick();
@@ -72,15 +76,17 @@ impl Cluster {
                 answered_at = Some(Instant::now() + ANSWERS_WITHIN);
             } else if is_due {
                 cluster.announce();
+            } else {
+                cluster.send_catch_up();
             }
         }
     }
 
-    /// Returns whether the adapter has taken it.
-    fn send_announcement(&self, announcement: &Announcement) -> bool {
+    /// Sends to the node `to`, or to all. Returns whether the adapter has taken the announcement.
+    pub(super) fn send_announcement(&self, to: Option<&str>, announcement: &Announcement) -> bool {
         // An older release delivers the envelope to the members of its topic, so no client may guess that.
         let topic = format!("phx_node:{:016x}", random_u64());
         let payload = Payload::json(announcement).expect("strings and numbers");
-        self.send(Subsystem::Nodes, None, &topic, payload.borrow()).is_ok()
+        self.send(Subsystem::Nodes, to, &topic, payload.borrow()).is_ok()
     }
 }

@@ -14,7 +14,7 @@ use super::nodes::Nodes;
 use super::subsystem::{Inboxes, Subsystem};
 use crate::delivery::Broadcast;
 use crate::envelope::{Envelope, EnvelopeError};
-use crate::worker::Local;
+use crate::worker::{Local, Removal};
 
 /// Receives the envelopes of other nodes from an adapter. Clones are cheap.
 #[derive(Clone)]
@@ -97,6 +97,14 @@ impl Inbound {
         }
         let payload: Payload = envelope.payload().clone();
         let topic = Topic::from(envelope.topic());
+        if let Some(removal) = Removal::of(&topic, envelope.event(), &payload) {
+            // A full inbox refuses broadcasts, but no removal. So they cannot share an event.
+            let earlier = self.local.deliver_all(std::mem::take(broadcasts));
+            if self.nodes.catch_up.handle_removal(envelope.origin(), &removal) {
+                self.local.deliver(&self.local.broadcast(topic, envelope.event(), payload, None))?;
+            }
+            return Ok(earlier?);
+        }
         broadcasts.push(self.broadcast(&envelope, topic, envelope.event(), payload));
         Ok(())
     }

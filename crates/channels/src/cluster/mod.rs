@@ -13,6 +13,7 @@ mod adapter;
 mod announcer;
 mod bridge;
 pub(crate) mod bundle;
+mod catch_up;
 mod driver;
 mod extension;
 mod hub;

@@ -25,19 +25,16 @@ pub(crate) enum SocketCommand {
     HandleOut(u32, Arc<Intercepted>),
     /// Ends the channel of this instance, after the work that waits for it.
     End(u32, &'static Reason),
-    /// Ends the client's channel in this topic.
-    Kick(Topic),
+    /// Ends the client's channel in this topic. The number is the time at which the node has learnt of the kick.
+    Kick(Topic, u64),
     /// Ends all channels of the client, whose connection is closing.
     Disconnect,
-    /// Closes the connection, because the node has fallen behind the shared log.
+    /// Closes the connection, because the node may have missed a message for the client, or its removal.
     FallenBehind,
 }
 
 /// Sends `broadcast` to the members of one worker, each on the path of its lane.
 pub(crate) fn deliver(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
-    if *broadcast.event() == *events::KICK {
-        return kick(broadcast, registry, turn);
-    }
     registry.visit(broadcast.topic(), |members| match members.any_special() {
         true => send_along(|member| registry.path(member.lane, broadcast.event()), broadcast, members, registry, turn),
         false => send_to_all(broadcast, members, turn),
@@ -99,23 +96,16 @@ fn sockets(id: &Topic, registry: &Registry) -> HashSet<ConnectionId> {
 }
 
 /// Sends a kick to the sockets with this id.
-fn kick(broadcast: &Broadcast, registry: &Registry, turn: &mut Turn) {
-    let Ok(KickPayload { topic }) = broadcast.payload().parse() else { return };
-    let (kicked, topic) = (sockets(broadcast.topic(), registry), Topic::from(topic));
+pub(crate) fn kick(id: &Topic, topic: &Topic, time: u64, registry: &Registry, turn: &mut Turn) {
+    let kicked = sockets(id, registry);
     if kicked.is_empty() {
         return;
     }
     // Further broadcasts may be delivered before the commands.
-    registry.mute(&topic, |member| member.instance != SOCKET && kicked.contains(&member.connection));
+    registry.mute(topic, |member| member.instance != SOCKET && kicked.contains(&member.connection));
     for connection in kicked {
-        turn.info(connection, Box::new(SocketCommand::Kick(topic.clone())));
+        turn.info(connection, Box::new(SocketCommand::Kick(topic.clone(), time)));
     }
-}
-
-/// The payload of a kick.
-#[derive(serde::Deserialize)]
-struct KickPayload {
-    topic: String,
 }
 
 /// Goes through the members once for each serializer that they use, which is usually one.

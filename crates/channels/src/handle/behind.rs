@@ -1,8 +1,8 @@
-//! Closes all clients of a node that has [fallen behind](crate::history::Loss::Behind) the shared log. The node cannot
-//! know whose broadcasts and logouts it has missed, so each client must log in and load its state again.
+//! Closes all clients of a node that has [fallen behind](crate::history::Loss::Behind) the shared log, or may have missed
+//! a logout in another way. The node cannot know whom that concerns, so each client must log in and load its state again.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
@@ -18,15 +18,11 @@ const BATCH_SIZE: usize = 500;
 const BATCH_INTERVAL: Duration = Duration::from_millis(100);
 
 impl EndpointHandle {
-    /// Starts a task on each worker, if the node can fall behind. The tasks hold no handle, so they do not keep the
-    /// adapter running.
+    /// Starts a task on each worker. The tasks hold no handle, so they do not keep the adapter running.
     pub(super) fn close_clients_when_behind(&self, workers: &Workers) {
-        if !self.pubsub().histories().is_some_and(|histories| histories.feed().has_unkept()) {
-            return;
-        }
         for worker in workers.ids() {
             let clients = Clients { workers: workers.clone(), worker, lists: self.listing().lists() };
-            let closing = clients.close_after_each(self.pubsub().local().disconnects.watch_missed());
+            let closing = clients.close_after_each(self.pubsub().local().removals.watch_misses());
             // An error only means that the worker has ended.
             let _ = post::job(workers, worker, move |_| drop(tokio::spawn(closing)));
         }
@@ -42,9 +38,9 @@ struct Clients {
 
 impl Clients {
     /// If the node falls behind again during the batches, one more round follows, for the clients that have come back.
-    async fn close_after_each(self, mut missed_at: watch::Receiver<Option<Instant>>) {
-        let mut handled = None;
-        while let Ok(newest) = missed_at.wait_for(|at| *at != handled).await.map(|at| *at) {
+    async fn close_after_each(self, mut misses: watch::Receiver<u64>) {
+        let mut handled = 0;
+        while let Ok(newest) = misses.wait_for(|count| *count != handled).await.map(|count| *count) {
             handled = newest;
             for batch in self.connections().await.chunks(BATCH_SIZE) {
                 batch.iter().for_each(|id| post::report(&self.workers.handle(*id), SocketCommand::FallenBehind));

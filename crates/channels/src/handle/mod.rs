@@ -387,6 +387,9 @@ impl EndpointHandle {
     /// presences end, and the server ignores its further messages. The client still gets the messages that were queued
     /// for it.
     ///
+    /// A node that is cut off from the broker catches up when it returns. After more than five minutes, it makes all its
+    /// clients log in again. If middleware checks your logins, it must pass a [`LoginTime`](crate::LoginTime).
+    ///
     /// ```
     /// # use wingbeat_channels::*;
     /// # fn example(endpoint: &EndpointHandle, user_id: u64) -> Result<(), Box<dyn std::error::Error>> {
@@ -406,7 +409,8 @@ impl EndpointHandle {
     /// [`Reason::Kicked`](crate::Reason), and the client gets `phx_close`, after which it does not rejoin by itself. If
     /// the client still waits for the reply to its join, the server first refuses that join with the reason `kicked`.
     ///
-    /// A kick is not a ban. To keep the client out, also refuse it in `join`.
+    /// A kick is not a ban. To keep the client out, also refuse it in `join`. A kick does not end a
+    /// [subscription](crate::Context::subscribe) that another channel of the client has to `topic`.
     ///
     /// ```
     /// # use wingbeat_channels::*;

@@ -10,7 +10,6 @@ use std::marker::PhantomData;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::Instant;
 
 use bytes::Bytes;
 use http::request::Parts;
@@ -31,7 +30,8 @@ use crate::params::{Param, Params};
 use crate::refusal::Refusal;
 use crate::serializers::SerializerId;
 use crate::socket::{
-    ConnectInfo, KeptRequest, MountOptions, Mounted, RouteTable, Routes, SessionHook, Socket, Transport, expiry_of,
+    ConnectInfo, KeptRequest, LoginTime, MountOptions, Mounted, RouteTable, Routes, SessionHook, Socket, Transport,
+    expiry_of,
 };
 use crate::telemetry::{Connecting, Histogram, ObservedLimit, Verdict, note_request};
 use refused::Refused;
@@ -102,6 +102,7 @@ impl Mounted {
             unmatched_log: LogThrottle::per_second(),
             limits,
             options,
+            removals: endpoint.pubsub().local().removals.clone(),
             endpoint,
             state,
             telemetry,
@@ -198,7 +199,6 @@ impl Mounted {
     ) -> Option<Result<Multiplexer<S>, Refusal>> {
         self.telemetry.recorder.detect();
         let _stopwatch = self.telemetry.recorder.stopwatch(|| Some(&self.connect_durations));
-        let asked_at = Instant::now();
         let connecting = Connecting::begin(&self.telemetry, type_name::<S>(), self.options.log);
         let connected = pin!(Some(connecting.within(async {
             let socket = S::connect(params, info).await?;
@@ -207,7 +207,7 @@ impl Mounted {
             let counted = self.count_connection(id.as_deref())?;
             let mounted = self.clone();
             Ok(Multiplexer::new(
-                AcceptedClient { mounted, id, serializer, transport, counted, expiry, asked_at },
+                AcceptedClient { mounted, id, serializer, transport, counted, expiry, login_time: info.login_time },
                 socket,
             ))
         })));
@@ -277,13 +277,15 @@ impl Mounted {
         params: &Params,
         auth_token: Option<String>,
     ) -> ConnectInfo<A> {
+        // The session hook may check the login, so the time is taken before it runs.
+        let login_time = request.head.extensions.get().copied().unwrap_or_else(LoginTime::now);
         forget_tokens(&mut request.head.headers);
         let headers = &request.head.headers;
         let find = |hook: &SessionHook| hook.find(headers, params.get("_csrf_token"), self.options.check_csrf);
         let session = self.options.session.as_ref().and_then(find);
         let values = self.options.values.clone();
         let (endpoint, Request { head, peer_addr, scheme, path_params, .. }) = (self.state(), request);
-        ConnectInfo { endpoint, head, peer_addr, scheme, path_params, auth_token, session, values }
+        ConnectInfo { endpoint, head, peer_addr, scheme, path_params, auth_token, session, values, login_time }
     }
 
     /// The serializer for a client's `vsn`.

@@ -38,14 +38,16 @@ impl OpenSocket<'_> {
         };
         let Some(index) = self.slots.find_instance(instance) else { return };
         match self.slots.take(index) {
-            Stage::Idle(join, actor) if is_expiry => self.crash(index, join, actor, Reason::Expired, cx),
+            Stage::Idle(join, actor) if is_expiry || actor.has_expired() => {
+                self.crash(index, join, actor, Reason::Expired, cx)
+            }
             Stage::Idle(join, actor) => {
                 let activation = match notification {
                     Notification::Info(info) => actor.handle_info(info),
                     Notification::Alarm(_) => actor.handle_timeout(),
                     Notification::Broadcast(intercepted) => actor.handle_out(intercepted),
                     Notification::End(reason) if reason.is_graceful() => {
-                        return self.close(index, &join, actor, reason.clone(), cx);
+                        return self.close(index, &join, actor, reason, cx);
                     }
                     Notification::End(reason) => return self.crash(index, join, actor, reason.clone(), cx),
                 };
@@ -134,7 +136,7 @@ impl OpenSocket<'_> {
         }
         match outcome {
             Outcome::NoReply | Outcome::Reply(_) => self.slots[index].stage = Stage::Idle(join, actor),
-            Outcome::Stop(reason, _) if reason.is_graceful() => self.close(index, &join, actor, reason, cx),
+            Outcome::Stop(reason, _) if reason.is_graceful() => self.close(index, &join, actor, &reason, cx),
             Outcome::Stop(reason, _) => self.crash(index, join, actor, reason, cx),
         }
     }
@@ -191,14 +193,5 @@ impl OpenSocket<'_> {
         let workers = self.client.mounted.endpoint.workers().expect("a channel runs on a worker");
         let guard = workers.task_guard(self.client.connection.id().worker());
         Grace { period: self.client.mounted.options.shutdown_grace, topic: topic.clone(), guard }
-    }
-
-    /// Runs the last callback of a channel, without waiting for it. Returns whether it still runs.
-    pub(super) fn detach(&self, topic: &Topic, mut terminating: Activation) -> bool {
-        let is_running = poll_once(&mut terminating).is_pending();
-        if is_running {
-            self.grace(topic).detach(terminating, ());
-        }
-        is_running
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use wingbeat_phoenix::{Message, MessageBuf, Outgoing, Topic};
 use wingbeat_transport as transport;
+use wingbeat_websocket::CloseCode;
 
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Activity, Busy, Ending, JoinRef, Stage, Subscribing};
@@ -13,7 +14,6 @@ use crate::callback::poll_once;
 use crate::channel::{Activation, Actor, Done, TimeLimit};
 use crate::delivery::MemberId;
 use crate::reason::Reason;
-use crate::refusal::Refusal;
 use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {
@@ -28,7 +28,7 @@ impl OpenSocket<'_> {
         cx: &mut transport::Context<'_>,
     ) {
         self.reply(&join.join_ref.stamp().as_ref(), message, "ok", None, cx);
-        self.close(index, &join, actor, Reason::Left, cx);
+        self.close(index, &join, actor, &Reason::Left, cx);
     }
 
     /// Ends a channel without an error.
@@ -37,18 +37,23 @@ impl OpenSocket<'_> {
         index: usize,
         join: &ActiveJoin,
         actor: Box<dyn Actor>,
-        reason: Reason,
+        reason: &Reason,
         cx: &mut transport::Context<'_>,
     ) {
         self.unsubscribe(index, join, cx);
-        self.note_end(join.instance, &reason, cx);
+        self.note_end(join.instance, reason, cx);
         let slot = self.slots.remove(index);
         self.send(&Outgoing::Close { join_ref: join.join_ref.given(), topic: &slot.topic }, cx);
+        self.terminate(&slot.topic, join.instance, actor, reason);
+    }
+
+    /// Runs `terminate` of a channel whose topic is free already.
+    pub(super) fn terminate(&mut self, topic: &Topic, instance: u32, actor: Box<dyn Actor>, reason: &Reason) {
         let mut terminating = actor.terminate(reason.clone());
         if poll_once(&mut terminating).is_pending() {
-            self.hide_if_dismissed(&slot.topic, join.instance, &reason);
+            self.hide_if_dismissed(topic, instance, reason);
             let token = self.rare().ending.get_or_insert_default().clone();
-            self.grace(&slot.topic).detach(terminating, token);
+            self.grace(topic).detach(terminating, self.right(topic, instance), token);
         }
     }
 
@@ -64,7 +69,7 @@ impl OpenSocket<'_> {
     pub(super) fn kick(&mut self, topic: &Topic, cx: &mut transport::Context<'_>) {
         let Some(index) = self.slots.find(topic) else { return };
         match self.slots.take(index) {
-            Stage::Idle(join, actor) => self.close(index, &join, actor, Reason::Kicked, cx),
+            Stage::Idle(join, actor) => self.close(index, &join, actor, &Reason::Kicked, cx),
             Stage::Busy(busy) => self.interrupt(index, busy, Reason::Kicked, cx),
             Stage::Raw(join, raw) => self.kick_raw(index, &join, raw, cx),
             Stage::Vacant => {}
@@ -96,10 +101,7 @@ impl OpenSocket<'_> {
                 (!reason.is_graceful()).then_some(join.join_ref)
             }
             Activity::Joining(joining) => {
-                let join_ref = joining.join_ref.clone();
-                self.finish_join(topic.clone(), joining, Done::Refused(Refusal::reason(&reason)), cx);
-                // The client would try again if it got only the refusal.
-                self.send(&Outgoing::Close { join_ref: join_ref.given(), topic: &topic }, cx);
+                self.refuse_joining(&topic, joining, &reason, cx);
                 None
             }
             Activity::Subscribing(Subscribing { join, replaces, .. }) => {
@@ -125,8 +127,9 @@ impl OpenSocket<'_> {
 
     /// Call this for a channel that ends. If its client was kicked or has expired, late replies are dropped.
     pub(super) fn note_end(&self, instance: u32, reason: &Reason, cx: &mut transport::Context<'_>) {
-        if reason.is_dismissal() {
-            Deliveries::of(cx.turn()).dismiss(MemberId { connection: self.client.connection.id(), instance });
+        let channel = MemberId { connection: self.client.connection.id(), instance };
+        if reason.is_dismissal() && !Deliveries::of(cx.turn()).dismiss(channel) {
+            cx.close(CloseCode::TRY_AGAIN_LATER, "too many removals");
         }
     }
 

@@ -33,7 +33,7 @@ const RENEWALS: Rate = Rate::per_second(1).with_burst(10);
 
 /// The state of a socket that expires.
 pub(super) struct Expiry {
-    deadline: Instant,
+    pub(super) deadline: Instant,
     /// Goes off for the next notice, and at last at the deadline.
     alarm: Alarm,
     request: KeptRequest,
@@ -139,8 +139,10 @@ impl OpenSocket<'_> {
 }
 
 fn deadline_of(expires_at: Option<SystemTime>) -> Instant {
+    // If the thread pauses between the two clocks, the deadline must not become later.
+    let now = Instant::now();
     let lifetime = expires_at.map_or(MAX_LIFETIME, |at| at.duration_since(SystemTime::now()).unwrap_or_default());
-    Instant::now() + lifetime.min(MAX_LIFETIME)
+    now + lifetime.min(MAX_LIFETIME)
 }
 
 /// Notices come each time the remaining time has halved, because the SDKs of identity providers return their cached

@@ -58,6 +58,8 @@ enum Halt {
     Unmatched,
     /// The client gets an error with this reason.
     Refused(Cow<'static, str>),
+    /// The client was removed, or has expired.
+    LostRight(&'static Reason),
     /// A task waits, and the join continues with its result.
     Waits,
 }
@@ -78,6 +80,7 @@ impl OpenSocket<'_> {
         let (name, entry) = self.find_route(message)?;
         self.check_limits(name, message)?;
         let topic = self.scope(name, entry, message);
+        self.lost_right(Some(&topic)).map_or(Ok(()), |reason| Err(Halt::LostRight(reason)))?;
         let at_broker = self.subscribe_at_broker(&topic, attempt)?;
         let callback = match entry {
             Entry::Channel(callback) => callback,
@@ -101,6 +104,11 @@ impl OpenSocket<'_> {
         done: Done,
         cx: &mut transport::Context<'_>,
     ) {
+        if let Done::Joined(actor, ..) = &done
+            && let Some(reason) = self.lost_right(Some(&topic)).or(actor.has_expired().then_some(&Reason::Expired))
+        {
+            return self.revoke_join(&topic, joining, done, reason, cx);
+        }
         let replaces = joining.replaces.take();
         let Some((actor, deaf_to)) = self.answer_join(&topic, &joining, done, cx) else {
             return self.close_replaced(&topic, replaces, cx);
@@ -117,11 +125,49 @@ impl OpenSocket<'_> {
         }
     }
 
+    /// Refuses a join that the application has accepted, because the client has lost its right meanwhile. The client
+    /// gets nothing of the topic: neither the reply of `join`, nor the history, nor what `join` has pushed.
+    #[cold]
+    fn revoke_join(
+        &mut self,
+        topic: &Topic,
+        joining: Joining,
+        done: Done,
+        reason: &Reason,
+        cx: &mut transport::Context<'_>,
+    ) {
+        let instance = joining.instance;
+        self.client.tally().joins_refused.increment();
+        self.refuse_joining(topic, joining, reason, cx);
+        if let Some(actor) = done.into_actor() {
+            self.terminate(topic, instance, actor, reason);
+        }
+    }
+
+    /// Refuses a join whose callback has begun, because its channel ends for `reason`.
+    pub(super) fn refuse_joining(
+        &mut self,
+        topic: &Topic,
+        joining: Joining,
+        reason: &Reason,
+        cx: &mut transport::Context<'_>,
+    ) {
+        let join_ref = joining.join_ref.clone();
+        let refusal =
+            if *reason == Reason::Expired { Refusal::reason(reason.error()) } else { Refusal::reason(reason) };
+        self.finish_join(topic.clone(), joining, Done::Refused(refusal), cx);
+        // Without the close event, the client tries again. It should do that only with a new token or connection.
+        if !matches!(reason, Reason::Expired | Reason::Closed) {
+            self.send(&Outgoing::Close { join_ref: join_ref.given(), topic }, cx);
+        }
+    }
+
     /// Runs the steps, and answers the client if one of them refuses the join.
     fn attempt(&mut self, mut attempt: Attempt<'_>, cx: &mut transport::Context<'_>) {
         let message = attempt.message;
         match self.begin_join(&mut attempt, cx) {
             Ok(()) | Err(Halt::Waits) => {}
+            Err(Halt::LostRight(reason)) => self.turn_away(message, reason, cx),
             Err(Halt::Unmatched) => self.refuse(&Ref::NULL, message, "unmatched topic", cx),
             Err(Halt::Refused(reason)) => self.refuse(&message.join_ref, message, &reason, cx),
         }
@@ -265,7 +311,7 @@ impl OpenSocket<'_> {
 
     /// Sends the reply. Returns the channel if it has joined.
     fn answer_join(
-        &self,
+        &mut self,
         topic: &Topic,
         joining: &Joining,
         done: Done,
@@ -290,7 +336,7 @@ impl OpenSocket<'_> {
         let _ = answer("error", Refusal::reason(CRASHED).payload());
         if let Some((actor, _)) = accepted {
             self.client.tally().joins_crashed.increment();
-            self.detach(topic, actor.terminate(Reason::Crashed));
+            self.terminate(topic, joining.instance, actor, &Reason::Crashed);
         }
         None
     }

@@ -17,6 +17,7 @@
 //!
 //! Each application compiles [`Multiplexer`] for its socket, so that type only passes events on to [`OpenSocket`].
 
+mod access;
 mod admission;
 mod any_socket;
 pub(crate) mod backpressure;
@@ -38,7 +39,7 @@ mod slots;
 use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Instant, SystemTime};
+use std::time::SystemTime;
 
 use admission::Admission;
 use mailbox::Notification;
@@ -53,7 +54,7 @@ use crate::delivery::{SOCKET, SocketCommand};
 use crate::limits::CountedConnection;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, with_scratch};
-use crate::socket::{Control, KeptRequest, Mounted, Socket, Transport, TypedClient};
+use crate::socket::{Control, KeptRequest, LoginTime, Mounted, Socket, Transport, TypedClient};
 use crate::telemetry::Telemetry;
 
 /// A client that `Socket::connect` has accepted, before its connection is open.
@@ -64,8 +65,7 @@ pub(crate) struct AcceptedClient {
     pub(crate) transport: Transport,
     pub(crate) counted: Option<CountedConnection>,
     pub(crate) expiry: Option<Box<(SystemTime, KeptRequest)>>,
-    /// When `connect` was called.
-    pub(crate) asked_at: Instant,
+    pub(crate) login_time: LoginTime,
 }
 
 /// One client's connection.
@@ -131,10 +131,10 @@ impl<S: Socket> Handler for Multiplexer<S> {
             && let Some(opening) = opening.take()
         {
             let (accepted, socket) = *opening;
-            let asked_at = accepted.asked_at;
+            let login_time = accepted.login_time;
             let (client, state) = SocketState::new(accepted, cx);
             self.phase = Phase::Open(Arc::new(TypedClient::new(client, socket)), state);
-            self.with_open(|open| open.handle_open(asked_at, cx));
+            self.with_open(|open| open.check_login(login_time, cx));
         }
     }
 
@@ -177,18 +177,6 @@ impl<S: Socket> Handler for Multiplexer<S> {
 }
 
 impl OpenSocket<'_> {
-    /// `connect` may have checked the login just before it was revoked. This can be checked only now, when a later
-    /// `disconnect` finds the worker of this socket.
-    fn handle_open(&mut self, asked_at: Instant, cx: &mut transport::Context<'_>) {
-        let Some(id) = self.client.id.as_deref() else { return };
-        let disconnects = &self.pubsub().local().disconnects;
-        if disconnects.has_since(id, asked_at) {
-            self.disconnect(CloseCode::GOING_AWAY, "", cx);
-        } else if disconnects.has_missed_since(asked_at) {
-            self.handle_fallen_behind(cx);
-        }
-    }
-
     fn handle_message(&mut self, message: transport::Message<'_>, cx: &mut transport::Context<'_>) {
         if self.has_expired() {
             return self.expire(cx);
@@ -266,7 +254,7 @@ impl OpenSocket<'_> {
             Ok(SocketCommand::HandleInfo(instance, broadcast)) => (instance, Notification::Info(Info::new(broadcast))),
             Ok(SocketCommand::HandleOut(instance, intercepted)) => (instance, Notification::Broadcast(intercepted)),
             Ok(SocketCommand::End(instance, reason)) => (instance, Notification::End(reason)),
-            Ok(SocketCommand::Kick(topic)) => return self.kick(&topic, cx),
+            Ok(SocketCommand::Kick(topic, time)) => return self.handle_kick(&topic, time, cx),
             Ok(SocketCommand::Disconnect) => {
                 self.client.logged_out.store(true, Ordering::Relaxed);
                 return self.disconnect(CloseCode::GOING_AWAY, "", cx);

@@ -93,7 +93,9 @@ impl SocketState {
         });
         let expiry = expiry.map(|expiry| Box::new(Expiry::new(expiry.0, expiry.1, &connection)));
         let (id, logged_out) = (id.map(Into::into), false.into());
-        let client = Client { id, serializer, transport, logged_out, heartbeat_ms: 0.into(), connection, mounted };
+        let checked = mounted.removals.up_to_now();
+        let client =
+            Client { id, serializer, transport, logged_out, checked, heartbeat_ms: 0.into(), connection, mounted };
         client.note_heartbeat();
         let rare = (counted.is_some() || expiry.is_some())
             .then(|| Box::new(RareState { _counted: counted, expiry, ..RareState::default() }));
@@ -130,11 +132,17 @@ impl OpenSocket<'_> {
                     self.client.note_heartbeat();
                     return self.reply(&Ref::NULL, message, "ok", self.position(cx).as_ref(), cx);
                 }
-                Some(events::REAUTH) if self.expiry().is_some() => return self.reauth(message, cx),
+                Some(events::REAUTH) if self.expiry().is_some() && self.lost_right(None).is_none() => {
+                    return self.reauth(message, cx);
+                }
                 _ => {}
             }
         }
-        let Some(index) = topic.and_then(|topic| self.find_slot(topic)) else {
+        let index = topic.and_then(|topic| self.find_slot(topic));
+        if let Some(reason) = self.lost_right(index.map(|index| &*self.slots[index].topic)) {
+            return self.turn_away(message, reason, cx);
+        }
+        let Some(index) = index else {
             return match event {
                 Some(events::JOIN) => self.join(message, None, cx),
                 Some(events::LEAVE) => self.reply(&message.join_ref, message, "ok", None, cx),
@@ -249,9 +257,7 @@ impl OpenSocket<'_> {
                 }
                 Stage::Idle(join, actor) => {
                     self.leave_topic(&slot.topic, &join, cx);
-                    if self.detach(&slot.topic, actor.terminate(reason.clone())) {
-                        self.hide_if_dismissed(&slot.topic, join.instance, reason);
-                    }
+                    self.terminate(&slot.topic, join.instance, actor, reason);
                 }
                 Stage::Busy(mut busy) => {
                     if let Activity::Handling(join, _) = &busy.activity {
@@ -259,7 +265,8 @@ impl OpenSocket<'_> {
                     }
                     self.hide_if_dismissed(&slot.topic, busy.instance, reason);
                     let work = if units.is_some() { busy.take_work() } else { VecDeque::new() };
-                    busy.task.cancel_after(work, units.clone().flatten(), reason.clone());
+                    let right = self.right(&slot.topic, busy.instance);
+                    busy.task.cancel_after(work, units.clone().flatten(), right, reason.clone());
                 }
                 Stage::Vacant => {}
             }

@@ -25,6 +25,9 @@ impl OpenSocket<'_> {
             return false;
         }
         let Some(index) = self.find_slot(topic) else { return false };
+        if self.client.removal(Some(&self.slots[index].topic)).is_some() {
+            return false;
+        }
         self.slots[index].stage = match self.slots.take(index) {
             Stage::Idle(join, actor) if join.join_ref.accepts(&message.join_ref) => {
                 match actor.handle_unchecked(event, message.payload, &message.message_ref) {

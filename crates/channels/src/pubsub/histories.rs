@@ -8,13 +8,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::time::Instant;
 use wingbeat_base::random_bytes;
-use wingbeat_phoenix::{Topic, TopicPattern};
+use wingbeat_phoenix::{Topic, TopicPattern, events};
 use wingbeat_transport::SendError;
 
 use crate::cluster::{Cluster, Destination, Driver};
 use crate::delivery::{Broadcast, SubscriberId};
 use crate::history::{Feed, History, Kept, MIN_WINDOW, Message, Patterns, Source, now};
-use crate::worker::Local;
+use crate::worker::{Local, Removal};
 
 /// The recent messages of all topics with history.
 pub(crate) struct Histories {
@@ -90,7 +90,9 @@ impl Histories {
 /// Takes what the driver reads.
 impl Destination for Arc<Histories> {
     fn deliver_to_tasks(&self, broadcast: &Broadcast) {
-        self.local.disconnects.note(broadcast.topic(), broadcast.event());
+        if broadcast.event() == events::DISCONNECT {
+            self.local.removals.note(&Removal { id: broadcast.topic().clone(), topic: None });
+        }
         self.local.subscribers.deliver(broadcast);
     }
 
@@ -100,7 +102,7 @@ impl Destination for Arc<Histories> {
     }
 
     fn handle_fallen_behind(&self) {
-        self.local.disconnects.note_missed();
+        self.local.removals.note_missed();
     }
 }
 

@@ -15,6 +15,7 @@ use super::{Histories, PubSub};
 use crate::cluster::{AdapterError, Confirmed, Subsystem, Unconfirmed};
 use crate::delivery::SubscriberId;
 use crate::history::{HistoryId, Kept};
+use crate::worker::Removal;
 
 /// Events that have a meaning for clients, so applications must not broadcast them. Neither may they broadcast those of
 /// a [`Subsystem`].
@@ -47,9 +48,8 @@ impl PubSub {
 
     /// Ends the channels of all sockets with this `id` in `topic`, on all nodes.
     pub(crate) fn kick(&self, id: &Topic, topic: &Topic) -> Result<(), BroadcastError> {
-        let payload = object(serde_json::json!({ "topic": topic.as_str() }))?;
-        // The kick goes the same way as the broadcasts of `topic`, so that none of the later ones overtakes it.
-        self.send(id, events::KICK, payload, None, Some(topic))
+        let removal = Removal { id: id.clone(), topic: Some(topic.clone()) };
+        self.send(id, removal.event(), removal.payload(), None)
     }
 
     /// Like [`broadcast`](Self::broadcast), but only on this node.
@@ -75,8 +75,7 @@ impl PubSub {
         let payload = sendable(event, payload)?;
         self.telemetry().note_broadcast(topic, event, &payload);
         let broadcast = self.local.broadcast(topic.clone(), event, payload, None);
-        self.local.subscribers.deliver_to(&broadcast, wants);
-        Ok(self.local.deliver_to_workers(&broadcast)?)
+        Ok(self.local.deliver_with(&broadcast, |subscribers| subscribers.deliver_to(&broadcast, wants))?)
     }
 
     /// Sends `event` to all members of `topic` on one node.
@@ -114,9 +113,7 @@ impl PubSub {
         if let Some((histories, history)) = self.history_keeping(topic, event) {
             return self.keep(histories, Kept { history, topic, event, payload }, except);
         }
-        // A node without sockets of this id needs a `disconnect`, too: one may be connecting.
-        let route = (event != events::DISCONNECT).then_some(topic);
-        self.send(topic, event, payload, except, route).map(|()| None)
+        self.send(topic, event, payload, except).map(|()| None)
     }
 
     /// Gives a broadcast to the history of its topic, which delivers it.
@@ -137,23 +134,28 @@ impl PubSub {
         Ok(Some(confirmed))
     }
 
-    /// Delivers a broadcast on this node, and sends it to the nodes that need the topic `route`; with `None`, to all.
+    /// Delivers a broadcast on this node, and sends it to the nodes that need it.
     fn send(
         &self,
         topic: &Topic,
         event: &str,
         payload: Payload,
         except: Option<SubscriberId>,
-        route: Option<&Topic>,
     ) -> Result<(), BroadcastError> {
         let Some(cluster) = self.cluster() else { return self.deliver(topic, event, payload, except) };
-        let (adapter, envelope) = (cluster.adapter(), cluster.envelope(topic, event, payload.borrow())?);
+        let adapter = cluster.adapter();
         let copy = (adapter.bridge().is_some() && event != events::KICK).then(|| payload.clone());
-        let delivered = self.deliver(topic, event, payload, except);
         // Other nodes get the broadcast even if a local worker failed.
-        let carried = match route.filter(|_| !cluster.nodes().need_all(topic, event)) {
-            Some(route) => adapter.topic_broadcast(route, envelope),
-            None => adapter.broadcast(topic, envelope),
+        let (delivered, carried) = if let Some(removal) = Removal::of(topic, event, &payload) {
+            let numbered = cluster.number(removal, payload.borrow())?;
+            (self.deliver(topic, event, payload, except), cluster.send_removal(numbered))
+        } else {
+            let envelope = cluster.envelope(topic, event, payload.borrow())?;
+            let delivered = self.deliver(topic, event, payload, except);
+            match cluster.nodes().need_all(topic, event) {
+                true => (delivered, adapter.broadcast(topic, envelope)),
+                false => (delivered, adapter.topic_broadcast(topic, envelope)),
+            }
         };
         let forwarded = copy.map_or(Ok(()), |payload| cluster.forward(topic, event, payload.borrow()));
         delivered.and(carried.and(forwarded).map_err(BroadcastError::Adapter))

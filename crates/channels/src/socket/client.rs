@@ -18,8 +18,10 @@ use super::routes::RouteTable;
 use super::{Socket, Transport};
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::Limits;
+use crate::reason::Reason;
 use crate::serializers::{SerializerId, Serializers};
 use crate::telemetry::{Histogram, Tally, Telemetry};
+use crate::worker::{CheckedUpTo, Removals};
 
 const STATE_OF_SOCKET: &str = "a socket is mounted only on an endpoint with its type of state";
 
@@ -59,6 +61,8 @@ pub(crate) struct Client {
     pub(crate) transport: Transport,
     /// The application has disconnected the client by its id, or the socket has expired.
     pub(crate) logged_out: AtomicBool,
+    /// The removals up to this time have been carried out.
+    pub(crate) checked: CheckedUpTo,
     /// When the client last sent a heartbeat, or else connected, in the time of [`Mounted::now_ms`].
     pub(crate) heartbeat_ms: AtomicU32,
     pub(crate) connection: ConnectionHandle,
@@ -67,7 +71,13 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn is_logged_out(&self) -> bool {
-        self.logged_out.load(Ordering::Relaxed)
+        self.logged_out.load(Ordering::Relaxed) || self.removal(None).is_some()
+    }
+
+    /// A logout, or a kick from `topic`, that the node has learnt of and the connection has not carried out.
+    #[inline]
+    pub(crate) fn removal(&self, topic: Option<&str>) -> Option<&'static Reason> {
+        self.mounted.removals.find(self.id.as_deref(), topic, &self.checked)
     }
 
     pub(crate) fn note_heartbeat(&self) {
@@ -109,6 +119,8 @@ pub(crate) struct Mounted {
     pub(crate) state: Arc<dyn Any + Send + Sync>,
     /// The endpoint's telemetry. It is also here for fast access, because every event needs it.
     pub(crate) telemetry: Arc<Telemetry>,
+    /// The removals of the node, which every message needs, too.
+    pub(crate) removals: Arc<Removals>,
     pub(crate) connect_durations: Histogram,
     pub(crate) serializers: Arc<Serializers>,
     /// The serializer for each protocol version; the first match wins.

@@ -11,6 +11,7 @@ use http::request::Parts;
 use http::uri::{Authority, Scheme};
 use wingbeat_transport::PathParams;
 
+use super::login_time::LoginTime;
 use super::session::Session;
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::token::Tokens;
@@ -39,6 +40,7 @@ pub struct ConnectInfo<A> {
     pub(crate) auth_token: Option<String>,
     pub(crate) session: Option<Session>,
     pub(crate) values: Values,
+    pub(crate) login_time: LoginTime,
 }
 
 impl<A> ConnectInfo<A> {
@@ -90,7 +92,7 @@ impl<A> ConnectInfo<A> {
 
     /// The extensions of the request, in which axum or tower middleware can pass the user. Middleware runs only if your
     /// server listens, see [`Endpoint::into_service`](crate::Endpoint::into_service). With long polling, this is the
-    /// request that opens the session.
+    /// request that opens the session. Middleware that checks a login should also pass a [`LoginTime`].
     ///
     /// If the middleware finds the user by a cookie, only [`MountOptions::check_origin`](crate::MountOptions) keeps
     /// pages of other sites out.

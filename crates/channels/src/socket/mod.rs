@@ -5,6 +5,7 @@ mod connect_info;
 #[cfg(feature = "typescript")]
 pub(crate) mod declared_types;
 mod drainer;
+mod login_time;
 mod options;
 mod renewal;
 mod routes;
@@ -15,6 +16,7 @@ use std::time::SystemTime;
 pub(crate) use client::{Client, Mounted, TypedClient};
 pub use connect_info::ConnectInfo;
 pub use drainer::{DrainOptions, Drainer};
+pub use login_time::LoginTime;
 pub(crate) use options::DEFAULT_TIMEOUT;
 pub use options::{ErrorHandler, MountOptions};
 pub(crate) use renewal::{KeptRequest, Renewal, expiry_of};

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use wingbeat_phoenix::PayloadRef;
 use wingbeat_transport::{PathParams, timeout};
 
-use super::{ConnectInfo, Mounted, Socket, TypedClient};
+use super::{ConnectInfo, LoginTime, Mounted, Socket, TypedClient};
 use crate::callback::catch;
 use crate::params::Params;
 use crate::refusal::Refusal;
@@ -85,6 +85,7 @@ impl<S: Socket> Renewal<S> {
             auth_token: auth_token.filter(|_| mounted.options.auth_token),
             session: None,
             values: mounted.options.values.clone(),
+            login_time: LoginTime::now(),
         };
         Ok(Self { params, info })
     }

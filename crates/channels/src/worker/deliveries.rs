@@ -10,9 +10,9 @@ use tokio::time::{Instant, sleep_until};
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::{ConnectionId, Turn};
 
+use super::dismissals::Dismissals;
 use super::event::Event;
 use super::history_members::HistoryMembers;
-use super::logouts::Dismissals;
 use super::post;
 use super::recipient::Joiners;
 use crate::delivery::{Interest, Lane, Member, MemberId, MemberIndex, Registry, SlowPolicy, fastlane};
@@ -43,6 +43,10 @@ impl Deliveries {
                 let own = broadcasts.iter().filter(|(to, _)| to.contains(worker));
                 own.for_each(|(_, broadcast)| fastlane::deliver(broadcast, registry, turn));
             }
+            Event::Removal(removal) => match &removal.topic {
+                Some(topic) => fastlane::kick(removal.broadcast.topic(), topic, removal.time, registry, turn),
+                None => fastlane::deliver(&removal.broadcast, registry, turn),
+            },
             Event::History(feed, last) => {
                 if let Some(last) = last.take() {
                     progress.deliver(&feed, worker, last, &mut HistoryMembers { feed: &feed, registry, turn });
@@ -108,9 +112,11 @@ impl Deliveries {
         self.progress.forget(topic, member);
     }
 
-    /// Drops all later replies of a channel that was kicked or has expired.
-    pub(crate) fn dismiss(&self, channel: MemberId) {
-        self.dismissals.note(channel);
+    /// Drops all later replies of a channel that was kicked or has expired. Returns `false` if its connection has too
+    /// many such channels, and must be closed instead.
+    #[must_use]
+    pub(crate) fn dismiss(&self, channel: MemberId) -> bool {
+        self.dismissals.note(channel)
     }
 
     /// The connection has ended, so it gets no replies anyway.

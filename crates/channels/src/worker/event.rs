@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use wingbeat_phoenix::Topic;
 use wingbeat_transport::EncodedMessage;
 
@@ -14,12 +14,14 @@ use crate::history::{Feed, Serial};
 /// A message to the [`Deliveries`](super::Deliveries) of a worker.
 #[derive(Clone)]
 pub(super) enum Event {
-    /// A broadcast without a history, a kick or a logout.
+    /// A broadcast without a history.
     Broadcast(Broadcast),
     /// Such a broadcast as part of a batch, which must arrive whole.
     BatchPart(Broadcast),
     /// Broadcasts from other nodes, each with the workers that need it.
     Inbound(Arc<[(WorkerSet, Broadcast)]>),
+    /// A logout or a kick.
+    Removal(Arc<PostedRemoval>),
 
     /// The worker's queue in the feed has messages of histories.
     History(Arc<Feed>, Arc<LastItem>),
@@ -45,6 +47,17 @@ pub(super) enum Event {
     LateReply(MemberId, EncodedMessage),
     /// Asks for the number of members and of subscriptions in each topic.
     Count(mpsc::UnboundedSender<Vec<(Topic, usize, usize)>>),
+}
+
+/// A removal on its way to the workers.
+pub(super) struct PostedRemoval {
+    pub(super) broadcast: Broadcast,
+    /// The topic of a kick.
+    pub(super) topic: Option<Topic>,
+    /// The result of [`Removals::note`](super::Removals::note).
+    pub(super) time: u64,
+    /// Its share of the memory for such events.
+    pub(super) _bytes: OwnedSemaphorePermit,
 }
 
 /// The last item of its queue that a worker delivers for an [`Event::History`]. While the event waits in the inbox,

@@ -2,14 +2,22 @@
 
 use std::sync::{Arc, OnceLock};
 
+use tokio::sync::Semaphore;
+use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{Payload, Topic};
 use wingbeat_transport::{EncodedMessage, SendError, Workers};
 
-use super::event::Event;
-use super::logouts::Disconnects;
+use super::event::{Event, PostedRemoval};
 use super::post::Poster;
+use super::removals::{Removal, Removals};
 use crate::delivery::{Broadcast, BroadcastContext, MemberId, SubscriberId, Subscribers, WorkerSet};
 use crate::history::Feed;
+
+/// The memory for removals that wait in the inboxes of workers, in bytes.
+const MAX_POSTED_REMOVAL_BYTES: usize = 128 << 20;
+
+/// The memory of such a removal besides its text, roughly.
+const REMOVAL_OVERHEAD_BYTES: usize = 512;
 
 /// The subscribers and workers of this node.
 pub(crate) struct Local {
@@ -17,13 +25,15 @@ pub(crate) struct Local {
     poster: OnceLock<Poster>,
     pub(crate) subscribers: Arc<Subscribers>,
     pub(crate) context: Arc<BroadcastContext>,
-    pub(crate) disconnects: Disconnects,
+    pub(crate) removals: Arc<Removals>,
+    removal_bytes: Arc<Semaphore>,
 }
 
 impl Local {
     pub(crate) fn new(context: BroadcastContext) -> Self {
-        let (context, disconnects) = (Arc::new(context), Disconnects::default());
-        Self { poster: OnceLock::new(), subscribers: Arc::default(), context, disconnects }
+        let (context, removals) = (Arc::new(context), Arc::new(Removals::new()));
+        let removal_bytes = Arc::new(Semaphore::new(MAX_POSTED_REMOVAL_BYTES));
+        Self { poster: OnceLock::new(), subscribers: Arc::default(), context, removals, removal_bytes }
     }
 
     /// Sets the workers, and gives each of them a queue in `feed`. Returns `false` if they were set before.
@@ -53,17 +63,42 @@ impl Local {
         payload: Payload,
         except: Option<SubscriberId>,
     ) -> Broadcast {
-        self.disconnects.note(&topic, event);
         Broadcast::new(self.context.clone(), topic, event, payload, except)
     }
 
     pub(crate) fn deliver(&self, broadcast: &Broadcast) -> Result<(), SendError> {
-        self.subscribers.deliver(broadcast);
-        self.deliver_to_workers(broadcast)
+        self.deliver_with(broadcast, |subscribers| subscribers.deliver(broadcast))
     }
 
-    pub(crate) fn deliver_to_workers(&self, broadcast: &Broadcast) -> Result<(), SendError> {
-        self.post_broadcast(broadcast, Event::Broadcast)
+    /// Delivers a broadcast to the workers, and lets `to_tasks` choose among the subscribers.
+    #[inline]
+    pub(crate) fn deliver_with(
+        &self,
+        broadcast: &Broadcast,
+        to_tasks: impl FnOnce(&Subscribers),
+    ) -> Result<(), SendError> {
+        let Some(removal) = Removal::of(broadcast.topic(), broadcast.event(), broadcast.payload()) else {
+            to_tasks(&self.subscribers);
+            return self.post_broadcast(broadcast, Event::Broadcast);
+        };
+        // A task that hears of a removal can rely on it.
+        let posted = self.post_removal(removal, broadcast);
+        to_tasks(&self.subscribers);
+        posted
+    }
+
+    #[cold]
+    fn post_removal(&self, removal: Removal, broadcast: &Broadcast) -> Result<(), SendError> {
+        let time = self.removals.note(&removal);
+        let bytes = u32::try_from(broadcast.len() + REMOVAL_OVERHEAD_BYTES).unwrap_or(u32::MAX);
+        let Ok(bytes) = self.removal_bytes.clone().try_acquire_many_owned(bytes) else {
+            warn_throttled!("too many logouts and kicks wait for a worker: all clients of this node must log in again");
+            self.removals.note_missed();
+            return Err(SendError::Busy);
+        };
+        let posted =
+            Arc::new(PostedRemoval { broadcast: broadcast.clone(), topic: removal.topic, time, _bytes: bytes });
+        self.post_to(self.context.interests.workers(&removal.id), || Event::Removal(posted.clone()))
     }
 
     /// Delivers a broadcast of a batch, even if an inbox is full.
@@ -72,7 +107,8 @@ impl Local {
         self.post_broadcast(broadcast, Event::BatchPart)
     }
 
-    /// Delivers broadcasts of other nodes, in this order. Each worker gets its share of them in one event.
+    /// Delivers broadcasts of other nodes, in this order. Each worker gets its share of them in one event. None of them
+    /// may be a [`Removal`].
     pub(crate) fn deliver_all(&self, broadcasts: Vec<Broadcast>) -> Result<(), SendError> {
         match &broadcasts[..] {
             [] => return Ok(()),

@@ -12,12 +12,13 @@
 
 mod channel_subscriptions;
 mod deliveries;
+mod dismissals;
 mod event;
 mod history_members;
 mod local;
-mod logouts;
 pub(crate) mod post;
 mod recipient;
+mod removals;
 mod topic_count;
 
 pub(crate) use channel_subscriptions::ChannelSubscriptions;
@@ -26,5 +27,6 @@ pub(crate) use deliveries::Deliveries;
 pub(crate) use local::Local;
 pub use recipient::Recipient;
 pub(crate) use recipient::deliver_change;
+pub(crate) use removals::{CheckedUpTo, Removal, Removals, StaleLogin};
 pub use topic_count::TopicCount;
 pub(crate) use topic_count::{add_up, count_topics};

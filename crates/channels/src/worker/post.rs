@@ -49,6 +49,8 @@ fn rule(event: &Event) -> (Order, WhenFull) {
         Event::Snapshot(..) | Event::Change(..) | Event::Push(..) => (BehindInbox, Refuse),
         // The sender has checked the inboxes before the first part, and a batch has a limited size.
         Event::BatchPart(..) => (BehindInbox, Accept),
+        // A busy worker must not keep a removed client. `Local` limits the memory of these events.
+        Event::Removal(..) => (BehindInbox, Accept),
         // The messages are in the log already, and the feed limits its queues.
         Event::History(..) => (BehindInbox, Accept),
         // A channel ends once.
@@ -284,7 +286,7 @@ pub(crate) mod planted {
     pub(super) fn rule(event: &Event) -> Option<(Order, WhenFull)> {
         let overtakes = matches!(
             (PLANTED.get()?, event),
-            (Fault::BroadcastOvertakesInbox, Event::Broadcast(..))
+            (Fault::BroadcastOvertakesInbox, Event::Broadcast(..) | Event::Removal(..))
                 | (Fault::HistoryOvertakesInbox, Event::History(..))
                 | (Fault::SnapshotOvertakesInbox, Event::Snapshot(..))
                 | (Fault::ChangeOvertakesInbox, Event::Change(..))

@@ -101,6 +101,10 @@ impl Peer {
                     // A poll that waits when the session ends gets 204, and the next one 410.
                     let answer = if answer.status() == 204 { poller.poll() } else { answer };
                     assert_ne!(answer.status(), 204, "nothing comes");
+                    // The session has ended, and `connect` refuses a new one.
+                    if answer.status() == 403 {
+                        return None;
+                    }
                     received.extend(answer.messages().into_iter().map(str::to_owned));
                 }
                 received.pop_front().map(|message| serde_json::from_str(&message).expect("JSON"))

@@ -147,7 +147,7 @@ fn expire_during_join(transport: Transport) -> String {
     assert_eq!(site.noted(), "waits");
     see_ada_leave(&mut bob);
     site.open_gate();
-    format!("{}; {}, {}", site.noted(), ada.recv(), ada.recv())
+    format!("{}; {}, {:?}", site.noted(), ada.recv(), ada.rest())
 }
 
 /// `connect` has checked the login before the logout, and returns after it.
@@ -171,7 +171,7 @@ pub(crate) fn cases() -> Vec<Case> {
         Case::new("a reply after a kick", "kicked; phx_close", |over| reply_late(over, Logout::Kick)),
         Case::new("a reply after an expiry", "expired; phx_error", |over| reply_late(over, Logout::Expiry)),
         Case::new("a kick during a rejoin", "phx_close", kick_during_rejoin),
-        Case::new("an expiry during a join", "expired; ok, phx_error", expire_during_join),
+        Case::new("an expiry during a join", "expired; token_expired, []", expire_during_join),
         Case::new("disconnect during connect", "end; the next time ok", disconnect_during_connect),
     ];
     for (logout, reason, last) in [

@@ -20,10 +20,11 @@ use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use wingbeat_base::warn_throttled;
-use wingbeat_phoenix::{Topic, events};
+use wingbeat_phoenix::Topic;
 
 pub(super) use self::profile::Profile;
 use self::roster::Roster;
+use super::catch_up::{self, CatchUp};
 use crate::envelope::Envelope;
 use crate::history::Feed;
 use crate::worker::{Local, post};
@@ -36,6 +37,7 @@ pub(super) enum Announcement {
     Hello(Profile),
     Alive(Profile),
     Goodbye(()),
+    Removals(catch_up::Message),
 }
 
 /// See the [module](self).
@@ -53,13 +55,15 @@ pub(crate) struct Nodes {
     pub(super) has_left: AtomicBool,
     /// Notified when another node says hello, or this one has to.
     pub(super) asked: Notify,
+    pub(super) catch_up: CatchUp,
 }
 
 impl Nodes {
     pub(super) fn new(local: Arc<Local>) -> Self {
         let [has_differences, have_answered, is_known, has_left] = Default::default();
         let (roster, log, asked) = Default::default();
-        Self { local, roster, log, has_differences, have_answered, is_known, has_left, asked }
+        let catch_up = CatchUp::new(local.clone());
+        Self { local, roster, log, has_differences, have_answered, is_known, has_left, asked, catch_up }
     }
 
     /// Call this before the adapter starts, if this node reads the shared log.
@@ -103,7 +107,7 @@ impl Nodes {
     /// Call this before a broadcast of `node` is delivered that has not come through the shared log. If a history of this
     /// node should have kept it, clients that are away get a gap.
     pub(super) fn handle_broadcast(&self, node: &str, topic: &Topic, event: &str) {
-        let Some((feed, wake)) = self.log.get().filter(|_| event != events::KICK) else { return };
+        let Some((feed, wake)) = self.log.get() else { return };
         let Some(history) = feed.patterns().find_keeping(topic, event) else { return };
         let keeps = self.roster.read().get(node).map(|node| node.keeps(topic, event));
         // A node with the history has used `direct_broadcast`. And a node that shuts down must finish its reports.
@@ -135,6 +139,7 @@ impl Nodes {
     }
 
     pub(super) fn handle_connected(&self) {
+        self.catch_up.handle_connected();
         let others = Vec::from_iter(self.roster.read().others().map(|(_, node)| node.clone()));
         others.iter().for_each(|node| self.handle_unheard(node));
     }
@@ -148,6 +153,7 @@ impl Nodes {
     }
 
     pub(super) fn handle_disconnected(&self) {
+        self.catch_up.handle_disconnected();
         self.is_known.store(false, Ordering::Relaxed);
         self.roster.write().set_caught_up(false);
     }
@@ -173,6 +179,7 @@ impl Nodes {
                 profile
             }
             Ok(Announcement::Goodbye(())) => return self.change(|roster| roster.handle_goodbye(node)),
+            Ok(Announcement::Removals(message)) => return self.catch_up.handle_message(node, message),
             Err(error) => return warn_throttled!(node, %error, "ignoring a malformed announcement of another node"),
         };
         for difference in self.change(|roster| roster.handle_announcement(node, profile)) {

@@ -1,0 +1,153 @@
+//! Brings each logout and kick to the nodes that have missed its envelope.
+//!
+//! ```text
+//! node A                                    node B
+//!   disconnect, number 8 ──── lost ───►
+//!   Status: I have A's up to 8 ───────►     has only 7
+//!                             ◄───────      Ask: A's after 7
+//!   Answer: number 8 ─────────────────►     closes the user's connections
+//! ```
+//!
+//! Each node numbers its removals, and keeps the recent ones of all nodes. So any node can answer, also for one that has
+//! stopped. A status follows each announcement, and each second in which the node has made a removal. A node that cannot
+//! get what it lacks makes all its clients log in again.
+//!
+//! The shared log cannot do this job: NATS without JetStream and the adapters of applications may have none, and a broker
+//! that restarts may lose it just when nodes need it.
+
+mod journal;
+mod message;
+mod series;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+use wingbeat_base::{random_u64, warn_throttled};
+use wingbeat_phoenix::PayloadRef;
+
+use self::journal::Journal;
+pub(super) use self::message::Message;
+use self::message::{Aged, Label, Record};
+use self::series::Time;
+use super::adapter::AdapterError;
+use super::nodes::Announcement;
+use super::outbound::Cluster;
+use crate::envelope::{Envelope, TooLarge};
+use crate::worker::{Local, Removal};
+
+/// The size of the records in one answer, in bytes, unless the adapter needs less.
+const MAX_ANSWER_BYTES: usize = 256 << 10;
+
+/// See the [module](self).
+pub(super) struct CatchUp {
+    local: Arc<Local>,
+    journal: Mutex<Journal>,
+    started_at: Instant,
+    /// Notified when the journal may have messages. An adapter may deliver on the sender's thread, so the code that
+    /// receives a message must not send one.
+    pub(super) has_messages: Notify,
+}
+
+/// A removal of this node that has its number, and is ready to be sent.
+pub(crate) struct Numbered {
+    label: Label,
+    removal: Removal,
+    envelope: Bytes,
+}
+
+impl CatchUp {
+    pub(super) fn new(local: Arc<Local>) -> Self {
+        let journal = Mutex::new(Journal::new(random_u64()));
+        Self { local, journal, started_at: Instant::now(), has_messages: Notify::new() }
+    }
+
+    /// Takes a removal that has come in an envelope with this origin. Returns `false` if the node has had it before.
+    pub(super) fn handle_removal(&self, origin: &str, removal: &Removal) -> bool {
+        // Older releases and `direct_broadcast` give no label.
+        Label::from_origin(origin).is_none_or(|label| self.change(|journal, now| journal.add(label, removal, now)))
+    }
+
+    pub(super) fn handle_message(&self, node: &str, message: Message) {
+        // This node gets the kick's own envelope, which stays in order with the broadcasts of the topic.
+        if let Message::Copy { record: Record { topic: Some(topic), .. }, .. } = &message
+            && self.local.has_subscribers(topic)
+        {
+            return;
+        }
+        for removal in self.change(|journal, now| journal.handle_message(node, message, now)) {
+            let broadcast = self.local.broadcast(removal.id.clone(), removal.event(), removal.payload(), None);
+            // After an error, the workers have ended or close all their clients.
+            let _ = self.local.deliver(&broadcast);
+        }
+        self.has_messages.notify_one();
+    }
+
+    pub(super) fn handle_disconnected(&self) {
+        self.change(Journal::handle_disconnected);
+    }
+
+    pub(super) fn handle_connected(&self) {
+        self.change(Journal::handle_connected);
+    }
+
+    /// Call this once a second.
+    pub(super) fn handle_tick(&self) {
+        self.change(Journal::handle_tick);
+    }
+
+    fn change<R>(&self, change: impl FnOnce(&mut Journal, Time) -> R) -> R {
+        let mut journal = self.journal.lock();
+        let now = Time::try_from(self.started_at.elapsed().as_millis()).unwrap_or(Time::MAX);
+        let result = change(&mut journal, now);
+        if let Some(cause) = journal.take_miss(now) {
+            warn_throttled!(%cause, "this node may have missed logouts or kicks: all its clients must log in again");
+            self.local.removals.note_missed();
+        }
+        result
+    }
+}
+
+impl Cluster {
+    /// Gives a removal its number. From then on, the other nodes get it even if [sending](Self::send_removal) fails.
+    pub(crate) fn number(&self, removal: Removal, payload: PayloadRef<'_>) -> Result<Numbered, TooLarge> {
+        let max_bytes = self.adapter().max_envelope_bytes();
+        self.nodes().catch_up.change(|journal, now| {
+            let label = journal.next_label();
+            let envelope = Envelope::encode(&label.to_origin(), &removal.id, removal.event(), payload, max_bytes)?;
+            journal.add(label, &removal, now);
+            Ok(Numbered { label, removal, envelope })
+        })
+    }
+
+    /// Sends a removal to all nodes. One without sockets of this id needs it, too: such a socket may be connecting.
+    pub(crate) fn send_removal(&self, Numbered { label, removal, envelope }: Numbered) -> Result<(), AdapterError> {
+        let route = removal.topic.as_ref().filter(|_| !self.nodes().need_all(&removal.id, removal.event()));
+        let Some(route) = route else { return self.adapter().broadcast(&removal.id, envelope) };
+        // A kick goes the same way as the broadcasts of its topic, so that none of the later ones overtakes it.
+        let sent = self.adapter().topic_broadcast(route, envelope);
+        if self.adapter().routes_by_topic() {
+            let copy = Message::Copy { run: label.run, record: Record::new(Aged(label.number, 0), &removal) };
+            self.send_announcement(None, &Announcement::Removals(copy));
+        }
+        sent
+    }
+
+    /// Tells the other nodes which removals this one has. With `is_last`, it will make no more.
+    pub(super) fn offer_removals(&self, is_last: bool) {
+        self.nodes().catch_up.change(|journal, _| journal.announce(is_last));
+        self.send_catch_up();
+    }
+
+    /// Sends the messages that the journal has. Nodes repeat a status and a question, so a lost message does no harm.
+    pub(super) fn send_catch_up(&self) {
+        let max_bytes = MAX_ANSWER_BYTES.min(self.adapter().max_envelope_bytes() / 2);
+        for (to, message) in self.nodes().catch_up.change(|journal, now| journal.take_messages(max_bytes, now)) {
+            self.send_announcement(to.as_deref(), &Announcement::Removals(message));
+        }
+    }
+}

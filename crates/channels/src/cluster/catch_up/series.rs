@@ -1,0 +1,125 @@
+//! The numbered removals of one run of a node, as far as this node has them.
+
+use std::collections::BTreeMap;
+
+use wingbeat_phoenix::Topic;
+
+use super::message::{Aged, Record};
+use crate::worker::Removal;
+
+/// The memory of a removal besides its text, roughly.
+const OVERHEAD_BYTES: usize = 128;
+
+/// Milliseconds since this node started. A removal with a negative time concerns none of its clients.
+pub(super) type Time = i64;
+
+/// The number of a removal, and the latest time at which it can have been made.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Dated {
+    pub(super) number: u64,
+    pub(super) time: Time,
+}
+
+impl Dated {
+    pub(super) fn of(Aged(number, age): Aged, now: Time) -> Self {
+        Self { number, time: now - Time::from(age) }
+    }
+
+    pub(super) fn to_aged(self, now: Time) -> Aged {
+        Aged(self.number, u32::try_from((now - self.time).max(0)).unwrap_or(u32::MAX))
+    }
+}
+
+impl Record {
+    pub(super) fn new(at: Aged, Removal { id, topic }: &Removal) -> Self {
+        Self { at, id: id.to_string(), topic: topic.as_ref().map(Topic::to_string) }
+    }
+
+    pub(super) fn into_removal(self) -> Removal {
+        Removal { id: self.id.into(), topic: self.topic.map(Topic::from) }
+    }
+}
+
+/// See the [module](self). The numbers are in this order: `forgotten` ≤ `complete` ≤ `newest`.
+#[derive(Debug, Default)]
+pub(super) struct Series {
+    removals: BTreeMap<u64, (Time, Removal)>,
+    pub(super) bytes: usize,
+    /// The removals up to this one are no longer kept.
+    pub(super) forgotten: Dated,
+    /// The node lacks no removal up to this one.
+    pub(super) complete: Dated,
+    /// The newest removal that is known to exist.
+    pub(super) newest: Dated,
+    /// The removals up to this number were made before this node started.
+    before_start: u64,
+}
+
+impl Series {
+    pub(super) fn lacks_some(&self) -> bool {
+        self.complete.number < self.newest.number
+    }
+
+    /// Notes that a removal exists.
+    pub(super) fn hear_of(&mut self, removal: Dated) {
+        if removal.number > self.newest.number {
+            self.newest = removal;
+        }
+        if removal.time < 0 {
+            self.before_start = self.before_start.max(removal.number);
+        }
+    }
+
+    /// Returns whether the removal is new.
+    pub(super) fn add(&mut self, at: Dated, removal: &Removal) -> bool {
+        if at.number <= self.complete.number || self.removals.contains_key(&at.number) {
+            return false;
+        }
+        self.hear_of(at);
+        self.bytes += bytes_of(removal);
+        self.removals.insert(at.number, (at.time, removal.clone()));
+        self.extend_complete();
+        true
+    }
+
+    pub(super) fn oldest(&self) -> Option<Dated> {
+        self.removals.first_key_value().map(|(&number, &(time, _))| Dated { number, time })
+    }
+
+    /// Forgets the removals up to `last`, and no longer waits for them. Returns whether the node has missed one that may
+    /// concern its clients.
+    pub(super) fn forget(&mut self, last: Dated) -> bool {
+        self.hear_of(last);
+        let since_start = self.complete.number.max(self.before_start);
+        let mut lacking = last.number.saturating_sub(since_start);
+        while let Some(oldest) = self.removals.first_entry().filter(|oldest| *oldest.key() <= last.number) {
+            lacking -= u64::from(*oldest.key() > since_start);
+            self.bytes -= bytes_of(&oldest.remove().1);
+        }
+        self.forgotten = last;
+        if last.number > self.complete.number {
+            self.complete = last;
+            self.extend_complete();
+        }
+        lacking > 0
+    }
+
+    /// The removals after this number, up to the first one that the node lacks.
+    pub(super) fn records(&self, after: u64, now: Time) -> impl Iterator<Item = Record> {
+        let later = self.removals.range(after.saturating_add(1)..);
+        let complete = later.take_while(|(number, _)| **number <= self.complete.number);
+        complete.map(move |(&number, &(time, ref removal))| Record::new(Dated { number, time }.to_aged(now), removal))
+    }
+
+    fn extend_complete(&mut self) {
+        while let Some(number) = self.complete.number.checked_add(1)
+            && let Some(&(time, _)) = self.removals.get(&number)
+        {
+            self.complete = Dated { number, time };
+        }
+    }
+}
+
+fn bytes_of(Removal { id, topic }: &Removal) -> usize {
+    OVERHEAD_BYTES + id.len() + topic.as_ref().map_or(0, |topic| topic.len())
+}

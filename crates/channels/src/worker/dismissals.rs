@@ -1,0 +1,36 @@
+//! The channels of one worker that were kicked or have expired. A task may reply for such a channel at any later time,
+//! and the client must not get that reply.
+
+use std::cell::RefCell;
+use std::collections::{HashMap, HashSet};
+
+use wingbeat_transport::ConnectionId;
+
+use crate::delivery::MemberId;
+
+/// How many dismissed channels of one connection are remembered, in 40 KiB.
+const MAX_DISMISSED: usize = 4_096;
+
+/// The instances of the dismissed channels, by connection.
+#[derive(Default)]
+pub(super) struct Dismissals(RefCell<HashMap<ConnectionId, HashSet<u32>>>);
+
+impl Dismissals {
+    /// Returns `false` if there is no space for `channel`.
+    pub(super) fn note(&self, channel: MemberId) -> bool {
+        let mut dismissed = self.0.borrow_mut();
+        let instances = dismissed.entry(channel.connection).or_default();
+        let has_space = instances.len() < MAX_DISMISSED;
+        instances.extend(has_space.then_some(channel.instance));
+        has_space
+    }
+
+    pub(super) fn contains(&self, channel: MemberId) -> bool {
+        self.0.borrow().get(&channel.connection).is_some_and(|instances| instances.contains(&channel.instance))
+    }
+
+    /// The connection has ended.
+    pub(super) fn forget(&self, connection: ConnectionId) {
+        self.0.borrow_mut().remove(&connection);
+    }
+}

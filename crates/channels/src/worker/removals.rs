@@ -1,0 +1,295 @@
+//! The logouts and kicks that this node has learnt of lately.
+//!
+//! A removal reaches an open connection as an event, in order with broadcasts. But the client's right ends earlier, when
+//! the removal is noted here. So all that starts work for a client first asks [`Removals::find`]: a login that was being
+//! checked, a connection whose event is still in the inbox, and work that has outlived its connection.
+
+use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::RwLock;
+use tokio::sync::futures::Notified;
+use tokio::sync::{Notify, watch};
+use wingbeat_base::bucket::nanos;
+use wingbeat_phoenix::{Payload, Topic, events};
+
+use crate::delivery::shrink;
+use crate::reason::Reason;
+
+/// How long a removal is remembered. By default, `connect` may take 10 s.
+const KEEP_FOR: Duration = Duration::from_secs(60);
+
+/// The number of keys that are remembered, in about 25 MiB. A logout has one key, and a kick has two.
+const MAX_KEYS: usize = 1 << 19;
+
+/// A logout or a kick of all sockets with one id.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Removal {
+    pub(crate) id: Topic,
+    /// The topic of a kick; `None` for a logout.
+    pub(crate) topic: Option<Topic>,
+}
+
+#[derive(serde::Deserialize)]
+struct KickPayload {
+    topic: String,
+}
+
+impl Removal {
+    /// A removal travels as a broadcast to the topic that is named like the id. Returns `None` for other broadcasts.
+    #[inline]
+    pub(crate) fn of(id: &Topic, event: &str, payload: &Payload) -> Option<Self> {
+        match event {
+            events::DISCONNECT => Some(Self { id: id.clone(), topic: None }),
+            events::KICK => Self::kick(id, payload),
+            _ => None,
+        }
+    }
+
+    #[cold]
+    fn kick(id: &Topic, payload: &Payload) -> Option<Self> {
+        let KickPayload { topic } = payload.parse().ok()?;
+        Some(Self { id: id.clone(), topic: Some(topic.into()) })
+    }
+
+    /// The event of its broadcast.
+    pub(crate) fn event(&self) -> &'static str {
+        if self.topic.is_some() { events::KICK } else { events::DISCONNECT }
+    }
+
+    /// The payload of its broadcast.
+    pub(crate) fn payload(&self) -> Payload {
+        let Some(topic) = &self.topic else { return Payload::empty() };
+        Payload::json(&serde_json::json!({ "topic": topic.as_str() })).expect("a string")
+    }
+}
+
+/// The time up to which a client has been checked against the removals, in the time of [`Removals::note`].
+#[derive(Debug)]
+pub(crate) struct CheckedUpTo(AtomicU64);
+
+impl CheckedUpTo {
+    #[inline]
+    fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// The removals up to `time` have been carried out, or do not concern the client.
+    pub(crate) fn advance(&self, time: u64) {
+        self.0.fetch_max(time, Ordering::Relaxed);
+    }
+}
+
+impl Clone for CheckedUpTo {
+    fn clone(&self) -> Self {
+        Self(self.get().into())
+    }
+}
+
+/// See the [module](self).
+pub(crate) struct Removals {
+    started_at: Instant,
+    /// Has a random key, because clients choose the topics.
+    hasher: RandomState,
+    recent: RwLock<Recent>,
+    /// The time of the last change of `recent`, so that most checks take no lock.
+    changed_at: AtomicU64,
+    changed: Notify,
+    /// How often the node has noticed that it may have missed a removal.
+    misses: watch::Sender<u64>,
+}
+
+/// Keys are stored as hashes, so their memory does not depend on the length of ids and topics.
+#[derive(Default)]
+struct Recent {
+    /// The newest time of each key.
+    times: HashMap<u64, u64>,
+    /// Times and keys, the oldest first.
+    order: VecDeque<(u64, u64)>,
+    /// Up to this time, removals may be forgotten or missed.
+    unknown_until: u64,
+}
+
+#[derive(Hash)]
+enum Key<'a> {
+    Logout { id: &'a str },
+    AnyKick { id: &'a str },
+    Kick { id: &'a str, topic: &'a str },
+}
+
+impl Removals {
+    pub(crate) fn new() -> Self {
+        let (hasher, recent, changed_at, changed, misses) = Default::default();
+        Self { started_at: Instant::now(), hasher, recent, changed_at, changed, misses }
+    }
+
+    /// Remembers a removal. Call this before the workers are told: a socket that opens meanwhile then finds it here.
+    /// Returns its time, in nanoseconds since the start. No two removals have the same time.
+    pub(crate) fn note(&self, Removal { id, topic }: &Removal) -> u64 {
+        self.change(|recent, time| {
+            let mut add = |key: Key<'_>| recent.add(self.hasher.hash_one(key), time);
+            match topic {
+                None => add(Key::Logout { id }),
+                Some(topic) => [Key::AnyKick { id }, Key::Kick { id, topic }].into_iter().for_each(add),
+            }
+        })
+    }
+
+    /// The node may have missed a removal of any id, so all its clients must log in again.
+    pub(crate) fn note_missed(&self) {
+        self.change(|recent, time| recent.unknown_until = time);
+        self.misses.send_modify(|misses| *misses += 1);
+    }
+
+    /// Follows the number of calls of [`note_missed`](Self::note_missed).
+    pub(crate) fn watch_misses(&self) -> watch::Receiver<u64> {
+        self.misses.subscribe()
+    }
+
+    /// Ends at the next removal or miss after this call.
+    pub(crate) fn changed(&self) -> Notified<'_> {
+        self.changed.notified()
+    }
+
+    /// Checks a socket that opens, and whose login was checked at `login_time` or later. Call this only after a removal
+    /// would find the socket's worker. Earlier kicks do not concern the socket, because it has no channel yet.
+    pub(crate) fn check_login(&self, id: &str, login_time: Instant, checked: &CheckedUpTo) -> Result<(), StaleLogin> {
+        let (since, recent) = (nanos(login_time.saturating_duration_since(self.started_at)), self.recent.read());
+        checked.advance(self.changed_at.load(Ordering::Acquire));
+        if recent.has_after(self.hasher.hash_one(Key::Logout { id }), since) {
+            return Err(StaleLogin::LoggedOut);
+        }
+        if recent.unknown_until > since { Err(StaleLogin::Unknown) } else { Ok(()) }
+    }
+
+    /// For a client that no removal so far concerns.
+    pub(crate) fn up_to_now(&self) -> CheckedUpTo {
+        CheckedUpTo(self.changed_at.load(Ordering::Acquire).into())
+    }
+
+    /// Returns `Closed` if the client was logged out after `checked`, and `Kicked` if it was kicked from `topic`.
+    /// Advances `checked` if no removal concerns the client, so that the next call takes no lock.
+    #[inline]
+    pub(crate) fn find(&self, id: Option<&str>, topic: Option<&str>, checked: &CheckedUpTo) -> Option<&'static Reason> {
+        let id = id.filter(|_| self.changed_at.load(Ordering::Acquire) != checked.get())?;
+        self.look_up(id, topic, checked, None)
+    }
+
+    /// As [`find`](Self::find), for work that no event reaches. If the node may have forgotten or missed a removal after
+    /// `checked`, the client counts as logged out.
+    pub(crate) fn find_or_assume(&self, id: &str, topic: &str, checked: &CheckedUpTo) -> Option<&'static Reason> {
+        self.look_up(id, Some(topic), checked, Some(&Reason::Closed))
+    }
+
+    #[cold]
+    fn look_up(
+        &self,
+        id: &str,
+        topic: Option<&str>,
+        checked: &CheckedUpTo,
+        if_unknown: Option<&'static Reason>,
+    ) -> Option<&'static Reason> {
+        let (since, recent) = (checked.get(), self.recent.read());
+        let has = |key: Key<'_>| recent.has_after(self.hasher.hash_one(key), since);
+        if has(Key::Logout { id }) {
+            return Some(&Reason::Closed);
+        }
+        let assumed = if_unknown.filter(|_| recent.unknown_until > since);
+        if has(Key::AnyKick { id }) {
+            return topic.filter(|topic| has(Key::Kick { id, topic })).map(|_| &Reason::Kicked).or(assumed);
+        }
+        if assumed.is_none() {
+            checked.advance(self.changed_at.load(Ordering::Acquire));
+        }
+        assumed
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Recent, u64)) -> u64 {
+        let mut recent = self.recent.write();
+        let time = nanos(self.started_at.elapsed()).max(self.changed_at.load(Ordering::Relaxed) + 1);
+        change(&mut recent, time);
+        self.changed_at.store(time, Ordering::Release);
+        drop(recent);
+        self.changed.notify_waiters();
+        time
+    }
+}
+
+/// Why a login that the application has accepted does not count.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum StaleLogin {
+    LoggedOut,
+    /// The node has forgotten or missed removals since the login.
+    Unknown,
+}
+
+impl Recent {
+    fn has_after(&self, key: u64, since: u64) -> bool {
+        self.times.get(&key).is_some_and(|time| *time > since)
+    }
+
+    fn add(&mut self, key: u64, now: u64) {
+        while let Some(&(time, oldest)) = self.order.front()
+            && (self.order.len() == MAX_KEYS || time + nanos(KEEP_FOR) < now)
+        {
+            self.order.pop_front();
+            self.unknown_until = self.unknown_until.max(time);
+            if !self.has_after(oldest, time) {
+                self.times.remove(&oldest);
+            }
+        }
+        shrink(&mut self.times);
+        if self.order.capacity() > 4 * self.order.len() + 64 {
+            self.order.shrink_to_fit();
+        }
+        self.order.push_back((now, key));
+        self.times.insert(key, now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn removal(id: &str, topic: Option<&str>) -> Removal {
+        Removal { id: id.into(), topic: topic.map(Topic::from) }
+    }
+
+    #[test]
+    fn a_kick_holds_in_its_topic_until_it_is_carried_out() {
+        let removals = Removals::new();
+        let checked = removals.up_to_now();
+        let find = || ["b", "a"].map(|topic| removals.find(Some("ada"), Some(topic), &checked));
+        removals.note(&removal("bob", None));
+        assert_eq!(find(), [None, None]);
+        let time = removals.note(&removal("ada", Some("a")));
+        assert_eq!([find(), find()], [[None, Some(&Reason::Kicked)]; 2]);
+        checked.advance(time);
+        assert_eq!(find(), [None, None]);
+        removals.note(&removal("ada", None));
+        assert_eq!(find(), [Some(&Reason::Closed); 2]);
+    }
+
+    #[test]
+    fn a_full_memory_lets_nobody_through() {
+        let removals = Removals::new();
+        let (before, checked) = (removals.started_at, removals.up_to_now());
+        let log_in = |at| ["ada", "bob"].map(|id| removals.check_login(id, at, &removals.up_to_now()));
+        removals.note(&removal("ada", None));
+        assert_eq!(log_in(before), [Err(StaleLogin::LoggedOut), Ok(())]);
+        removals.change(|recent, time| (0..MAX_KEYS).for_each(|_| recent.add(0, time)));
+        assert_eq!(removals.recent.read().order.len(), MAX_KEYS);
+        assert_eq!(log_in(before), [Err(StaleLogin::Unknown), Err(StaleLogin::Unknown)]);
+        assert_eq!([(); 2].map(|()| removals.find_or_assume("ada", "a", &checked)), [Some(&Reason::Closed); 2]);
+        assert_eq!(log_in(Instant::now()), [Ok(()), Ok(())]);
+    }
+
+    #[test]
+    fn an_old_removal_is_forgotten_but_not_its_repetition() {
+        let mut recent = Recent::default();
+        [(1, 10), (2, 20), (1, 30), (3, 21 + nanos(KEEP_FOR))].into_iter().for_each(|(key, at)| recent.add(key, at));
+        assert_eq!(([1, 2, 3].map(|key| recent.has_after(key, 0)), recent.unknown_until), ([true, false, true], 20));
+    }
+}

@@ -1,0 +1,5 @@
+//! Tests that a logout, a kick and an expiry hold at every moment of a connection's life.
+
+#[cfg(feature = "testing")]
+mod edges;
+mod seeded;
