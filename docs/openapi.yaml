@@ -243,7 +243,7 @@ components:
             properties:
               sent: { type: integer, minimum: 1 }
     Done:
-      description: This node and its broker, if any, have taken the command. A node that has lost the broker misses it, so also revoke the token, let sockets expire, and call again after an outage. There may be no such client.
+      description: This node and its broker, if any, have taken the command. A node that has lost the broker carries it out when it returns. There may be no such client.
       content:
         application/json:
           schema: { type: object }
@@ -289,7 +289,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Error" }
     Unavailable:
-      description: The node is busy, has no broker or shuts down, or the broker did not confirm a disconnect or kick within 5 s. This call sent no message; a disconnect or kick may have reached some clients. A retry is safe.
+      description: The node is busy, has no broker or shuts down, or the broker did not confirm a disconnect or kick within 5 s. This call sent no message; a disconnect or kick may still reach some clients. A retry is safe.
       headers:
         Retry-After: { $ref: "#/components/headers/RetryAfter" }
       content:
