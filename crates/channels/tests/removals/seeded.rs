@@ -197,10 +197,11 @@ fn run(has_second_node: bool, plans: impl Iterator<Item = Plan>) {
     let start = |name| {
         let next = next.clone();
         let options = MountOptions::new().with_longpoll(LongPollOptions::new()).with_shutdown_grace(LONG);
-        let options = options.with_session(move |_| next.lock().take().inspect(|trial| trial.count_moment()));
-        let endpoint = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(2))
-            .socket_with::<User>("/socket", options)
-            .with_history("*", History::new());
+        let mut options = options.with_session(move |_| next.lock().take().inspect(|trial| trial.count_moment()));
+        let mut config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(2);
+        // A callback that logs out a crowd keeps its worker for seconds.
+        (config.transport.handshake_timeout, options.join_timeout) = (LONG, LONG);
+        let endpoint = Endpoint::new(config).socket_with::<User>("/socket", options).with_history("*", History::new());
         let endpoint = if has_second_node { endpoint.with_adapter(hub.node(name)) } else { endpoint };
         (endpoint.handle(), endpoint.start(not_found()).expect("a loopback port"))
     };
