@@ -120,6 +120,9 @@ fn read_again<T: DeserializeOwned>(
 
 /// An event with its unparsed payload. Use it in a channel that forwards payloads, or parses them in its own code.
 ///
+/// The client chooses the name. Before you broadcast under that name, check that it is not
+/// [reserved](crate::events::is_reserved).
+///
 /// ```
 /// # use wingbeat_phoenix::*;
 /// fn describe(RawEvent { event, payload }: RawEvent) -> String {

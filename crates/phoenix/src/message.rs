@@ -39,6 +39,28 @@ pub mod events {
     pub const HISTORY: &str = "phx_history";
     /// The topic of heartbeats.
     pub const PHOENIX: &str = "phoenix";
+
+    /// Whether `event` has a meaning for the server or for client libraries. Check this before you broadcast an event
+    /// whose name a client has chosen. Otherwise the client could forge an event of the server, or send the token in
+    /// its `reauth` to all members.
+    ///
+    /// The reserved events are `disconnect`, `heartbeat`, `reauth`, `presence_state`, `presence_diff`,
+    /// `presence_count`, `wingbeat_dropped`, and all that begin with `phx_` or `chan_reply_`. The list grows when the
+    /// protocol gets a new event. The HTTP API refuses the same events.
+    ///
+    /// ```
+    /// use wingbeat_phoenix::events;
+    ///
+    /// assert!(events::is_reserved("presence_diff"));
+    /// assert!(!events::is_reserved("shout"));
+    /// ```
+    #[must_use]
+    pub fn is_reserved(event: &str) -> bool {
+        const NAMES: [&str; 7] =
+            [DISCONNECT, HEARTBEAT, REAUTH, "presence_state", "presence_diff", "presence_count", "wingbeat_dropped"];
+        // JavaScript clients take an event that begins with `chan_reply_` for the reply to a push.
+        event.starts_with("phx_") || event.starts_with("chan_reply_") || NAMES.contains(&event)
+    }
 }
 
 /// A topic or an event from a client. It should be a string, but may be any JSON: Phoenix does not check it before

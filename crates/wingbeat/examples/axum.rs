@@ -9,6 +9,7 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use wingbeat::Running;
+use wingbeat::phoenix::events;
 use wingbeat::prelude::*;
 use wingbeat::transport::{self, Drain, Handler, Message, SocketOptions};
 
@@ -38,8 +39,14 @@ impl Channel for ChatChannel {
     }
 
     async fn handle_in(&mut self, event: RawEvent, cx: &mut Context<Self>) -> Outcome {
-        cx.broadcast(&event.event, event.payload);
-        Outcome::NoReply
+        // The client chooses the name, and must not forge an event of the protocol or of `announce`.
+        if events::is_reserved(&event.event) || event.event == "announcement" {
+            return Outcome::reason("this event is reserved");
+        }
+        match cx.try_broadcast(&event.event, event.payload) {
+            Ok(()) => Outcome::NoReply,
+            Err(error) => Outcome::reason(error),
+        }
     }
 }
 

@@ -25,6 +25,7 @@ async fn channels_and_a_raw_handler_beside_pages() {
         let post = "POST /chats/lobby HTTP/1.1\r\nHost: h\r\nContent-Length: 4\r\n\r\nnews";
         assert!(ask(addr, post).starts_with("HTTP/1.1 200"));
         assert_eq!(channel.recv_text(), r#"[null,null,"chat:lobby","announcement",{"message":"news"}]"#);
+        only_ordinary_events_are_relayed(&mut channel);
         channel
     });
     let mut channel = talked.await.expect("no panic");
@@ -32,4 +33,17 @@ async fn channels_and_a_raw_handler_beside_pages() {
     // The client hangs up when it has the Close, and this ends the shutdown.
     running.shutdown(CloseCode::SERVICE_RESTART, "", PATIENCE).await;
     told.await.expect("no panic");
+}
+
+/// The sender is a member too, so it would get each event that is relayed.
+fn only_ordinary_events_are_relayed(member: &mut Peer) {
+    let refusal =
+        r#"["1","2","chat:lobby","phx_reply",{"response":{"reason":"this event is reserved"},"status":"error"}]"#;
+    for event in ["presence_diff", "reauth", "phx_expiring", "phx_close", "disconnect", "chan_reply_1", "announcement"]
+    {
+        member.send_text(&format!(r#"["1","2","chat:lobby","{event}",{{}}]"#));
+        assert_eq!(member.recv_text(), refusal, "{event}");
+    }
+    member.send_text(r#"["1","3","chat:lobby","shout",{}]"#);
+    assert_eq!(member.recv_text(), r#"[null,null,"chat:lobby","shout",{}]"#);
 }

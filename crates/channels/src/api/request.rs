@@ -17,22 +17,8 @@ pub(crate) const MAX_NAME_CHARACTERS: usize = 1_024;
 /// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
 pub(crate) const MAX_DEPTH: usize = 100;
 
-/// The prefix of the protocol's events, and of the topics that nodes use among themselves.
+/// The prefix of the topics that nodes use among themselves.
 const PROTOCOL: &str = "phx_";
-
-/// JavaScript clients take an event with this prefix for the reply to a push.
-const REPLY: &str = "chan_reply_";
-
-/// The other events that have a meaning for the server or for clients.
-const RESERVED: [&str; 7] = [
-    events::DISCONNECT,
-    events::HEARTBEAT,
-    events::REAUTH,
-    "presence_state",
-    "presence_diff",
-    "presence_count",
-    "wingbeat_dropped",
-];
 
 /// A broadcast that may be sent.
 #[derive(Debug)]
@@ -102,7 +88,7 @@ fn check_topic(topic: &str) -> Result<(), String> {
 }
 
 fn check_event(event: &str) -> Result<(), String> {
-    check_own(event, event.starts_with(PROTOCOL) || event.starts_with(REPLY) || RESERVED.contains(&event))
+    check_own(event, events::is_reserved(event))
 }
 
 fn check_own(name: &str, is_reserved: bool) -> Result<(), String> {

@@ -23,7 +23,7 @@
 //! #     async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> { Ok(Self.into()) }
 //! #     async fn handle_in(&mut self, RawEvent { event, payload }: RawEvent, cx: &mut Context<Self>) -> Outcome {
 //! #         if event == "ping" { return Outcome::ok(payload) }
-//! #         cx.broadcast(&event, payload);
+//! #         cx.broadcast("shout", payload);
 //! #         Outcome::NoReply
 //! #     }
 //! # }
