@@ -54,6 +54,7 @@ mod error;
 #[doc(hidden)]
 pub mod etf;
 mod handle;
+mod header_parts;
 mod history;
 #[doc(hidden)]
 pub mod hooks;

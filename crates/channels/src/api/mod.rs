@@ -243,6 +243,6 @@ impl Call {
 
 /// The compression that a request names. Some callers put their character set into this header field instead.
 fn compression(headers: &HeaderMap) -> Option<&'static str> {
-    let field = headers.get(CONTENT_ENCODING)?.to_str().ok()?.to_ascii_lowercase();
+    let field = String::from_utf8_lossy(headers.get(CONTENT_ENCODING)?.as_bytes()).to_ascii_lowercase();
     ["gzip", "deflate", "br", "zstd", "compress"].into_iter().find(|coding| field.contains(coding))
 }

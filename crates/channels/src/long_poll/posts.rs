@@ -16,6 +16,7 @@ use wingbeat_phoenix::{Serializer, events};
 
 use super::answer::Status;
 use super::batch::Frame;
+use crate::header_parts::header_parts;
 
 /// The number of POSTs that a session remembers. A client sends one POST at a time, but a copy can be delayed.
 const MAX_POSTS: usize = 4;
@@ -35,7 +36,7 @@ impl PostId {
     /// page of another origin would need a CORS preflight for each POST.
     pub(super) fn of(headers: &HeaderMap, body: &[u8]) -> Self {
         let number = || {
-            let mut parameters = headers.get(ACCEPT)?.to_str().ok()?.split(';');
+            let mut parameters = header_parts(headers.get(ACCEPT)?, b';');
             parameters.find_map(|parameter| parameter.trim().strip_prefix("post=")?.parse().ok())
         };
         let hash = || Self::BodyHash(BuildHasherDefault::<DefaultHasher>::new().hash_one(body));

@@ -3,6 +3,8 @@
 use http::HeaderMap;
 use http::header::{CONNECTION, HOST, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE};
 
+use crate::header_parts::header_parts;
+
 /// Returns why the request cannot be upgraded, as the body of a 400 response.
 pub(crate) fn refusal(headers: &HeaderMap) -> Option<String> {
     absent(headers, HOST.as_str())
@@ -18,8 +20,8 @@ fn absent(headers: &HeaderMap, name: &str) -> Option<String> {
 
 fn lacks(headers: &HeaderMap, name: &str, token: &str) -> Option<String> {
     let values = values(headers, name);
-    let has_token =
-        values.iter().flat_map(|value| value.split(',')).any(|item| item.trim().eq_ignore_ascii_case(token));
+    let mut items = headers.get_all(name).iter().flat_map(|value| header_parts(value, b','));
+    let has_token = items.any(|item| item.trim_ascii().eq_ignore_ascii_case(token));
     (!has_token).then(|| format!("'{name}' header must contain '{token}', got {values:?}"))
 }
 
@@ -36,6 +38,12 @@ fn values<'a>(headers: &'a HeaderMap, name: &str) -> Vec<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_foreign_item_hides_no_other() {
+        let headers = HeaderMap::from_iter([(CONNECTION, http::HeaderValue::from_bytes(b"\xFC, Upgrade").unwrap())]);
+        assert_eq!(lacks(&headers, "connection", "upgrade"), None);
+    }
 
     #[test]
     fn ch_c14_bad_upgrade_headers() {

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig};
 use http::header::SEC_WEBSOCKET_PROTOCOL;
 use http::{HeaderMap, HeaderValue, StatusCode};
 
+use crate::header_parts::header_parts;
 use crate::socket::MountOptions;
 
 /// The prefix of the token that phoenix.js sends. Despite its name, the token is in standard base64, as `btoa` encodes
@@ -101,8 +102,8 @@ pub(crate) fn take_header_token(headers: &mut HeaderMap, options: &MountOptions)
 /// All offered subprotocols, even those that are not valid tokens of RFC 9110: the alphabet of `btoa` has a slash,
 /// which is not allowed there.
 fn offers(headers: &HeaderMap) -> impl Iterator<Item = &str> {
-    let lines = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter().filter_map(|line| line.to_str().ok());
-    lines.flat_map(|line| line.split(',')).map(str::trim).filter(|offered| !offered.is_empty())
+    let lines = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter();
+    lines.flat_map(|line| header_parts(line, b',')).map(str::trim_ascii).filter(|offered| !offered.is_empty())
 }
 
 /// Accepts the standard and the URL-safe alphabet, with or without padding.
@@ -206,6 +207,15 @@ mod tests {
             let left: Vec<_> = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter().collect();
             assert_eq!(left, Vec::from_iter(rest), "{lines:?}");
         }
+    }
+
+    #[test]
+    fn a_foreign_subprotocol_hides_no_other() {
+        let offer = HeaderValue::from_bytes(b"\xFC, phoenix, base64url.bearer.phx.dG9r").unwrap();
+        let mut headers = HeaderMap::from_iter([(SEC_WEBSOCKET_PROTOCOL, offer)]);
+        let agreed = agree(&mut headers, &MountOptions::new().with_auth_token(true));
+        assert_eq!(agreed, Ok(Agreed { subprotocol: Some("phoenix".into()), auth_token: Some("tok".into()) }));
+        assert_eq!(headers[SEC_WEBSOCKET_PROTOCOL], "phoenix");
     }
 
     #[test]

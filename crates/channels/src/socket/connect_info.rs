@@ -98,7 +98,7 @@ impl<A> ConnectInfo<A> {
         &self.head.extensions
     }
 
-    /// The header fields that begin with `x-`, with names in lower case. Values that are not text are left out.
+    /// The header fields that begin with `x-`, with names in lower case. Values that are not UTF-8 are left out.
     pub fn x_headers(&self) -> impl Iterator<Item = (&str, &str)> {
         self.headers(|name| name.starts_with("x-"))
     }
@@ -123,7 +123,7 @@ impl<A> ConnectInfo<A> {
 
     fn headers(&self, is_meant: impl Fn(&str) -> bool) -> impl Iterator<Item = (&str, &str)> {
         let headers = self.head.headers.iter().filter(move |(name, _)| is_meant(name.as_str()));
-        headers.filter_map(|(name, value)| Some((name.as_str(), value.to_str().ok()?)))
+        headers.filter_map(|(name, value)| Some((name.as_str(), str::from_utf8(value.as_bytes()).ok()?)))
     }
 
     /// The token that the client has sent outside the URL, if [`MountOptions::auth_token`](crate::MountOptions) allows

@@ -9,27 +9,31 @@ use std::sync::Arc;
 use http::HeaderMap;
 use http::header::COOKIE;
 
+use crate::header_parts::header_parts;
+
 /// What [`ConnectInfo::session`](crate::ConnectInfo::session) returns. The application chooses its type.
 pub(crate) type Session = Box<dyn Any + Send + Sync>;
 
 /// The parts of a request that a session hook gets: its cookies and its CSRF token.
 #[derive(Clone, Copy)]
 pub struct SessionRequest<'a> {
-    headers: &'a HeaderMap,
+    /// The `Cookie` fields, without the cookies that are not UTF-8.
+    fields: &'a [String],
     csrf_token: Option<&'a str>,
 }
 
 impl<'a> SessionRequest<'a> {
-    /// The `Cookie` field; the first, if there are several, as HTTP/2 allows.
+    /// The `Cookie` field; the first, if there are several, as HTTP/2 allows. Cookies that are not UTF-8 are left out.
     pub fn cookies(&self) -> Option<&'a str> {
-        self.headers.get(COOKIE)?.to_str().ok()
+        self.fields.first().map(String::as_str)
     }
 
-    /// The value of the cookie with this name, as it was sent. If there are several, the first one.
+    /// The value of the cookie with this name, as it was sent. If there are several, the first one. Cookies that are
+    /// not UTF-8 are left out.
     pub fn cookie(&self, name: &str) -> Option<&'a str> {
-        let fields = self.headers.get_all(COOKIE).iter().filter_map(|field| field.to_str().ok());
-        let mut pairs = fields.flat_map(|field| field.split(';')).filter_map(|pair| pair.split_once('='));
-        pairs.find(|(key, _)| key.trim() == name).map(|(_, value)| value.trim().trim_matches('"'))
+        let mut pairs = self.fields.iter().flat_map(|field| field.split(';')).filter_map(|pair| pair.split_once('='));
+        // `trim` would also remove the spaces of Unicode, with which any cookie could pass for one named `__Host-..`.
+        pairs.find(|(key, _)| key.trim_ascii() == name).map(|(_, value)| value.trim_ascii().trim_matches('"'))
     }
 
     /// The parameter `_csrf_token`. Compare it, in constant time, with the token of the session. `None` only if
@@ -64,8 +68,12 @@ impl SessionHook {
         if check_csrf && csrf_token.is_none() {
             return None;
         }
-        (self.0)(&SessionRequest { headers, csrf_token })
+        (self.0)(&SessionRequest { fields: &cookie_fields(headers), csrf_token })
     }
+}
+
+fn cookie_fields(headers: &HeaderMap) -> Vec<String> {
+    headers.get_all(COOKIE).iter().map(|field| Vec::from_iter(header_parts(field, b';')).join(";")).collect()
 }
 
 #[cfg(test)]
@@ -80,11 +88,24 @@ mod tests {
     #[test]
     fn cookies_by_name() {
         let headers = headers(&["a=1; _key=\"x=y\" ;b", "c=3; a=2"]);
-        let request = SessionRequest { headers: &headers, csrf_token: None };
+        let request = SessionRequest { fields: &cookie_fields(&headers), csrf_token: None };
         for (name, value) in [("a", Some("1")), ("_key", Some("x=y")), ("c", Some("3")), ("b", None), ("A", None)] {
             assert_eq!(request.cookie(name), value, "{name}");
         }
         assert_eq!(request.cookies(), Some("a=1; _key=\"x=y\" ;b"));
+    }
+
+    #[test]
+    fn a_foreign_cookie_hides_no_other() {
+        for (field, expected) in [
+            ("city=Zürich; id=1".as_bytes(), "city=Zürich; id=1"),
+            (b"a=2; city=Z\xFCrich; id=1", "a=2; id=1"),
+            ("\u{2000}id=2; id=1".as_bytes(), "\u{2000}id=2; id=1"),
+        ] {
+            let headers = HeaderMap::from_iter([(COOKIE, http::HeaderValue::from_bytes(field).unwrap())]);
+            let request = SessionRequest { fields: &cookie_fields(&headers), csrf_token: None };
+            assert_eq!((request.cookie("id"), request.cookies()), (Some("1"), Some(expected)));
+        }
     }
 
     #[test]

@@ -42,10 +42,10 @@ const MAX_HOPS: usize = 32;
 
 /// What the trusted proxies say about the client.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct ForwardedClient<'a> {
+struct ForwardedClient {
     client: Option<SocketAddr>,
-    proto: Option<&'a str>,
-    host: Option<&'a str>,
+    proto: Option<String>,
+    host: Option<String>,
 }
 
 impl Trust {
@@ -67,7 +67,7 @@ impl Trust {
         if let Some(client) = forwarded.client {
             *peer = Some(client);
         }
-        match forwarded.proto.map(str::to_ascii_lowercase).as_deref() {
+        match forwarded.proto.as_deref().map(str::to_ascii_lowercase).as_deref() {
             Some("https" | "wss") => *scheme = Scheme::HTTPS,
             Some("http" | "ws") => *scheme = Scheme::HTTP,
             _ => {}
@@ -77,12 +77,12 @@ impl Trust {
         }
     }
 
-    fn walk_x_forwarded<'a>(&self, headers: &'a HeaderMap) -> ForwardedClient<'a> {
+    fn walk_x_forwarded(&self, headers: &HeaderMap) -> ForwardedClient {
         let mut forwarded = ForwardedClient::default();
         let mut hops = 0;
         for entry in items(headers, &FORWARDED_FOR, split_plainly).into_iter().rev().take(MAX_HOPS) {
             // If an entry is not an address, the entries to its left do not count.
-            let Some(client) = parse_node(entry) else { break };
+            let Some(client) = parse_node(&entry) else { break };
             hops += 1;
             forwarded.client = Some(client);
             if !any_contains(&self.networks, client.ip()) {
@@ -93,30 +93,30 @@ impl Trust {
         // entry.
         let nth_last = |name| {
             let entries = items(headers, name, split_plainly);
-            entries.get(entries.len().saturating_sub(hops.max(1))).copied()
+            entries.get(entries.len().saturating_sub(hops.max(1))).cloned()
         };
         (forwarded.proto, forwarded.host) = (nth_last(&FORWARDED_PROTO), nth_last(&FORWARDED_HOST));
         forwarded
     }
 
-    fn walk_forwarded<'a>(&self, headers: &'a HeaderMap) -> ForwardedClient<'a> {
+    fn walk_forwarded(&self, headers: &HeaderMap) -> ForwardedClient {
         let mut forwarded = ForwardedClient::default();
         for element in
             items(headers, &FORWARDED, |text| split_outside_quotes(text, ',')).into_iter().rev().take(MAX_HOPS)
         {
             let parameter = |wanted: &str| {
-                let pairs = split_outside_quotes(element, ';').into_iter();
+                let pairs = split_outside_quotes(&element, ';').into_iter();
                 let mut found = pairs
                     .filter_map(|pair| pair.split_once('='))
-                    .filter(|(name, _)| name.trim().eq_ignore_ascii_case(wanted));
+                    .filter(|(name, _)| name.trim_ascii().eq_ignore_ascii_case(wanted));
                 // A parameter must not occur twice (RFC 7239 §4).
-                let (value, None) = (found.next()?.1.trim(), found.next()) else { return None };
+                let (value, None) = (found.next()?.1.trim_ascii(), found.next()) else { return None };
                 let quoted = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));
                 Some(quoted.unwrap_or(value)).filter(|value| !value.contains(['"', '\\']))
             };
             let client = parameter("for").and_then(parse_node);
-            forwarded.proto = parameter("proto").or(forwarded.proto);
-            forwarded.host = parameter("host").or(forwarded.host);
+            forwarded.proto = parameter("proto").map(str::to_owned).or(forwarded.proto);
+            forwarded.host = parameter("host").map(str::to_owned).or(forwarded.host);
             let Some(client) = client else { break };
             forwarded.client = Some(client);
             if !any_contains(&self.networks, client.ip()) {
@@ -142,11 +142,12 @@ fn set_host(head: &mut Parts, host: Authority) {
 /// Replaces a field that cannot be parsed. It is not an address, so the entries to its left do not count.
 const UNREADABLE: &str = "?";
 
-/// The items of a list, from all fields with this name, in order.
-fn items<'a>(headers: &'a HeaderMap, name: &HeaderName, split: impl Fn(&'a str) -> Vec<&'a str>) -> Vec<&'a str> {
-    let fields = headers.get_all(name).iter();
-    let items = fields.flat_map(|field| split(field.to_str().unwrap_or(UNREADABLE)));
-    items.map(str::trim).filter(|item| !item.is_empty()).collect()
+/// The items of a list, from all fields with this name, in order. A byte that is not text spoils only its own item.
+/// Otherwise a client could send one to hide the address that the proxy appends.
+fn items(headers: &HeaderMap, name: &HeaderName, split: impl Fn(&str) -> Vec<&str>) -> Vec<String> {
+    let fields: Vec<_> = headers.get_all(name).iter().map(|field| String::from_utf8_lossy(field.as_bytes())).collect();
+    let items = fields.iter().flat_map(|field| split(field));
+    items.map(str::trim_ascii).filter(|item| !item.is_empty()).map(str::to_owned).collect()
 }
 
 fn split_plainly(text: &str) -> Vec<&str> {

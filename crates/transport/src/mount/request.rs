@@ -19,10 +19,10 @@ pub(crate) struct Source {
 }
 
 impl Request {
-    /// The first value of a header field, if it is text.
+    /// The first value of a header field, if it is text in UTF-8.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.head.headers.get(name)?.to_str().ok()
+        str::from_utf8(self.head.headers.get(name)?.as_bytes()).ok()
     }
 
     /// The host that the client requested, with its port if there is one. The origin is compared with it.

@@ -123,6 +123,21 @@ fn elements_of_rfc_7239() {
     }
 }
 
+#[test]
+fn a_foreign_entry_does_not_hide_what_the_proxy_appends() {
+    for (fields, name, value, expected) in [
+        (ForwardedFields::XForwarded, FORWARDED_FOR, "Zürich, 192.0.2.7".as_bytes(), "192.0.2.7:0"),
+        (ForwardedFields::XForwarded, FORWARDED_FOR, b"\xFC, 192.0.2.7", "192.0.2.7:0"),
+        (ForwardedFields::XForwarded, FORWARDED_FOR, b"192.0.2.7, \xFC", PROXY),
+        (ForwardedFields::Rfc7239, FORWARDED, b"for=\xFC, for=192.0.2.7;host=\"\xFC\"", "192.0.2.7:0"),
+    ] {
+        let (mut head, ()) = http::Request::builder().header(name, value).body(()).expect("a request").into_parts();
+        let (mut peer, mut scheme) = (PROXY.parse().ok(), Scheme::HTTP);
+        trust(fields).apply(&mut head, &mut peer, &mut scheme);
+        assert_eq!(peer, expected.parse().ok(), "{}", value.escape_ascii());
+    }
+}
+
 proptest! {
     /// Whatever the client sends, the address that the proxy appends counts.
     #[test]
