@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{IntoPayload, Payload, RawEvent, Topic, events};
-use wingbeat_transport::SendError;
+use wingbeat_transport::{Redaction, SendError};
 
 use crate::channel::{Channel, Context, Reply};
 pub use crate::cluster::{AdapterWrapper, Bridge, Extension, SharedChanges, SharedPresence, SharedPresences};
@@ -36,6 +36,11 @@ impl<A> AsRef<A> for EndpointState<A> {
     fn as_ref(&self) -> &A {
         &self.state
     }
+}
+
+/// What the application masks in its log.
+pub fn redaction(endpoint: &EndpointHandle) -> &Redaction {
+    &endpoint.telemetry().redaction
 }
 
 /// Logs a broadcast that did not reach all subscribers, as [`Context::broadcast`] does.

@@ -16,7 +16,7 @@ use wingbeat_channels_client as client;
 use wingbeat_client::{ConnectOptions, WebSocket};
 use wingbeat_inspector::{Access, Inspector, RecorderOptions};
 use wingbeat_testkit::{ask, upgrade};
-use wingbeat_transport::{CloseCode, OwnedMessage};
+use wingbeat_transport::{CloseCode, OwnedMessage, Redaction};
 
 /// A socket with a user name.
 struct User(String);
@@ -304,5 +304,23 @@ async fn the_page_is_there_over_http2() {
         let request = http::Request::get(format!("http://{host}/inspector")).body(()).unwrap();
         let (answer, _) = client.ready().await.unwrap().send_request(request, true).unwrap();
         assert_eq!(answer.await.unwrap().status(), status, "{host}");
+    }
+}
+
+#[tokio::test]
+async fn a_recording_has_neither_tokens_nor_the_secrets_of_the_application() {
+    let mut config = Config::new().with_listen("127.0.0.1:0".parse().unwrap());
+    config.transport = config.transport.with_redaction(Redaction::default().with_secret("invitation"));
+    let options = RecorderOptions::default().with_redaction(Some(Redaction::default().with_secret("voucher")));
+    let endpoint = Endpoint::new(config).socket::<User>("/socket");
+    let running = Inspector::of_server(options).mount(endpoint).start(not_found()).expect("it starts");
+    let (_ada, room) =
+        join(&running, "/socket", "room:a", &[("name", "ada"), ("access", "eyJhbGciOiJIUzI1NiJ9.hunter2")]);
+    room.join().await.unwrap();
+    room.push("say", json!({ "text": "hello", "invitation": "hunter2", "voucher": "hunter2" })).await.unwrap();
+    let page = Page::open(&running).await;
+    for format in ["ndjson", "har"] {
+        let file = page.ask("export", json!({ "format": format, "query": "" })).await.to_string();
+        assert!(file.contains("name=ada") && file.contains("hello") && !file.contains("hunter2"), "{file}");
     }
 }

@@ -17,7 +17,7 @@ mod traffic;
 
 use std::sync::Arc;
 
-use wingbeat_channels::{Endpoint, MountOptions};
+use wingbeat_channels::{Endpoint, MountOptions, hooks};
 
 pub use self::access::Access;
 use self::socket::InspectorSocket;
@@ -72,7 +72,11 @@ struct PageContext {
 }
 
 impl Inspector {
-    /// Shows all connections of the endpoint in which it is mounted, except those of the page itself.
+    /// Shows all connections of the endpoint in which it is mounted, except those of the page itself. The page can
+    /// also send messages to clients, kick them and disconnect them.
+    ///
+    /// The inspector follows both [`RecorderOptions::redaction`] and the endpoint's own
+    /// [`Redaction`](wingbeat_transport::Redaction). If the option is `None`, it masks no payloads.
     #[must_use]
     pub fn of_server(options: RecorderOptions) -> Self {
         Self::new(Recorder::new(options), Source::Server, "this server")
@@ -129,6 +133,7 @@ impl Inspector {
         options.log = None;
         let mut endpoint = endpoint.socket_with::<InspectorSocket<A>>(&format!("{PATH}/socket"), options);
         if let Some(tap) = tap {
+            tap.recorder().add_server_redaction(hooks::redaction(&endpoint.handle()));
             let observer = Arc::new(tap);
             endpoint = endpoint.with_observer(observer.clone()).with_server(|server| server.with_observer(observer));
         }

@@ -11,16 +11,32 @@ use crate::record::Handshake;
 /// Replaces a secret.
 const MASK: &str = "***";
 
-/// Masks the secrets in a handshake. Masked values stay unchanged.
-pub(super) fn mask(handshake: &mut Handshake, redaction: &Redaction, names: &SecretNames) {
+/// The values of these fields are random base64, which now and then looks like a secret.
+const RANDOM_FIELDS: [&str; 2] = ["sec-websocket-key", "sec-websocket-accept"];
+
+/// Masks the secrets in a handshake: first by the rules of the log, which know the fields of HTTP, and then by those of
+/// payloads.
+pub(super) fn mask(handshake: &mut Handshake, names: &SecretNames) {
+    let redaction = names.redaction();
     let agreed = handshake.subprotocol().and_then(|agreed| HeaderValue::from_str(agreed).ok());
-    handshake.url = url(&handshake.url, redaction);
+    handshake.url = as_payload(&url(&handshake.url, redaction), names);
     for (name, value) in handshake.request.iter_mut().chain(&mut handshake.response) {
         *value = field(name, value, agreed.as_ref(), redaction);
+        if !RANDOM_FIELDS.iter().any(|random| name.eq_ignore_ascii_case(random)) {
+            *value = as_payload(value, names);
+        }
     }
     let mut body = std::mem::take(&mut handshake.body).into_bytes();
     secrets::mask(&mut body, names);
     handshake.body = String::from_utf8_lossy(&body).into_owned();
+}
+
+/// Masks a URL or the value of a field by the rules of payloads.
+fn as_payload(value: &str, names: &SecretNames) -> String {
+    // Without the space, the value would begin a line, and `auth.example:4000` would pass for a header with a secret.
+    let mut line = format!(" {value}").into_bytes();
+    secrets::mask(&mut line, names);
+    String::from_utf8_lossy(&line[1..]).into_owned()
 }
 
 fn field(name: &str, value: &str, agreed: Option<&HeaderValue>, redaction: &Redaction) -> String {
@@ -51,4 +67,25 @@ fn url(url: &str, redaction: &Redaction) -> String {
         shown.push_str(query.as_deref().map_or(MASK, |target| target.trim_start_matches("/?")));
     }
     shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fields_are_masked_by_the_rules_of_payloads() {
+        for (name, value, expected) in [
+            ("x-amzn-oidc-data", "eyJhbGciOiJIUzI1NiJ9.e30.abc", "****************************"),
+            (":path", "/?a=SFMyNTY.abcdefgh.ijkl&b=c", "/?a=*********************&b=c"),
+            ("x-user", r#"{"name":"ada","pin":"12"}"#, r#"{"name":"ada","pin":"**"}"#),
+            ("host", "auth.example:4000", "auth.example:4000"),
+            ("Sec-WebSocket-Key", "eyJlIHNhbXBsZSBub25jZQ==", "eyJlIHNhbXBsZSBub25jZQ=="),
+        ] {
+            let fields = vec![(name.to_owned(), value.to_owned())];
+            let mut handshake = Handshake { request: fields.clone(), response: fields, ..Handshake::default() };
+            mask(&mut handshake, &SecretNames::new(Redaction::default()));
+            assert_eq!([&handshake.request[0].1, &handshake.response[0].1], [expected; 2]);
+        }
+    }
 }

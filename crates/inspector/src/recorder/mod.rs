@@ -23,6 +23,7 @@ use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
+use wingbeat_transport::Redaction;
 use wingbeat_websocket::deflate::DeflatePool;
 
 pub use self::follower::Follower;
@@ -107,6 +108,13 @@ impl Recorder {
         &self.0.resources.options
     }
 
+    /// Also follows the rules of the recorded server, unless nothing is masked. Call it once, before the server starts.
+    pub(crate) fn add_server_redaction(&self, redaction: &Redaction) {
+        if let Some(names) = &self.0.resources.names {
+            names.add_server_redaction(redaction);
+        }
+    }
+
     /// Starts to record a connection, and sets its `id`. Returns `None` if the connection is not in the sample, or if
     /// the limit is reached and all recorded connections are open.
     ///
@@ -125,8 +133,8 @@ impl Recorder {
             recorder.unrecorded.fetch_add(1, Ordering::Relaxed);
             return None;
         }
-        if let (Some(redaction), Some(names)) = (&options.redaction, &recorder.resources.names) {
-            handshake::mask(&mut connection.handshake, redaction, names);
+        if let Some(names) = &recorder.resources.names {
+            handshake::mask(&mut connection.handshake, names);
         }
         let id = recorder.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let connection_bytes = TapeInner::bytes_without_frames(&connection.handshake);

@@ -1,6 +1,7 @@
 //! The names whose values are secrets.
 
 use std::collections::HashMap;
+use std::sync::OnceLock;
 
 use foldhash::fast::RandomState;
 use parking_lot::RwLock;
@@ -12,20 +13,32 @@ const MAX_CACHED_NAMES: usize = 4096;
 
 /// Tells which names have secrets as values, according to a [`Redaction`].
 pub(super) struct SecretNames {
-    redaction: Redaction,
+    /// The rules of the recorder's options.
+    own: Redaction,
+    /// The same with the rules of the recorded server.
+    with_server: OnceLock<Redaction>,
     cache: RwLock<HashMap<Box<str>, bool, RandomState>>,
 }
 
 impl SecretNames {
     pub(super) fn new(redaction: Redaction) -> Self {
-        Self { redaction, cache: RwLock::default() }
+        Self { own: redaction, with_server: OnceLock::new(), cache: RwLock::default() }
+    }
+
+    pub(super) fn redaction(&self) -> &Redaction {
+        self.with_server.get().unwrap_or(&self.own)
+    }
+
+    pub(super) fn add_server_redaction(&self, redaction: &Redaction) {
+        self.with_server.get_or_init(|| self.own.clone().__with_all_of(redaction));
+        self.cache.write().clear();
     }
 
     pub(super) fn is_secret(&self, name: &str) -> bool {
         if let Some(is_secret) = self.cache.read().get(name) {
             return *is_secret;
         }
-        let is_secret = self.redaction.is_secret(name);
+        let is_secret = self.redaction().is_secret(name);
         let mut cache = self.cache.write();
         // A client that invents names must not fill the memory.
         if cache.len() >= MAX_CACHED_NAMES {

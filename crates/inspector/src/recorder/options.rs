@@ -27,7 +27,7 @@ pub struct RecorderOptions {
     /// Records only one of this many connections. Default: 1, all connections.
     pub sample: u32,
     /// Which secrets to mask in handshakes and payloads; `None` shows everything. Default: the usual names, such as
-    /// `token` and `password`.
+    /// `token` and `password`. [`Inspector::of_server`](crate::Inspector::of_server) adds those of the application.
     pub redaction: Option<Redaction>,
 }
 

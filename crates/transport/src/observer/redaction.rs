@@ -93,6 +93,15 @@ impl Redaction {
         self
     }
 
+    /// Adds the secrets and the subprotocols of `other`. Only the inspector may use this.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn __with_all_of(mut self, other: &Self) -> Self {
+        self.names.extend_from_slice(&other.names);
+        self.subprotocols.extend_from_slice(&other.subprotocols);
+        self
+    }
+
     /// The path and query of `uri`, with the values of secret variables masked.
     #[must_use]
     pub fn target(&self, uri: &Uri, path_params: &[(String, String)]) -> String {
