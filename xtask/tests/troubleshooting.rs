@@ -61,6 +61,14 @@ fn the_quoted_log_lines_and_errors_are_in_the_sources() {
     }
 }
 
+/// `%topic` would write a client's line breaks into the log.
+#[test]
+fn topics_and_events_are_logged_as_strings() {
+    let mut lines = read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates"));
+    lines.retain(|line| ["%topic", "topic = %", "%event", "event = %"].iter().any(|field| line.contains(field)));
+    assert!(lines.is_empty(), "expected fields such as `topic = topic.as_str()`, found:\n{}", lines.join("\n"));
+}
+
 #[test]
 fn a_quote_with_other_words_is_not_found() {
     let sources = lines_with_strings("// \"a comment\"\nwarn!(\"{name} is \\\n    full\");\nnote(\"output\");");

@@ -13,6 +13,7 @@ extern crate std;
 pub mod address;
 pub mod backoff;
 pub mod bucket;
+pub mod escaped;
 #[cfg(feature = "runtime")]
 pub mod grace;
 pub mod grace_period;

@@ -132,7 +132,7 @@ impl Dispatcher {
                 }
             }
             Err(error) => {
-                tracing::debug!(error = %error.outline(), "skipped a malformed message");
+                tracing::debug!(error = error.outline(), "skipped a malformed message");
                 self.listeners.handle_error(&error.into());
             }
         }

@@ -131,7 +131,10 @@ pub fn deliver(
 ) -> bool {
     let delivered = deliver_change(endpoint.pubsub().local(), topic, event, payload, except);
     if delivered == Err(SendError::Busy) {
-        warn_throttled!(%topic, "a worker's inbox has no space for a broadcast of a room; its members join again");
+        warn_throttled!(
+            topic = topic.as_str(),
+            "a worker's inbox has no space for a broadcast of a room; its members join again"
+        );
     }
     delivered.is_ok()
 }

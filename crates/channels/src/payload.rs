@@ -2,6 +2,7 @@
 //! channel whose callback passed it.
 
 use serde::Serialize;
+use wingbeat_base::escaped::Escaped;
 use wingbeat_phoenix::{IntoPayload, Payload, RawEvent};
 
 /// Converts a payload, or panics with the reason. A payload that cannot be serialized is a bug in the application, and
@@ -19,7 +20,7 @@ pub(crate) fn payload_or_panic(payload: impl IntoPayload) -> Payload {
 pub(crate) fn object_or_panic(payload: impl IntoPayload) -> Payload {
     let payload = payload_or_panic(payload);
     if let Err(error) = payload.require_object() {
-        panic!("{error}");
+        panic!("{}", Escaped(error));
     }
     payload
 }

@@ -87,7 +87,7 @@ impl Refusal {
     pub fn with(payload: impl IntoPayload) -> Self {
         let payload = payload.into_payload();
         if let Err(error) = &payload {
-            tracing::error!(%error, "a refusal's payload cannot be serialized");
+            tracing::error!(error = error.to_string(), "a refusal's payload cannot be serialized");
         }
         Self { payload: payload.ok(), ..Self::default() }
     }

@@ -523,7 +523,9 @@ async fn ch_a21_a28_a_panic_while_reading_an_event_counts_as_an_exception() {
     log.take();
     desk.push("explode", json!({}));
     assert_push!(desk, "phx_error");
-    log.expect(&[r#"ERROR [] reading an event panicked; the channel ends channel="Desk" topic=desk event="explode""#]);
+    log.expect(&[
+        r#"ERROR [] reading an event panicked; the channel ends channel="Desk" topic="desk" event="explode""#,
+    ]);
     assert_eq!(endpoint.handle().stats().exceptions, 1);
 }
 

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use wingbeat_base::LogThrottles;
+use wingbeat_base::escaped::Escaped;
 use wingbeat_channels::token::MAX_TOKEN_BYTES;
 use wingbeat_phoenix::{PayloadError, from_json};
 
@@ -238,7 +239,7 @@ impl Verifier {
         let Some(suppressed) = self.throttles.admit(discriminant(cause)) else { return };
         match cause {
             Cause::Missing => tracing::info!(suppressed, "refused a JWT: {cause}"),
-            _ => tracing::warn!(suppressed, "refused a JWT: {cause}"),
+            _ => tracing::warn!(suppressed, "refused a JWT: {}", Escaped(cause)),
         }
     }
 }

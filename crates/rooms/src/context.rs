@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::Serialize;
+use wingbeat_base::escaped::Escaped;
 use wingbeat_channels::hooks::{self, State};
 use wingbeat_channels::{EndpointHandle, IntoPayload, Payload, RawEvent, Topic};
 
@@ -218,7 +219,7 @@ impl<R: Room> RoomContext<R> {
 fn check(event: &str, payload: impl IntoPayload) -> Payload {
     match hooks::check(event, payload) {
         Ok(payload) => payload,
-        Err(error) => panic!("{error}"),
+        Err(error) => panic!("{}", Escaped(error)),
     }
 }
 

@@ -117,7 +117,12 @@ impl<R: Room> Instance for Typed<R> {
                 // The other node may run another version of the application.
                 Err(error) => {
                     let (room, error) = (type_name::<R>(), error.outline());
-                    warn_throttled!(room, topic = %cx.topic(), error, "a room cannot read a call in its serialized form");
+                    warn_throttled!(
+                        room,
+                        topic = cx.topic().as_str(),
+                        error,
+                        "a room cannot read a call in its serialized form"
+                    );
                     cx.skip_save();
                     return Outcome::reason("invalid payload");
                 }

@@ -48,12 +48,12 @@ fn metrics_and_the_log_show_loads_saves_failed_saves_and_changes_of_owner() {
         assert!(metrics.lines().any(|line| line == expected), "{expected} is not in\n{metrics}");
     }
     for expected in [
-        ["INFO", "a room is loaded on this node", "topic=list:1 generation="],
-        ["ERROR", "a room cannot be saved", "error=the disk is full"],
+        ["INFO", "a room is loaded on this node", r#"topic="list:1" generation="#],
+        ["ERROR", "a room cannot be saved", r#"error="the disk is full""#],
         ["ERROR", "load failed", "the disk is full"],
-        ["DEBUG", "a room is saved", "topic=list:1"],
+        ["DEBUG", "a room is saved", r#"topic="list:1""#],
         ["INFO", "a room is saved and unloaded", r#"cause="drain""#],
-        ["ERROR", "a room panicked", "topic=list:1"],
+        ["ERROR", "a room panicked", r#"topic="list:1""#],
     ] {
         let is_logged = lines.lines().any(|line| expected.iter().all(|part| line.contains(part)));
         assert!(is_logged, "{expected:?} is not in\n{lines}");

@@ -117,7 +117,7 @@ impl ClientPresence {
     }
 
     fn refuse(&self, error: &TrackError) -> Outcome {
-        tracing::debug!(%error, "a presence is not tracked");
+        tracing::debug!(error = error.to_string(), "a presence is not tracked");
         refused(&error.to_string())
     }
 }

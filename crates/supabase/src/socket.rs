@@ -58,7 +58,7 @@ impl<A: Send + Sync + 'static> Socket for RealtimeSocket<A> {
         let key = header.or_else(|| params.get("apikey")).map(str::trim).filter(|key| !key.is_empty());
         let key = key.ok_or_else(|| Denied::unauthorized("API key is missing"))?;
         let claims = dialect.keys.current().verify(key).map_err(|error| {
-            tracing::debug!(%error, "refused a token or API key");
+            tracing::debug!(error = error.to_string(), "refused a token or API key");
             match error {
                 TokenError::Expired(_) => Denied::unauthorized("Token has expired"),
                 error => Denied::unauthorized(error.to_string()),

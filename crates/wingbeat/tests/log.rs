@@ -1,6 +1,9 @@
 //! Tests what `wingbeat::log::init` writes. A process has only one log, so each test starts this program again, which
 //! then runs one of the ignored functions.
 
+#[path = "log/clients.rs"]
+mod clients;
+
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Output, Stdio};
 

@@ -101,7 +101,7 @@ impl PresenceInner {
                 let changes = lock(&self.tracker).handle_state(state, received.join_ref);
                 self.notify(changes);
             }
-            Err(error) => tracing::debug!(error = %error.outline(), "skipped a malformed presence_state"),
+            Err(error) => tracing::debug!(error = error.outline(), "skipped a malformed presence_state"),
         }
     }
 
@@ -117,7 +117,7 @@ impl PresenceInner {
                     self.notify(changes);
                 }
             }
-            Err(error) => tracing::debug!(error = %error.outline(), "skipped a malformed presence_diff"),
+            Err(error) => tracing::debug!(error = error.outline(), "skipped a malformed presence_diff"),
         }
     }
 

@@ -60,7 +60,11 @@ impl<C: Channel> Context<C> {
                 Step::Track { key, meta } => {
                     // Another client may have taken the last place since `join` has checked.
                     if let Err(error) = self.track(key, meta) {
-                        warn_throttled!(topic = %self.topic, %error, "cannot track the presence of a join; its channel ends");
+                        warn_throttled!(
+                            topic = self.topic.as_str(),
+                            error = error.to_string(),
+                            "cannot track the presence of a join; its channel ends"
+                        );
                         return Outcome::stop(Reason::Other(error.to_string().into()));
                     }
                 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
+use wingbeat_base::escaped::Escaped;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{EncodeError, IntoPayload, Outgoing, Payload, RefBuf, Topic, events};
 use wingbeat_transport::{ConnectionHandle, EncodedMessage, SendError, Shedding};
@@ -308,7 +309,7 @@ impl<C: Channel> Context<C> {
     pub(super) fn push_payload(&self, event: &str, payload: &Payload) {
         match self.encode_push(event, payload) {
             Ok(message) => self.send(message),
-            Err(error) => panic!("{error}"),
+            Err(error) => panic!("{}", Escaped(error)),
         }
     }
 
@@ -362,7 +363,7 @@ impl<C: Channel> Context<C> {
     #[cold]
     pub(super) fn end_after_loss(&self) {
         if !self.has_lost_message.swap(true, Ordering::Relaxed) {
-            warn_throttled!(topic = %self.topic, "a worker's inbox has no space for a push; its channel ends");
+            warn_throttled!(topic = self.topic.as_str(), "a worker's inbox has no space for a push; its channel ends");
         }
         stop_at_next_wait();
     }

@@ -111,7 +111,10 @@ pub trait TryChannel: Sized + Send + 'static {
         cx: &mut Context<Self>,
     ) -> impl Future<Output = Result<Outcome, Self::Error>> + Send {
         let _ = info;
-        warn_throttled!(topic = %cx.topic(), "a channel without handle_info received a message; the message is dropped");
+        warn_throttled!(
+            topic = cx.topic().as_str(),
+            "a channel without handle_info received a message; the message is dropped"
+        );
         async { Ok(Outcome::NoReply) }
     }
 
@@ -186,7 +189,7 @@ fn unanswered<C: Channel>(
     handled.unwrap_or_else(|error| {
         let refusal: Refusal = error.into();
         let error = std::error::Error::source(&refusal).map_or_else(|| refusal.to_string(), ToString::to_string);
-        tracing::error!(of = std::any::type_name::<C>(), topic = %cx.topic(), error, "{what} failed");
+        tracing::error!(of = std::any::type_name::<C>(), topic = cx.topic().as_str(), error, "{what} failed");
         Outcome::NoReply
     })
 }

@@ -59,10 +59,14 @@ impl Grace {
             };
         }
         if done.is_none() {
-            tracing::warn!(%topic, grace = ?self.period, "cancelling a callback after its shutdown_grace; terminate does not run");
+            tracing::warn!(topic = topic.as_str(), grace = ?self.period, "cancelling a callback after its shutdown_grace; terminate does not run");
         }
         if !queued.is_empty() {
-            tracing::warn!(%topic, dropped = queued.len(), "a channel's shutdown_grace is over: dropping its queued messages");
+            tracing::warn!(
+                topic = topic.as_str(),
+                dropped = queued.len(),
+                "a channel's shutdown_grace is over: dropping its queued messages"
+            );
         }
         done
     }
@@ -83,6 +87,6 @@ impl Grace {
     }
 
     pub(super) fn log_cancelled_terminate(&self) {
-        tracing::warn!(topic = %self.topic, grace = ?self.period, "cancelling terminate after its shutdown_grace");
+        tracing::warn!(topic = self.topic.as_str(), grace = ?self.period, "cancelling terminate after its shutdown_grace");
     }
 }

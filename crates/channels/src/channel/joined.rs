@@ -125,7 +125,7 @@ pub(crate) fn join<C: Channel>(request: JoinRequest<'_>) -> Activation {
                 Done::Refused(cx.explain(refusal))
             }
             None => {
-                tracing::error!(channel = std::any::type_name::<C>(), %topic, "join panicked");
+                tracing::error!(channel = std::any::type_name::<C>(), topic = topic.as_str(), "join panicked");
                 Done::JoinCrashed
             }
         }
@@ -171,7 +171,12 @@ impl<C: Channel> Actor for JoinedChannel<C> {
             Err(_) => {
                 self.cx.client.tally().exceptions.increment();
                 let (channel, event) = (std::any::type_name::<C>(), name.as_str().map(shorten));
-                tracing::error!(channel, topic = %self.cx.topic, event, "reading an event panicked; the channel ends");
+                tracing::error!(
+                    channel,
+                    topic = self.cx.topic.as_str(),
+                    event,
+                    "reading an event panicked; the channel ends"
+                );
                 return Err(self);
             }
         };
@@ -238,7 +243,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
             self.cx.end_tracked(&reason);
             if ended.is_none() {
                 self.cx.client.tally().exceptions.increment();
-                tracing::error!(channel = std::any::type_name::<C>(), %topic, "terminate panicked");
+                tracing::error!(channel = std::any::type_name::<C>(), topic = topic.as_str(), "terminate panicked");
             }
             discard(self);
             Done::Terminated
@@ -271,13 +276,20 @@ impl<C: Channel> JoinedChannel<C> {
             if let Some(count) = admitted {
                 let (error, suppressed) = (error.outline(), std::num::NonZero::new(count));
                 let text = "the channel ends: its `In` type cannot be read from an event";
-                tracing::warn!(channel, %topic, event, error, suppressed, "{text}");
+                tracing::warn!(channel, topic = topic.as_str(), event, error, suppressed, "{text}");
             }
             return Err(self);
         }
         if let Some(suppressed) = admitted {
             let error = error.outline();
-            tracing::warn!(channel, %topic, event, error, suppressed, "the client sent an event of the wrong shape");
+            tracing::warn!(
+                channel,
+                topic = topic.as_str(),
+                event,
+                error,
+                suppressed,
+                "the client sent an event of the wrong shape"
+            );
         }
         Ok(Box::pin(std::future::ready(Done::Handled(self, Refusal::from(error).explained().into()))))
     }
@@ -314,7 +326,11 @@ impl<C: Channel> JoinedChannel<C> {
             Some(outcome) => Done::Handled(self, outcome),
             None => {
                 self.cx.client.tally().exceptions.increment();
-                tracing::error!(channel = std::any::type_name::<C>(), topic = %self.cx.topic, "a callback panicked; the channel ends");
+                tracing::error!(
+                    channel = std::any::type_name::<C>(),
+                    topic = self.cx.topic.as_str(),
+                    "a callback panicked; the channel ends"
+                );
                 Done::Crashed(self)
             }
         }

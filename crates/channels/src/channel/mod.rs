@@ -186,7 +186,10 @@ pub trait Channel: Sized + Send + 'static {
     /// reply in the outcome is dropped.
     fn handle_info(&mut self, info: Info, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
         let _ = info;
-        warn_throttled!(topic = %cx.topic(), "a channel without handle_info received a message; the message is dropped");
+        warn_throttled!(
+            topic = cx.topic().as_str(),
+            "a channel without handle_info received a message; the message is dropped"
+        );
         async { Outcome::NoReply }
     }
 

@@ -101,7 +101,7 @@ impl Cluster {
             if let Err(error) =
                 copy.map_err(Into::into).and_then(|copy| self.adapter.direct_broadcast(&node, topic, copy))
             {
-                warn_throttled!(node, topic, %error, "a node without histories misses a broadcast");
+                warn_throttled!(node, topic, error = error.to_string(), "a node without histories misses a broadcast");
             }
         }
     }

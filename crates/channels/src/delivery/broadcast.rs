@@ -182,7 +182,12 @@ impl Broadcast {
             };
             encoded
                 .inspect_err(|error| {
-                    error_throttled!(%topic, event, %error, "a broadcast cannot be sent to clients of one serializer");
+                    error_throttled!(
+                        topic = topic.as_str(),
+                        event,
+                        error = error.to_string(),
+                        "a broadcast cannot be sent to clients of one serializer"
+                    );
                 })
                 .ok()
         };

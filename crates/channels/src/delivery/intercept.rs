@@ -119,7 +119,10 @@ impl Intercepted {
             let (topic, event) = (self.topic().as_str(), self.event());
             let push = Outgoing::Push { join_ref: join_ref.as_ref(), topic, event, payload };
             encode(&**self.serializers().get(serializer), &push)
-                .inspect_err(|error| error_throttled!(topic, event, %error, "an intercepted broadcast cannot be sent"))
+                .inspect_err(|error| {
+                    let error = error.to_string();
+                    error_throttled!(topic, event, error, "an intercepted broadcast cannot be sent");
+                })
                 .ok()
         })
     }

@@ -128,7 +128,11 @@ impl OpenSocket<'_> {
             let (join_ref, message_ref) = (join.join_ref.stamp().as_ref(), message_ref.clone());
             let reply = Outgoing::Reply { join_ref, message_ref, topic, status, payload };
             if let Err(error) = self.try_send(&reply, cx) {
-                tracing::error!(topic = %self.slots[index].topic, %error, "a reply cannot be sent; its channel ends");
+                tracing::error!(
+                    topic = self.slots[index].topic.as_str(),
+                    error = error.to_string(),
+                    "a reply cannot be sent; its channel ends"
+                );
                 return self.crash(index, join, actor, Reason::Crashed, cx);
             }
         }

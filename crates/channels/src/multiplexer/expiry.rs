@@ -128,7 +128,12 @@ impl OpenSocket<'_> {
             }
             Err(refusal) => {
                 if let Some(level) = enabled(self.client.mounted.options.log) {
-                    log_at!(level, socket = self.client.mounted.routes.socket_name(), reason = %refusal, "refused to renew a socket");
+                    log_at!(
+                        level,
+                        socket = self.client.mounted.routes.socket_name(),
+                        reason = refusal.to_string(),
+                        "refused to renew a socket"
+                    );
                 }
                 ("error", refusal.payload().cloned())
             }

@@ -286,7 +286,11 @@ impl OpenSocket<'_> {
         let Err(error) = answer(status, payload.as_ref()) else {
             return accepted.inspect(|_| self.client.tally().joins.increment());
         };
-        tracing::error!(%topic, %error, "a join cannot be answered; its channel ends");
+        tracing::error!(
+            topic = topic.as_str(),
+            error = error.to_string(),
+            "a join cannot be answered; its channel ends"
+        );
         let _ = answer("error", Refusal::reason(CRASHED).payload());
         if let Some((actor, _)) = accepted {
             self.client.tally().joins_crashed.increment();

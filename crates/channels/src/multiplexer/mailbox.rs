@@ -97,7 +97,11 @@ impl Mailbox {
             && let Some(unsaid) = count_limit("mailbox_infos")
         {
             self.is_logged = true;
-            tracing::error!(%topic, unsaid, "a channel's mailbox is full; infos or broadcasts are dropped");
+            tracing::error!(
+                topic = topic.as_str(),
+                unsaid,
+                "a channel's mailbox is full; infos or broadcasts are dropped"
+            );
         }
         self.dropped += 1;
         false
@@ -107,7 +111,11 @@ impl Mailbox {
     pub(super) fn report_dropped(&mut self, topic: &Topic) {
         let dropped = std::mem::take(&mut self.dropped);
         if std::mem::take(&mut self.is_logged) && dropped > 1 {
-            tracing::error!(%topic, dropped, "a channel's mailbox was full; so many infos or broadcasts were dropped");
+            tracing::error!(
+                topic = topic.as_str(),
+                dropped,
+                "a channel's mailbox was full; so many infos or broadcasts were dropped"
+            );
         }
     }
 

@@ -283,12 +283,12 @@ impl OpenSocket<'_> {
         let malformed = self.rare.as_ref().map_or(0, |rare| rare.malformed);
         if malformed < limit {
             self.rare().malformed += 1;
-            tracing::debug!(%error, "ignoring a malformed message from a client");
+            tracing::debug!(error = error.to_string(), "ignoring a malformed message from a client");
             return self.refuse_malformed(cx);
         }
         let code = if limit == 0 { CloseCode::INTERNAL_ERROR } else { CloseCode::POLICY };
         if let Some(unsaid) = transport::count_limit("malformed") {
-            tracing::warn!(%error, %code, unsaid, "closing the connection: the client sent a malformed message");
+            tracing::warn!(error = error.to_string(), %code, unsaid, "closing the connection: the client sent a malformed message");
         }
         self.disconnect(code, "", cx);
     }

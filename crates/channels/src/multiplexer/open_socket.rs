@@ -301,7 +301,7 @@ impl OpenSocket<'_> {
     /// The transport guarantees the order between the two.
     pub(super) fn send(&self, outgoing: &Outgoing<'_>, cx: &mut transport::Context<'_>) {
         if let Err(error) = self.try_send(outgoing, cx) {
-            error_throttled!(%error, "cannot send a message to a client");
+            error_throttled!(error = error.to_string(), "cannot send a message to a client");
         }
     }
 

@@ -20,7 +20,7 @@ impl OpenSocket<'_> {
         message: &Message<'_>,
         cx: &mut transport::Context<'_>,
     ) {
-        tracing::debug!(topic = %self.slots[index].topic, "a client joins anew; the join before ends");
+        tracing::debug!(topic = self.slots[index].topic.as_str(), "a client joins anew; the join before ends");
         self.unsubscribe(index, &join, cx);
         let mut terminating = actor.terminate(Reason::Duplicate);
         if poll_once(&mut terminating).is_ready() {
@@ -35,7 +35,7 @@ impl OpenSocket<'_> {
     /// waited for the old channel are dropped.
     pub(super) fn rejoin_busy(&mut self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
         let Stage::Busy(mut busy) = self.slots.take(index) else { return };
-        tracing::debug!(topic = %self.slots[index].topic, "a client joins anew; the join before ends");
+        tracing::debug!(topic = self.slots[index].topic.as_str(), "a client joins anew; the join before ends");
         if let Activity::Handling(join, _) = busy.activity {
             self.unsubscribe(index, &join, cx);
             busy.mailbox = Mailbox::default();

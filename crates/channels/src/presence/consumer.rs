@@ -105,8 +105,8 @@ impl Consumer {
         let topic = diff.topic();
         match within(limit, catch(pin!(Some(tracker.handle_diff(diff, presences))))).await {
             Some(Some(())) => {}
-            Some(None) => tracing::error!(%topic, "handle_diff panicked"),
-            None => tracing::warn!(%topic, ?limit, "handle_diff took too long; it is dropped"),
+            Some(None) => tracing::error!(topic = topic.as_str(), "handle_diff panicked"),
+            None => tracing::warn!(topic = topic.as_str(), ?limit, "handle_diff took too long; it is dropped"),
         }
     }
 }

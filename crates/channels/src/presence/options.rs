@@ -315,7 +315,11 @@ impl Rule {
         // The wait does not shorten the time of the call. Otherwise, under overload, each call would begin too late.
         let limit = self.options.callback_timeout;
         let Some(Ok(_permit)) = within(limit, calls.acquire()).await else {
-            warn_throttled!(%topic, ?limit, "too many calls of fetch wait; clients receive the metas as tracked");
+            warn_throttled!(
+                topic = topic.as_str(),
+                ?limit,
+                "too many calls of fetch wait; clients receive the metas as tracked"
+            );
             return presences;
         };
         let mut fetched = presences.clone();
@@ -323,11 +327,15 @@ impl Rule {
         match done {
             Some(Some(())) => fetched,
             Some(None) => {
-                tracing::error!(%topic, "fetch panicked; clients receive the metas as tracked");
+                tracing::error!(topic = topic.as_str(), "fetch panicked; clients receive the metas as tracked");
                 presences
             }
             None => {
-                tracing::warn!(%topic, ?limit, "fetch took too long; clients receive the metas as tracked");
+                tracing::warn!(
+                    topic = topic.as_str(),
+                    ?limit,
+                    "fetch took too long; clients receive the metas as tracked"
+                );
                 presences
             }
         }

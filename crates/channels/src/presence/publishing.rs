@@ -68,7 +68,7 @@ impl Service {
     fn send(&self, topic: &Topic, event: &str, payload: impl IntoPayload) {
         // Only on this node, because other nodes compute their own diffs (row T17).
         if let Err(error) = self.pubsub.local_broadcast(topic, event, payload, None) {
-            warn_throttled!(%topic, event, %error, "a presence event did not reach all subscribers");
+            warn_throttled!(topic = topic.as_str(), event, %error, "a presence event did not reach all subscribers");
         }
     }
 }
@@ -156,7 +156,7 @@ fn send_to_clients(service: &Service, rule: &Rule, count: Option<PresenceCount>,
             None => service.send(&diff.topic, PRESENCE_DIFF, diff),
             Some(dispatch) => {
                 if catch_unwind(AssertUnwindSafe(|| dispatch(diff))).is_err() {
-                    tracing::error!(topic = %diff.topic, "a dispatcher of presence panicked; its diff is lost");
+                    tracing::error!(topic = diff.topic.as_str(), "a dispatcher of presence panicked; its diff is lost");
                 }
             }
         },

@@ -62,7 +62,13 @@ impl Telemetry {
     /// Logs the error of a broadcast whose caller does not handle it, at most once a second.
     pub(crate) fn log_failed_broadcast(&self, topic: &Topic, event: &str, error: &dyn Display) {
         if let Some(suppressed) = self.failed_broadcasts.admit() {
-            tracing::warn!(%topic, event, %error, suppressed, "a broadcast did not reach all subscribers");
+            tracing::warn!(
+                topic = topic.as_str(),
+                event,
+                error = error.to_string(),
+                suppressed,
+                "a broadcast did not reach all subscribers"
+            );
         }
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::instrument::{Instrument, Instrumented};
 use tracing::{Level, Span};
+use wingbeat_base::escaped::Escaped;
 use wingbeat_phoenix::{Payload, PayloadRef, RefBuf, Serializer, Topic};
 use wingbeat_transport::{ConnectionId, Redaction, Request};
 
@@ -23,7 +24,7 @@ const OWN_TOPICS: &str = "phoenix";
 /// Logs a request to a mount, if the mount has a level for that.
 pub(crate) fn note_request(level: Option<Level>, request: &Request, redaction: &Redaction) {
     if let Some(level) = enabled(level) {
-        let target = redaction.target(&request.head.uri, &request.path_params);
+        let target = Escaped(redaction.target(&request.head.uri, &request.path_params));
         log_at!(level, peer = ?request.peer_addr, "{} {target}", request.head.method);
     }
 }

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use wingbeat_base::escaped::controls_display;
+
 /// Escapes control characters, except line feeds and tabs. Otherwise a received message could move the cursor, change
 /// the window's title or reverse the direction of text.
 pub(crate) fn readable(text: &str) -> Cow<'_, str> {
@@ -16,8 +18,7 @@ pub(crate) fn readable(text: &str) -> Cow<'_, str> {
 }
 
 fn is_unsafe(letter: char) -> bool {
-    let turns_direction = matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    turns_direction || (letter.is_control() && !matches!(letter, '\n' | '\t'))
+    controls_display(letter) && !matches!(letter, '\n' | '\t')
 }
 
 #[cfg(test)]

@@ -100,7 +100,7 @@ impl PhoenixBridge {
         let warn = |error: &Unfit| {
             let Some(times) = self.dropped_out.admit(error, Instant::now()) else { return };
             let (topic, event) = (shown(topic), shown(event));
-            tracing::warn!(%error, topic, event, times, "a broadcast is not sent to Phoenix");
+            tracing::warn!(error = error.to_string(), topic, event, times, "a broadcast is not sent to Phoenix");
         };
         let packet = tracker::check_topic(topic).and_then(|()| encode_broadcast(&self.name, topic, event, payload));
         packet.inspect_err(warn).ok().map(Bytes::from)
@@ -159,7 +159,12 @@ impl PhoenixBridge {
 
     fn drop_packet(&self, error: &Unfit, topic: Option<&str>, inbound: &Inbound) {
         if let Some(times) = self.dropped_in.admit(error, Instant::now()) {
-            tracing::warn!(%error, topic = topic.map(shown), times, "dropping a packet from Phoenix");
+            tracing::warn!(
+                error = error.to_string(),
+                topic = topic.map(shown),
+                times,
+                "dropping a packet from Phoenix"
+            );
         }
         inbound.count_phoenix_dropped();
     }

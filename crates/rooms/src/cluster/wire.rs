@@ -268,7 +268,7 @@ impl Wire {
             (Err(error), _) => {
                 if let Some(suppressed) = self.log.admit() {
                     let text = "a message of a room has a topic or an event that is too long for the adapter";
-                    tracing::error!(%error, suppressed, "{text}");
+                    tracing::error!(error = error.to_string(), suppressed, "{text}");
                 }
                 false
             }
@@ -326,7 +326,11 @@ impl Wire {
         let (head, body) = match message::decode(envelope.payload().as_binary().map_or(&[], |bytes| bytes)) {
             Ok(decoded) => decoded,
             Err(error) => {
-                tracing::warn!(node, %error, "ignoring a malformed message about rooms from another node");
+                tracing::warn!(
+                    node,
+                    error = error.to_string(),
+                    "ignoring a malformed message about rooms from another node"
+                );
                 return received;
             }
         };
@@ -375,7 +379,11 @@ impl Wire {
         match head.body.map(|kind| message::payload(kind, if head.split { &parts } else { body })).transpose() {
             Ok(body) => received.message = Some((head.message, body)),
             Err(error) => {
-                tracing::warn!(node, %error, "a message about rooms from another node has a malformed body");
+                tracing::warn!(
+                    node,
+                    error = error.to_string(),
+                    "a message about rooms from another node has a malformed body"
+                );
                 received.ended.extend(received.session.inspect(|id| drop(self.sessions.lock().remove(id))));
             }
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use wingbeat_base::Sentence;
 use wingbeat_channels::{Refusal, hooks};
 
 use super::{End, Phase, Runner, callback, now};
@@ -61,7 +62,7 @@ impl Runner {
         if !matches!(first, Work::Request(first) if first.needs_room()) && !self.slot.has_request(Request::needs_room) {
             return Err(NotOpened::NotNeeded);
         }
-        let (kind, topic) = (&self.slot.kind, &self.slot.topic);
+        let (kind, topic) = (&self.slot.kind, self.slot.topic.as_str());
         let (room, max_rooms) = (kind.type_name, kind.options.max_rooms);
         self.phase = Phase::Loading;
         if kind.rooms.fetch_add(1, Ordering::Relaxed) >= max_rooms {
@@ -70,7 +71,7 @@ impl Runner {
             }
             if let Some(suppressed) = kind.limit_log.admit() {
                 let text = "this node has too many rooms; see RoomOptions::with_max_rooms";
-                tracing::warn!(room, %topic, max_rooms, suppressed, "{text}");
+                tracing::warn!(room, topic, max_rooms, suppressed, "{text}");
             }
             return Err(Refused::TooManyRooms.into());
         }
@@ -85,7 +86,8 @@ impl Runner {
         }
         let audience = self.instance.audience();
         audience.skips_save = false;
-        report!(self.node.summary, Loaded, info, room, %topic, generation = audience.generation, "a room is loaded on this node");
+        let text = "a room is loaded on this node";
+        report!(self.node.summary, Loaded, info, room, topic, generation = audience.generation, "{text}");
         metrics::count("wingbeat_rooms_loads_total", "result", "ok");
         metrics::add_loaded(1);
         (self.phase, self.schedule) = (Phase::Loaded(End::Cancelled), Schedule::new(kind.options.tick, now()));
@@ -134,17 +136,17 @@ impl Runner {
                 Err(_) => caller.answer(Refused::NotSaved),
             }
         }
-        let (room, topic) = (self.slot.kind.type_name, &self.slot.topic);
+        let (room, topic) = (self.slot.kind.type_name, self.slot.topic.as_str());
         metrics::count("wingbeat_rooms_saves_total", "result", if saved.is_ok() { "ok" } else { "failed" });
         let Err(error) = saved else {
-            tracing::debug!(room, %topic, "a room is saved");
+            tracing::debug!(room, topic, "a room is saved");
             self.schedule.note_saved();
             self.tenure.as_ref().inspect(|tenure| _ = tenure.lease.saves.fetch_add(1, Ordering::Relaxed));
             return Ok(None);
         };
         let delay = self.schedule.note_failed_save(now());
-        let (error, text) = (&*error as &dyn Error, "a room cannot be saved; it stays in memory, trying again");
-        report!(self.node.summary, NotSaved, error, room, %topic, error, "{text}");
+        let (error, text) = (Sentence(&*error).to_string(), "a room cannot be saved; it stays in memory, trying again");
+        report!(self.node.summary, NotSaved, error, room, topic, error, "{text}");
         Ok(Some(delay))
     }
 
@@ -154,8 +156,9 @@ impl Runner {
     pub(super) async fn finish(mut self: Box<Self>, mut end: End) {
         let audience = self.instance.audience();
         if end == End::Drain && audience.has_tasks() {
-            let (room, topic) = (self.slot.kind.type_name, &self.slot.topic);
-            report!(self.node.summary, TasksCancelled, warn, room, %topic, "the drain cannot wait longer for the tasks of a room; they are cancelled");
+            let (room, topic) = (self.slot.kind.type_name, self.slot.topic.as_str());
+            let text = "the drain cannot wait longer for the tasks of a room; they are cancelled";
+            report!(self.node.summary, TasksCancelled, warn, room, topic, "{text}");
         }
         audience.agenda = None;
         // Before the calls that wait are refused, which would make their members join again.
@@ -166,10 +169,10 @@ impl Runner {
         if end == End::Hung {
             let (room, topic, text) = (
                 self.slot.kind.type_name,
-                &self.slot.topic,
+                self.slot.topic.as_str(),
                 "a callback of a room has not returned in time, and is cancelled; the room is saved and loaded again",
             );
-            report!(self.node.summary, Hung, error, room, %topic, "{text}");
+            report!(self.node.summary, Hung, error, room, topic, "{text}");
         }
         if end == End::Lost {
             self.instance.audience().dismiss();
@@ -201,7 +204,7 @@ impl Runner {
     }
 
     fn report(&self, end: End) {
-        let (summary, room, topic) = (&self.node.summary, self.slot.kind.type_name, &self.slot.topic);
+        let (summary, room, topic) = (&self.node.summary, self.slot.kind.type_name, self.slot.topic.as_str());
         let cause = match end {
             End::Idle => "idle",
             End::Finished => "ended",
@@ -215,18 +218,22 @@ impl Runner {
         metrics::add_loaded(-1);
         match end {
             End::Panic => {
-                report!(summary, Panicked, error, room, %topic, "a room panicked; it is loaded again, without its unsaved changes");
+                let text = "a room panicked; it is loaded again, without its unsaved changes";
+                report!(summary, Panicked, error, room, topic, "{text}");
             }
             _ if self.schedule.is_changed() => {
-                report!(summary, ChangesLost, error, room, %topic, cause, "a room ends without a save; its last changes are lost");
+                let text = "a room ends without a save; its last changes are lost";
+                report!(summary, ChangesLost, error, room, topic, cause, "{text}");
             }
             End::TaskPanic => {
-                report!(summary, Panicked, error, room, %topic, "a task of a room panicked; the room is saved and loaded again");
+                let text = "a task of a room panicked; the room is saved and loaded again";
+                report!(summary, Panicked, error, room, topic, "{text}");
             }
             End::Lost => {
-                report!(summary, Lost, warn, room, %topic, "this node has lost the lease for a room; its members join again");
+                let text = "this node has lost the lease for a room; its members join again";
+                report!(summary, Lost, warn, room, topic, "{text}");
             }
-            _ => report!(summary, Unloaded, info, room, %topic, cause, "a room is saved and unloaded"),
+            _ => report!(summary, Unloaded, info, room, topic, cause, "a room is saved and unloaded"),
         }
     }
 }

@@ -86,7 +86,7 @@ impl Runner {
         };
         self.note_change();
         if let Err(refusal) = admitted {
-            hooks::log_refusal(&refusal, "handle_join", self.slot.kind.type_name, &self.slot.topic);
+            hooks::log_refusal(&refusal, "handle_join", self.slot.kind.type_name, self.slot.topic.as_str());
             caller.answer(refusal);
             return Ok(());
         }
@@ -103,7 +103,7 @@ impl Runner {
 
     /// A snapshot changes nothing, so its panic refuses only this join.
     async fn snapshot(&mut self, member: &Member) -> Result<Payload, Refusal> {
-        let (room, topic) = (self.slot.kind.type_name, &self.slot.topic);
+        let (room, topic) = (self.slot.kind.type_name, self.slot.topic.as_str());
         let max_bytes = self.slot.kind.options.max_snapshot_bytes;
         let error = match callback::run_at_once(self.instance.snapshot(member)).await {
             Ok(Ok(snapshot)) if snapshot.borrow().len() <= max_bytes => return Ok(snapshot),
@@ -111,14 +111,15 @@ impl Runner {
                 let bytes = snapshot.borrow().len();
                 if let Some(suppressed) = self.slot.kind.limit_log.admit() {
                     let text = "a snapshot is too large; see RoomOptions::with_max_snapshot_bytes";
-                    tracing::error!(room, %topic, bytes, max_bytes, suppressed, "{text}");
+                    tracing::error!(room, topic, bytes, max_bytes, suppressed, "{text}");
                 }
                 return Err(Refused::SnapshotTooLarge.into());
             }
             Ok(Err(error)) => error.outline(),
             Err(_) => "the callback panicked".to_owned(),
         };
-        report!(self.node.summary, NoSnapshot, error, room, %topic, error, "a snapshot cannot be made; the join is refused");
+        let text = "a snapshot cannot be made; the join is refused";
+        report!(self.node.summary, NoSnapshot, error, room, topic, error, "{text}");
         Err(Refusal::reason("internal error"))
     }
 

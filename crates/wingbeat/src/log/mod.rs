@@ -3,6 +3,7 @@
 //! Wingbeat logs through [`tracing`](https://docs.rs/tracing): nothing is shown until a program installs a subscriber.
 //! [`init`] installs one, for programs that have none of their own.
 
+mod fields;
 mod filter;
 mod panics;
 mod queue;
@@ -14,6 +15,7 @@ use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
+use fields::EscapedFields;
 use queue::Queue;
 
 static QUEUE: Queue = Queue::new();
@@ -32,6 +34,9 @@ static QUEUE: Queue = Queue::new();
 /// lines are written. On Windows, `exit` does not wait. So there, a thread that logs an error waits for up to 0.1 s
 /// until the line is written.
 ///
+/// Line breaks and other control characters are escaped in messages, fields and panic messages, so that a client's text
+/// cannot forge a line.
+///
 /// Colours are used if standard error is a terminal, unless `NO_COLOR` is set.
 ///
 /// If the program has installed another subscriber before, that one stays, and this function does nothing.
@@ -46,7 +51,7 @@ pub fn init() {
     let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Lines).with_ansi(has_colours);
     // This fails if the program already has a subscriber. It also fails if the program has a logger of the crate `log`,
     // but our subscriber is installed then.
-    let is_installed = subscriber.finish().try_init().is_ok();
+    let is_installed = subscriber.fmt_fields(EscapedFields).finish().try_init().is_ok();
     if is_installed || tracing::dispatcher::get_default(tracing::Dispatch::is::<Lines>) {
         static STARTED: std::sync::Once = std::sync::Once::new();
         STARTED.call_once(|| start(&mistakes));

@@ -4,6 +4,8 @@
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::{panic, ptr, thread};
 
+use wingbeat_base::escaped::Escaped;
+
 use super::queue::Queue;
 
 /// Replaces the default panic hook. A hook of the application stays.
@@ -14,6 +16,8 @@ pub(super) fn send_to(queue: &'static Queue) {
         return panic::set_hook(current);
     }
     panic::set_hook(Box::new(|panic| {
+        // The message may quote a client, so it must not begin a line. The first line break is that after the location.
+        let panic = Escaped(panic.to_string().replacen('\n', " ", 1));
         let mut message = format!("thread '{}' {panic}\n", thread::current().name().unwrap_or("<unnamed>"));
         let backtrace = Backtrace::capture();
         if backtrace.status() == BacktraceStatus::Captured {

@@ -69,7 +69,7 @@ fn a_callback_beyond_its_grace_is_logged() {
     let mut server = Server::start(Setup::Alone);
     drop(pushing(&server, 7, &["hang", "queued"]));
     server.signal("INT");
-    assert!(server.wait_for("cancelling a callback").contains("topic=room:7"));
+    assert!(server.wait_for("cancelling a callback").contains(r#"topic="room:7""#));
     assert!(server.wait_for("dropping its queued messages").contains("dropped=1"));
     assert_eq!(count(&server.into_log(), "WARN"), 0);
 }

@@ -1,0 +1,17 @@
+//! Formats the message and the fields of a line or a span. `tracing-subscriber` writes a value with `%` unchanged, so a
+//! client's text in it could begin a line of its own.
+
+use std::fmt;
+
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
+use wingbeat_base::escaped::EscapingWriter;
+
+/// The default format, with control characters escaped, and therefore without styles.
+pub(super) struct EscapedFields;
+
+impl<'w> FormatFields<'w> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, writer: Writer<'w>, fields: R) -> fmt::Result {
+        DefaultFields::new().format_fields(Writer::new(&mut EscapingWriter(writer)), fields)
+    }
+}

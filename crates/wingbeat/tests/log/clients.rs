@@ -1,0 +1,81 @@
+//! Tests the lines that clients cause.
+
+use wingbeat::prelude::*;
+use wingbeat::{LongPollOptions, Running};
+use wingbeat_testkit::Peer;
+
+use super::run;
+
+const FORGED: &str = "a\nFORGED\u{1b}[2J";
+
+struct Guest;
+
+impl Socket for Guest {
+    type State = ();
+
+    fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<Relay>("*");
+    }
+
+    async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
+        Ok(Self)
+    }
+}
+
+/// Panics at a payload that is not an object.
+struct Relay;
+
+impl Channel for Relay {
+    type Socket = Guest;
+    type In = RawEvent;
+
+    async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        Ok(Self.into())
+    }
+
+    async fn handle_in(&mut self, event: RawEvent, cx: &mut Context<Self>) -> Outcome {
+        cx.broadcast("shout", event.payload);
+        Outcome::NoReply
+    }
+}
+
+fn serve(options: MountOptions) -> Running {
+    let endpoint = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()));
+    let options = options.with_longpoll(LongPollOptions::new());
+    endpoint.socket_with::<Guest>("/socket", options).start(not_found()).expect("it starts")
+}
+
+#[test]
+#[ignore = "the other tests start it"]
+fn program_that_quotes_a_client() {
+    wingbeat::log::init();
+    let error: &dyn std::error::Error = &std::io::Error::other(FORGED);
+    tracing::info_span!("span", text = %FORGED).in_scope(|| tracing::warn!(text = %FORGED, error, "{FORGED}"));
+    std::panic::catch_unwind(|| panic!("{FORGED}")).unwrap_err();
+}
+
+#[test]
+fn spans_fields_messages_and_panics_are_escaped() {
+    let stderr = run("clients::program_that_quotes_a_client", None);
+    assert_eq!((stderr.lines().count(), stderr.matches(r"a\nFORGED\").count()), (2, 5), "{stderr}");
+}
+
+#[test]
+#[ignore = "the other tests start it"]
+fn server_with_a_log_of_its_own() {
+    tracing_subscriber::fmt().with_writer(std::io::stderr).with_ansi(false).with_env_filter("debug").init();
+    let running = serve(MountOptions::new());
+    let mut client = Peer::open(running.local_addr(), "/socket/websocket?vsn=2.0.0");
+    let forged = json!(FORGED);
+    client.send_text(&format!(r#"["1","1",{forged},"phx_join",{{}}]"#));
+    client.recv_text();
+    client.send_text(&format!("[\"1\",\"2\",{forged},{forged},[\n\"FORGED\"]]"));
+    assert!(client.recv_text().contains("phx_error"));
+}
+
+#[test]
+fn a_client_forges_no_line_with_another_subscriber() {
+    let stderr = run("clients::server_with_a_log_of_its_own", None);
+    assert!(stderr.contains("a callback panicked") && stderr.contains(r#"got [\n"FORGED"]"#), "{stderr}");
+    assert!(!stderr.contains("\nFORGED") && !stderr.contains('\u{1b}'), "{stderr}");
+}
