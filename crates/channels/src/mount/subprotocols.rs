@@ -6,6 +6,7 @@ use base64::engine::DecodePaddingMode;
 use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig};
 use http::header::SEC_WEBSOCKET_PROTOCOL;
 use http::{HeaderMap, HeaderValue, StatusCode};
+use wingbeat_base::warn_throttled;
 
 use crate::header_parts::header_parts;
 use crate::socket::MountOptions;
@@ -16,6 +17,9 @@ const TOKEN_PREFIX: &str = "base64url.bearer.phx.";
 
 /// The subprotocol that is selected if the mount accepts tokens.
 const PHOENIX: &str = "phoenix";
+
+/// The page cannot tell this mistake from a network failure, so the log must name it.
+const OPTION_IS_OFF: &str = "ignoring an auth token: to read it, set MountOptions::with_auth_token(true)";
 
 /// The result of a client's offer. It holds a token, so only tests can print it.
 #[derive(Default, PartialEq, Eq)]
@@ -32,6 +36,11 @@ pub(crate) fn agree(headers: &mut HeaderMap, options: &MountOptions) -> Result<A
     let mut agreed = Agreed::default();
     if options.auth_token {
         agreed.auth_token = take_token(headers)?;
+    } else if offers(headers).any(is_token) {
+        warn_throttled!(transport = "websocket", "{OPTION_IS_OFF}");
+    }
+    if agreed.auth_token.is_none() && headers.contains_key(TOKEN_HEADER) {
+        warn_throttled!("ignoring an auth token: expected it as a subprotocol of the WebSocket, got {TOKEN_HEADER}");
     }
     if !options.auth_token && options.subprotocols.is_none() {
         return Ok(agreed);
@@ -57,6 +66,9 @@ pub(crate) fn agree(headers: &mut HeaderMap, options: &MountOptions) -> Result<A
 /// Removes the token from the offer and returns it, if there is exactly one. The other subprotocols stay.
 fn take_token(headers: &mut HeaderMap) -> Result<Option<String>, StatusCode> {
     let tokens: Vec<_> = offers(headers).filter(|offered| is_token(offered)).collect();
+    if tokens.len() > 1 {
+        warn_throttled!("ignoring an auth token: expected one among the subprotocols, got {}", tokens.len());
+    }
     let [token] = tokens[..] else { return Ok(None) };
     let token = decode(&token[TOKEN_PREFIX.len()..]).ok_or_else(|| {
         tracing::warn!("a client's token is not text in base64");
@@ -95,8 +107,18 @@ const TOKEN_HEADER: &str = "x-phoenix-authtoken";
 
 /// Removes the token from a request that opens a long-poll session. Returns it if the mount accepts tokens.
 pub(crate) fn take_header_token(headers: &mut HeaderMap, options: &MountOptions) -> Option<String> {
-    let token = headers.remove(TOKEN_HEADER)?;
-    token.to_str().ok().filter(|_| options.auth_token).map(str::to_owned)
+    let Some(token) = headers.remove(TOKEN_HEADER) else {
+        if offers(headers).any(is_token) {
+            warn_throttled!("ignoring an auth token: expected it in {TOKEN_HEADER} with long poll, got a subprotocol");
+        }
+        return None;
+    };
+    if !options.auth_token {
+        warn_throttled!(transport = "longpoll", "{OPTION_IS_OFF}");
+        return None;
+    }
+    let token = token.to_str().map(str::to_owned);
+    token.inspect_err(|_| warn_throttled!("ignoring an auth token: expected only ASCII in {TOKEN_HEADER}")).ok()
 }
 
 /// All offered subprotocols, even those that are not valid tokens of RFC 9110: the alphabet of `btoa` has a slash,
@@ -189,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn ch_c19_off_nothing_is_looked_at() {
+    fn ch_c19_off_no_subprotocol_is_selected() {
         let offer = "phoenix, base64url.bearer.phx.!";
         check(&MountOptions::new(), &[offer], Ok((None, None)), Some(offer));
     }

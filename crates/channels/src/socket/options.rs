@@ -228,7 +228,7 @@ impl MountOptions {
 
     /// Sets whether clients may send a token as a subprotocol, as phoenix.js does with its `authToken`.
     /// [`ConnectInfo::auth_token`](crate::ConnectInfo::auth_token) returns it. The server then selects the subprotocol
-    /// `phoenix`.
+    /// `phoenix`. If this is off and a client sends such a token, the server ignores the token and logs a warning.
     #[must_use]
     pub fn with_auth_token(self, auth_token: bool) -> Self {
         Self { auth_token, ..self }

@@ -1,8 +1,10 @@
 //! Tests the lines that clients cause.
 
+use std::time::Instant;
+
 use wingbeat::prelude::*;
 use wingbeat::{LongPollOptions, Running};
-use wingbeat_testkit::Peer;
+use wingbeat_testkit::{Peer, ask, upgrade};
 
 use super::run;
 
@@ -78,4 +80,57 @@ fn a_client_forges_no_line_with_another_subscriber() {
     let stderr = run("clients::server_with_a_log_of_its_own", None);
     assert!(stderr.contains("a callback panicked") && stderr.contains(r#"got [\n"FORGED"]"#), "{stderr}");
     assert!(!stderr.contains("\nFORGED") && !stderr.contains('\u{1b}'), "{stderr}");
+}
+
+/// The token `hunter`, as a WebSocket sends it and as long poll does.
+const AS_SUBPROTOCOL: &str = "Sec-WebSocket-Protocol: phoenix, base64url.bearer.phx.aHVudGVy\r\n";
+const AS_HEADER: &str = "X-Phoenix-AuthToken: hunter\r\n";
+
+/// Connects several times over each transport, with these header fields.
+fn offer(reads_tokens: bool, websocket: &str, long_poll: &str) {
+    wingbeat::log::init();
+    let running = serve(MountOptions::new().with_auth_token(reads_tokens));
+    for _ in 0..10 {
+        ask(running.local_addr(), &upgrade("/socket/websocket?vsn=2.0.0", "h", websocket));
+        ask(running.local_addr(), &format!("GET /socket/longpoll?vsn=2.0.0 HTTP/1.1\r\nHost: h\r\n{long_poll}\r\n"));
+    }
+}
+
+#[test]
+#[ignore = "the other tests start it"]
+fn server_that_ignores_tokens() {
+    offer(false, AS_SUBPROTOCOL, AS_HEADER);
+    offer(true, AS_HEADER, AS_SUBPROTOCOL);
+    offer(true, &AS_SUBPROTOCOL.repeat(2), "X-Phoenix-AuthToken: hunterü\r\n");
+}
+
+#[test]
+fn a_token_that_is_not_read_leaves_a_warning_without_the_token() {
+    let begun = Instant::now();
+    let stderr = run("clients::server_that_ignores_tokens", Some("debug"));
+    for warning in [
+        r#"with_auth_token(true) transport="websocket""#,
+        r#"with_auth_token(true) transport="longpoll""#,
+        "expected it as a subprotocol",
+        "expected it in x-phoenix-authtoken",
+        "expected one among the subprotocols, got 2",
+        "expected only ASCII",
+    ] {
+        let lines = stderr.lines().filter(|line| line.contains("WARN") && line.contains(warning)).count() as u64;
+        assert!((1..=begun.elapsed().as_secs() + 1).contains(&lines), "{lines} times {warning} in {stderr}");
+    }
+    assert!(!stderr.contains("hunter") && !stderr.contains("aHVudGVy"), "{stderr}");
+}
+
+#[test]
+#[ignore = "the other tests start it"]
+fn server_that_ignores_no_token() {
+    offer(true, AS_SUBPROTOCOL, AS_HEADER);
+    offer(false, "", "");
+}
+
+#[test]
+fn other_clients_leave_no_warning_about_tokens() {
+    let stderr = run("clients::server_that_ignores_no_token", None);
+    assert!(stderr.contains("CONNECTED") && !stderr.contains("auth token"), "{stderr}");
 }
