@@ -10,7 +10,7 @@ import { NARROW, WIDE } from "../browser/character.js";
 import { chromiumForFile } from "../kit/chromium.js";
 import { variable } from "../kit/program.js";
 import { Project } from "./program.js";
-import { enter, reads, say, shows } from "./user.js";
+import { enter, outlastLogin, reads, say, shows } from "./user.js";
 
 const FOLDER = variable("NEW_PROJECT");
 const browser = await chromiumForFile();
@@ -60,6 +60,13 @@ test("ch_x7_a_new_project runs: two people talk, and a restart of the server kee
 
 // The source of Wingbeat does not change how the page looks or logs in, so these run for one project only.
 if (process.env.ONLY !== "talk") {
+  test("the page shows the login when the token of its connection expires", async (t) => {
+    const program = await Project.start(t, FOLDER);
+    const ada = await open(program);
+    await program.shortenLogin(ada);
+    await outlastLogin(ada);
+  });
+
   test("the page shows a sentence if a proxy answers the login in place of the server", async (t) => {
     const ada = await open(await Project.start(t, FOLDER));
     for (const status of [502, 200]) {

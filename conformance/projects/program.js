@@ -1,7 +1,11 @@
 // Runs the program of a project with `cargo run`, as its author would.
 
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
 import { holdPort } from "../kit/port.js";
-import { Program } from "../kit/program.js";
+import { Program, variable } from "../kit/program.js";
 import { PATIENCE } from "../kit/wait.js";
 
 /** The line that a program prints when it listens, on standard output or in its log. */
@@ -43,6 +47,21 @@ export class Project {
     const env = { ...process.env, PORT: `${this.port}`, ...more };
     this.#program = new Program([process.env.CARGO ?? "cargo", "run", "--quiet"], { cwd: this.folder, env, isQuiet: true });
     this.url = (await this.#program.untilListening(LISTENING, BUILD_PATIENCE)).url;
+  }
+
+  /**
+   * Answers the next login of `page` with a token that expires after ten seconds.
+   * @param {import("playwright-core").Page} page
+   */
+  async shortenLogin(page) {
+    const config = readFileSync(join(this.folder, ".cargo/config.toml"), "utf8");
+    const env = { WINGBEAT_SECRET: config.match(/WINGBEAT_SECRET = "(.+)"/)?.[1], ...process.env };
+    const answer = (/** @type {import("playwright-core").Route} */ route) => {
+      const args = ["token", "sign", "--max-age", "10", route.request().postData() ?? ""];
+      const token = execFileSync(variable("TOKEN_SIGNER"), args, { env, encoding: "utf8" }).trim();
+      return route.fulfill({ json: { token } });
+    };
+    await page.route("**/login", answer, { times: 1 });
   }
 
   async stop() {

@@ -12,7 +12,7 @@ import { chromiumForFile } from "../kit/chromium.js";
 import { Program, variable } from "../kit/program.js";
 import { Frames } from "./frames.js";
 import { Project } from "./program.js";
-import { enter, reads, say, shows } from "./user.js";
+import { enter, outlastLogin, reads, say, shows } from "./user.js";
 
 const FOLDER = variable("NEW_PROJECT");
 const frames = new Frames();
@@ -140,6 +140,15 @@ test("one command builds a server that contains the page", async (t) => {
   await program.stop();
   await program.start({ WINGBEAT_SECRET: "another secret of at least twenty bytes" });
   await bob.getByRole("alert").getByText("Your login has expired.").waitFor();
+});
+
+test("the page shows the login when the token of its long poll expires", async (t) => {
+  const program = await Project.start(t, FOLDER);
+  const ada = await (await browser.newContext()).newPage();
+  await ada.routeWebSocket(/\/socket\//, (route) => route.close({ code: 1006 }));
+  await ada.goto(program.url);
+  await program.shortenLogin(ada);
+  await outlastLogin(ada);
 });
 
 test("each value that the server has sent fits its generated type", (t) => {

@@ -17,3 +17,12 @@ export const shows = (page, status) => page.getByRole("status").getByText(status
 
 /** Waits until the page shows this message. @param {import("playwright-core").Page} page @param {string} message */
 export const reads = (page, message) => page.getByRole("log").getByText(message, { exact: true }).waitFor();
+
+/** Logs in, waits until the page says that the login has expired, and logs in again. @param {import("playwright-core").Page} page */
+export async function outlastLogin(page) {
+  await enter(page, "Ada");
+  await shows(page, "Connected");
+  await page.getByRole("alert").getByText("Your login has expired. Please enter your name again.").waitFor();
+  await enter(page, "Ada");
+  await shows(page, "Connected");
+}

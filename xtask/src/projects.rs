@@ -27,7 +27,7 @@ const DEPENDENCIES: &str = "conformance/projects/dependencies.txt";
 pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     check_types(workspace, "conformance/projects")?;
     let binary = workspace.build("wingbeat")?;
-    let projects = ProjectsFolder::new(workspace)?;
+    let projects = ProjectsFolder::new(workspace, &binary)?;
     let url = projects.make_repository()?;
 
     projects.run(&projects.folder, workspace.command(&binary).args(["new", "demo", "--git", &url]))?;
@@ -65,15 +65,17 @@ struct ProjectsFolder<'w> {
     folder: PathBuf,
     /// The sources of the dependencies. Their path is the same in each run, so that cargo reuses what it has compiled.
     sources: PathBuf,
+    /// The program `wingbeat`, with which the tests of a page sign tokens.
+    binary: &'w Path,
 }
 
 impl<'w> ProjectsFolder<'w> {
-    fn new(workspace: &'w Workspace) -> Result<Self, Failure> {
+    fn new(workspace: &'w Workspace, binary: &'w Path) -> Result<Self, Failure> {
         let folder = std::env::temp_dir().join(format!("wingbeat-projects-{}", std::process::id()));
         let sources = workspace.target.join("projects");
         fs::create_dir_all(&folder)?;
         fs::create_dir_all(&sources)?;
-        Ok(Self { workspace, folder, sources })
+        Ok(Self { workspace, folder, sources, binary })
     }
 
     fn run(&self, folder: &Path, command: &mut Command) -> Result<String, Failure> {
@@ -124,6 +126,7 @@ impl<'w> ProjectsFolder<'w> {
     /// Runs a test of `conformance/projects`. The test starts the project with `cargo run`.
     fn test_in_browser(&self, file: &str, variables: &[(&str, &OsStr)]) -> Result<Tally, Failure> {
         let mut node = self.workspace.command("node");
+        node.env("TOKEN_SIGNER", self.binary);
         node.args(["--test", file]).envs(variables.iter().copied()).envs(install::browser_for_pages());
         let output = self.run(&self.workspace.root.join("conformance/projects"), &mut node)?;
         Ok(Tally::of(&output))

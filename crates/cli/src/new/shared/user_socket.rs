@@ -1,10 +1,10 @@
 //! The socket of a user, whom a signed token identifies.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
-use wingbeat::token::{SignError, SignOptions, Tokens};
+use wingbeat::token::{SignError, SignOptions, Tokens, VerifyOptions};
 
 use crate::chat_channel::ChatChannel;
 
@@ -22,6 +22,7 @@ pub struct User {
 /// One connection of a user.
 pub struct UserSocket {
     pub user: User,
+    expires_at: Option<SystemTime>,
 }
 
 impl Socket for UserSocket {
@@ -36,8 +37,17 @@ impl Socket for UserSocket {
 
     /// Refuses clients without a valid token.
     async fn connect(params: &Params, cx: &ConnectInfo<()>) -> Result<Self, Refusal> {
-        let user = cx.tokens().verify(SALT, params.get("token"))?;
-        Ok(Self { user })
+        let tokens = cx.tokens();
+        let token = tokens.verify_dated(SALT, params.get("token"), VerifyOptions::DEFAULT)?;
+        Ok(Self {
+            user: token.data,
+            expires_at: token.expires_at,
+        })
+    }
+
+    /// Ends the connection when its token expires. The page then reconnects, is refused, and shows the login.
+    fn expires_at(&self) -> Option<SystemTime> {
+        self.expires_at
     }
 
     /// Identifies the connections of a user: `EndpointHandle::disconnect("users:ada")` closes all of them.
@@ -49,4 +59,25 @@ impl Socket for UserSocket {
 /// Signs a token. Call this only after the user has logged in.
 pub fn sign(tokens: &Tokens, user: &User) -> Result<String, SignError> {
     tokens.sign_with(SALT, user, SignOptions::DEFAULT.with_max_age(MAX_AGE))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::timeout;
+    use wingbeat::testing::TestEndpoint;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_ends_when_its_token_expires() {
+        let endpoint = TestEndpoint::start(crate::endpoint(Config::new()));
+        let max_age = Duration::from_secs(30);
+        let options = SignOptions::DEFAULT.with_max_age(max_age);
+        let user = json!({ "name": "ada" });
+        let token = endpoint.handle().tokens().sign_with(SALT, &user, options);
+        let params = json!({ "token": token.unwrap() });
+        let ada = endpoint.connect::<UserSocket>(params).await.unwrap();
+        assert!(timeout(max_age / 2, ada.closed()).await.is_err());
+        assert!(timeout(max_age, ada.closed()).await.is_ok());
+    }
 }
