@@ -6,7 +6,9 @@ use base64::engine::DecodePaddingMode;
 use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig};
 use http::header::SEC_WEBSOCKET_PROTOCOL;
 use http::{HeaderMap, HeaderValue, StatusCode};
+use wingbeat_base::warn_throttled;
 
+use crate::header_parts::header_parts;
 use crate::socket::MountOptions;
 
 /// The prefix of the token that phoenix.js sends. Despite its name, the token is in standard base64, as `btoa` encodes
@@ -15,6 +17,9 @@ const TOKEN_PREFIX: &str = "base64url.bearer.phx.";
 
 /// The subprotocol that is selected if the mount accepts tokens.
 const PHOENIX: &str = "phoenix";
+
+/// The page cannot tell this mistake from a network failure, so the log must name it.
+const OPTION_IS_OFF: &str = "ignoring an auth token: to read it, set MountOptions::with_auth_token(true)";
 
 /// The result of a client's offer. It holds a token, so only tests can print it.
 #[derive(Default, PartialEq, Eq)]
@@ -31,6 +36,11 @@ pub(crate) fn agree(headers: &mut HeaderMap, options: &MountOptions) -> Result<A
     let mut agreed = Agreed::default();
     if options.auth_token {
         agreed.auth_token = take_token(headers)?;
+    } else if offers(headers).any(is_token) {
+        warn_throttled!(transport = "websocket", "{OPTION_IS_OFF}");
+    }
+    if agreed.auth_token.is_none() && headers.contains_key(TOKEN_HEADER) {
+        warn_throttled!("ignoring an auth token: expected it as a subprotocol of the WebSocket, got {TOKEN_HEADER}");
     }
     if !options.auth_token && options.subprotocols.is_none() {
         return Ok(agreed);
@@ -56,6 +66,9 @@ pub(crate) fn agree(headers: &mut HeaderMap, options: &MountOptions) -> Result<A
 /// Removes the token from the offer and returns it, if there is exactly one. The other subprotocols stay.
 fn take_token(headers: &mut HeaderMap) -> Result<Option<String>, StatusCode> {
     let tokens: Vec<_> = offers(headers).filter(|offered| is_token(offered)).collect();
+    if tokens.len() > 1 {
+        warn_throttled!("ignoring an auth token: expected one among the subprotocols, got {}", tokens.len());
+    }
     let [token] = tokens[..] else { return Ok(None) };
     let token = decode(&token[TOKEN_PREFIX.len()..]).ok_or_else(|| {
         tracing::warn!("a client's token is not text in base64");
@@ -94,15 +107,25 @@ const TOKEN_HEADER: &str = "x-phoenix-authtoken";
 
 /// Removes the token from a request that opens a long-poll session. Returns it if the mount accepts tokens.
 pub(crate) fn take_header_token(headers: &mut HeaderMap, options: &MountOptions) -> Option<String> {
-    let token = headers.remove(TOKEN_HEADER)?;
-    token.to_str().ok().filter(|_| options.auth_token).map(str::to_owned)
+    let Some(token) = headers.remove(TOKEN_HEADER) else {
+        if offers(headers).any(is_token) {
+            warn_throttled!("ignoring an auth token: expected it in {TOKEN_HEADER} with long poll, got a subprotocol");
+        }
+        return None;
+    };
+    if !options.auth_token {
+        warn_throttled!(transport = "longpoll", "{OPTION_IS_OFF}");
+        return None;
+    }
+    let token = token.to_str().map(str::to_owned);
+    token.inspect_err(|_| warn_throttled!("ignoring an auth token: expected only ASCII in {TOKEN_HEADER}")).ok()
 }
 
 /// All offered subprotocols, even those that are not valid tokens of RFC 9110: the alphabet of `btoa` has a slash,
 /// which is not allowed there.
 fn offers(headers: &HeaderMap) -> impl Iterator<Item = &str> {
-    let lines = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter().filter_map(|line| line.to_str().ok());
-    lines.flat_map(|line| line.split(',')).map(str::trim).filter(|offered| !offered.is_empty())
+    let lines = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter();
+    lines.flat_map(|line| header_parts(line, b',')).map(str::trim_ascii).filter(|offered| !offered.is_empty())
 }
 
 /// Accepts the standard and the URL-safe alphabet, with or without padding.
@@ -188,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn ch_c19_off_nothing_is_looked_at() {
+    fn ch_c19_off_no_subprotocol_is_selected() {
         let offer = "phoenix, base64url.bearer.phx.!";
         check(&MountOptions::new(), &[offer], Ok((None, None)), Some(offer));
     }
@@ -206,6 +229,15 @@ mod tests {
             let left: Vec<_> = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter().collect();
             assert_eq!(left, Vec::from_iter(rest), "{lines:?}");
         }
+    }
+
+    #[test]
+    fn a_foreign_subprotocol_hides_no_other() {
+        let offer = HeaderValue::from_bytes(b"\xFC, phoenix, base64url.bearer.phx.dG9r").unwrap();
+        let mut headers = HeaderMap::from_iter([(SEC_WEBSOCKET_PROTOCOL, offer)]);
+        let agreed = agree(&mut headers, &MountOptions::new().with_auth_token(true));
+        assert_eq!(agreed, Ok(Agreed { subprotocol: Some("phoenix".into()), auth_token: Some("tok".into()) }));
+        assert_eq!(headers[SEC_WEBSOCKET_PROTOCOL], "phoenix");
     }
 
     #[test]
