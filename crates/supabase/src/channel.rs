@@ -54,8 +54,8 @@ type Cx<A> = Context<RealtimeChannel<A>>;
 enum ChannelInfo {
     /// The join was answered. Handling this message sends what must follow the reply.
     Joined { asks_for_changes: bool, awaits_replication: bool },
-    /// The token with this hash has expired.
-    Expired(u64),
+    /// The time of an [`ExpiryTimer`] has come.
+    Expired,
 }
 
 impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
@@ -91,7 +91,11 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
         }
         let (claims, token_hash) =
             bearer(join.access_token.as_deref(), cx).map_err(|error| refusal(error.code(), error))?;
+        let expiry = ExpiryTimer::of(&claims, cx);
         let grants = if is_private { authorize(&claims, cx).await } else { Grants::ALL };
+        if expiry.as_ref().is_some_and(ExpiryTimer::is_due) {
+            return Err(refusal(TokenError::Expired(0).code(), TokenError::Expired(0)));
+        }
         if !grants.reads_any() || replay.is_some() && !grants.broadcast_read {
             let why = format!("You do not have permissions to read from this Channel topic: {name}");
             return Err(refusal("Unauthorized", why));
@@ -111,7 +115,7 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
             broadcaster: Broadcaster::new(&join),
             presence,
             token_hash,
-            expiry: ExpiryTimer::of(&claims, token_hash, cx),
+            expiry,
             replay,
             _state: PhantomData,
         };
@@ -120,7 +124,7 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
 
     async fn handle_in(&mut self, RawEvent { event, payload }: RawEvent, cx: &mut Cx<A>) -> Outcome {
         // Events that have waited for a callback come before the timer's info.
-        if self.expiry.as_ref().is_some_and(|expiry| expiry.at <= Instant::now()) {
+        if self.expiry.as_ref().is_some_and(ExpiryTimer::is_due) {
             return shut_down_expired(cx);
         }
         match event.as_str() {
@@ -135,6 +139,9 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
     }
 
     async fn handle_info(&mut self, info: Info, cx: &mut Cx<A>) -> Outcome {
+        if self.expiry.as_ref().is_some_and(ExpiryTimer::is_due) {
+            return shut_down_expired(cx);
+        }
         match info.take::<ChannelInfo>() {
             Ok(ChannelInfo::Joined { asks_for_changes, awaits_replication }) => {
                 if let Some(replay) = &mut self.replay {
@@ -153,8 +160,8 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
                 self.presence.show_state(cx).await;
                 Outcome::NoReply
             }
-            Ok(ChannelInfo::Expired(hash)) if hash == self.token_hash => shut_down_expired(cx),
-            Ok(ChannelInfo::Expired(_)) => Outcome::NoReply,
+            // The token was renewed in time.
+            Ok(ChannelInfo::Expired) => Outcome::NoReply,
             Err(info) => {
                 if let (Some(replay), Ok(broadcast)) = (&mut self.replay, info.take()) {
                     replay.pass_on(broadcast, cx);
@@ -207,7 +214,7 @@ impl<A: Send + Sync + 'static> RealtimeChannel<A> {
             };
         }
         self.token_hash = hash;
-        self.expiry = ExpiryTimer::of(&claims, hash, cx);
+        self.expiry = ExpiryTimer::of(&claims, cx);
         Outcome::NoReply
     }
 }
@@ -289,17 +296,21 @@ struct ExpiryTimer {
 
 impl ExpiryTimer {
     /// Starts the timer. Returns `None` if the claims never expire.
-    fn of<A: Send + Sync + 'static>(claims: &Claims, token_hash: u64, cx: &Cx<A>) -> Option<Self> {
+    fn of<A: Send + Sync + 'static>(claims: &Claims, cx: &Cx<A>) -> Option<Self> {
         let remaining = cx.socket().dialect.keys.current().remaining(claims).unwrap_or(Some(Duration::ZERO));
         let at = Instant::now().checked_add(remaining?)?;
         let channel: ChannelHandle = cx.handle();
         let task = tokio::spawn(async move {
             sleep_until(at).await;
-            while let Err(wingbeat_transport::SendError::Busy) = channel.info(ChannelInfo::Expired(token_hash)) {
+            while let Err(wingbeat_transport::SendError::Busy) = channel.info(ChannelInfo::Expired) {
                 sleep(RETRY_DELAY).await;
             }
         });
         Some(Self { at, task: task.abort_handle() })
+    }
+
+    fn is_due(&self) -> bool {
+        self.at <= Instant::now()
     }
 }
 

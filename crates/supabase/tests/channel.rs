@@ -307,6 +307,23 @@ async fn an_expiry_does_not_wait_for_the_policy() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_join_is_refused_if_its_token_expires_while_the_policy_decides() {
+    struct LatePolicy;
+
+    impl Policy for LatePolicy {
+        async fn authorize(&self, _: &Claims, _: &str) -> Grants {
+            tokio::time::sleep(Duration::from_secs(4)).await;
+            Grants::ALL
+        }
+    }
+
+    let endpoint = serve(supabase().with_policy(LatePolicy));
+    let socket = connect(&endpoint, "sb_publishable_1").await;
+    let reason = refusal(&socket, "a", private(&token("7", 3))).await;
+    assert!(reason.contains("Token has expired"), "{reason}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_event_that_has_waited_beyond_the_expiry_is_not_handled() {
     let endpoint = serve(supabase());
     let (one, other) = (connect(&endpoint, "sb_publishable_1").await, connect(&endpoint, "sb_publishable_1").await);
