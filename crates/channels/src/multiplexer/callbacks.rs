@@ -39,7 +39,7 @@ impl OpenSocket<'_> {
         let Some(index) = self.slots.find_instance(instance) else { return };
         match self.slots.take(index) {
             Stage::Idle(join, actor) if is_expiry || actor.has_expired() => {
-                self.crash(index, join, actor, Reason::Expired, cx)
+                self.crash(index, join, actor, Reason::Expired, cx);
             }
             Stage::Idle(join, actor) => {
                 let activation = match notification {

@@ -147,8 +147,8 @@ impl PubSub {
         let copy = (adapter.bridge().is_some() && event != events::KICK).then(|| payload.clone());
         // Other nodes get the broadcast even if a local worker failed.
         let (delivered, carried) = if let Some(removal) = Removal::of(topic, event, &payload) {
-            let numbered = cluster.number(removal, payload.borrow())?;
-            (self.deliver(topic, event, payload, except), cluster.send_removal(numbered))
+            cluster.check_removal(&removal, payload.borrow())?;
+            (self.deliver(topic, event, payload.clone(), except), cluster.send_removal(&removal, payload.borrow()))
         } else {
             let envelope = cluster.envelope(topic, event, payload.borrow())?;
             let delivered = self.deliver(topic, event, payload, except);

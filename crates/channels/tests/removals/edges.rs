@@ -14,6 +14,7 @@ use wingbeat_channels::{
     Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, MountOptions, Outcome, Params, Payload,
     PresenceOptions, RateLimits, RawEvent, Reason, Refusal, Routes, Socket, Topic,
 };
+use wingbeat_transport::CloseCode;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -83,6 +84,9 @@ impl Adapter for Line {
     }
 
     fn broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
+        if !self.is_connected() {
+            return Err(AdapterError::Engine("no connection".into()));
+        }
         if let Some(other) = self.inbounds[1 - self.end].get().filter(|_| !self.is_cut.load(Ordering::Relaxed)) {
             let _ = other.deliver(&envelope);
         }
@@ -202,7 +206,20 @@ async fn a_node_catches_up_on_50_000_logouts_of_five_minutes_and_closes_all_clie
         near.run(ada.closed()).await;
         assert!(returned_at.elapsed() <= SECOND);
         near.run(far.run(sleep(100 * SECOND))).await;
-        assert_eq!(eve.close_code().map(|code| code.value()), code_of_eve);
+        assert_eq!(eve.close_code().map(CloseCode::value), code_of_eve);
         assert!(code_of_eve.is_some() || *notes.lock() == ["kicked", "closed"], "{notes:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kick_that_fails_without_a_broker_does_not_follow_its_repetition() {
+    let notes = Notes::default();
+    let ([near, far], is_cut) = two_nodes(&notes);
+    let (_ada, bob) = (enter(&near, "ada").await, enter(&near, "bob").await);
+    is_cut.store(true, Ordering::Relaxed);
+    far.handle().kick("ada", "room").expect_err("the broker is away");
+    is_cut.store(false, Ordering::Relaxed);
+    far.handle().disconnect("bob").expect("it is taken");
+    near.run(far.run(sleep(100 * SECOND))).await;
+    assert_eq!((notes.lock().join(" "), bob.close_code()), ("closed".into(), Some(CloseCode::GOING_AWAY)));
 }

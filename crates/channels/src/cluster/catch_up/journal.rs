@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use super::cut::{Cut, MARGIN, MAX_CUT};
 use super::message::{Label, Message, Offer, Record, Run};
 use super::series::{Dated, Series, Time};
 use crate::worker::Removal;
 
-/// The longest cut from the broker after which a node catches up.
-const MAX_CUT: Time = 5 * 60_000;
+/// How long removals are kept.
+const KEEP_FOR: Time = MAX_CUT + MARGIN;
 
-/// How long removals are kept. The extra minute lets a node notice its cut, and fetch them afterwards.
-const KEEP_FOR: Time = MAX_CUT + 60_000;
-
-/// How long the numbers of a run are kept after the last message about it.
-const KEEP_RUNS_FOR: Time = 60 * 60_000;
+/// How long the numbers of a run are kept after the last message about it. A run that has not shut down may return, and
+/// its old removals would then look as if they were missed.
+const KEEP_ENDED_RUNS_FOR: Time = 2 * KEEP_FOR;
+const KEEP_SILENT_RUNS_FOR: Time = 24 * 3_600_000;
 
 /// The memory for removals, in bytes. Beyond it, the oldest ones are forgotten.
 pub(super) const MAX_BYTES: usize = 128 << 20;
@@ -21,9 +21,16 @@ pub(super) const MAX_BYTES: usize = 128 << 20;
 /// The number of runs that are remembered, and of questions that wait for their answer.
 const MAX_RUNS: usize = 16_384;
 
-/// How many ticks a connected node waits for missing removals, or for a witness. The other nodes send a status every 10 s,
-/// and may notice a failure of the broker 30 s later than this one.
-pub(super) const PATIENCE: u32 = 35;
+/// How many ticks a connected node waits for missing removals. The other nodes send a status every 10 s, and
+/// may notice a failure of the broker 30 s later than this one.
+const PATIENCE: u32 = 35;
+
+/// After how many ticks without an answer a node asks again.
+const ASK_EVERY: u32 = 3;
+
+/// A node subscribes before it serves. So the removals that it lacks in its first ticks are older than its clients, unless
+/// it has lost its connection. Their ages would tell the same, but only once the node has fetched them all.
+const STARTING_FOR: u32 = 3;
 
 /// A run counts as alive for this many ticks after its last status.
 const ALIVE_FOR: u32 = 45;
@@ -35,7 +42,7 @@ pub(super) enum Miss {
     LongCut,
     #[error("no other node has them any more")]
     Forgotten,
-    #[error("it was cut off from the broker, and none of the nodes that it knew before has answered since")]
+    #[error("it was cut off from the broker, and none of the nodes that it knew before has answered for 5 minutes")]
     NoWitness,
 }
 
@@ -68,11 +75,9 @@ pub(super) struct Journal {
     announced: u64,
     /// The questions of other nodes: the number after which each wants the removals of a run.
     questions: BTreeMap<(String, Run), u64>,
-    cut_since: Option<Time>,
-    /// The runs that were alive when a cut began, until one of them is heard again. If all of them have crashed during the
-    /// cut, their last removals are unknown to any node.
-    witnesses: Vec<Run>,
-    waited_for_witness: u32,
+    cut: Cut,
+    /// For how many more ticks the node counts as starting.
+    starting_for: u32,
     miss: Option<Miss>,
     /// All clients of this node have logged in after this time, or are about to be closed.
     logins_since: Time,
@@ -87,9 +92,8 @@ impl Journal {
             is_status_due: false,
             announced: 0,
             questions: BTreeMap::new(),
-            cut_since: None,
-            witnesses: Vec::new(),
-            waited_for_witness: 0,
+            cut: Cut::default(),
+            starting_for: STARTING_FOR,
             miss: None,
             logins_since: 0,
         }
@@ -126,18 +130,23 @@ impl Journal {
     }
 
     pub(super) fn handle_disconnected(&mut self, now: Time) {
-        if self.cut_since.is_none() && self.witnesses.is_empty() {
-            let alive = self.sources.iter().filter(|(_, source)| source.alive_for > 0 && !source.has_ended);
-            self.witnesses = alive.map(|(run, _)| *run).collect();
-        }
-        self.cut_since.get_or_insert(now);
-        self.waited_for_witness = 0;
+        let alive = self.sources.iter().filter(|(_, source)| source.alive_for > 0 && !source.has_ended);
+        self.cut.handle_disconnected(alive.map(|(run, _)| *run), now);
+        self.starting_for = 0;
     }
 
     pub(super) fn handle_connected(&mut self, now: Time) {
-        if self.cut_since.take().is_some_and(|since| now - since > MAX_CUT) {
+        self.sources.values_mut().for_each(|source| source.has_asked = false);
+        if self.cut.handle_connected(now) {
             self.miss = Some(Miss::LongCut);
-            self.witnesses.clear();
+        }
+    }
+
+    /// The process has not run since `begin`, for example because its machine was frozen.
+    pub(super) fn handle_pause(&mut self, begin: Time, now: Time) {
+        self.starting_for = 0;
+        if self.cut.handle_pause(begin, now) {
+            self.miss = Some(Miss::LongCut);
         }
     }
 
@@ -145,23 +154,26 @@ impl Journal {
     pub(super) fn handle_tick(&mut self, now: Time) {
         // A node that has lost the envelope of this node's newest removal learns of it only from a status.
         self.is_status_due |= self.announced != self.made();
+        if self.starting_for > 0 {
+            self.starting_for -= 1;
+            self.sources.values_mut().for_each(|source| source.series.excuse_lacking());
+        }
         for run in Vec::from_iter(self.sources.keys().copied()) {
-            while let Some(old) = self.sources[&run].series.oldest().filter(|oldest| now - oldest.time > KEEP_FOR) {
+            // No other node may have the removals that this one has accepted just before it noticed its cut.
+            let may_forget = run != self.own || self.cut.is_over(now);
+            while let Some(old) = self.sources[&run].series.oldest().filter(|it| may_forget && now - it.time > KEEP_FOR)
+            {
                 self.forget(run, old);
             }
-            if self.cut_since.is_none()
+            if self.cut.is_connected()
                 && let Some(given_up) = self.sources.get_mut(&run).and_then(Source::handle_tick)
             {
                 self.forget(run, given_up);
             }
         }
-        self.sources.retain(|run, source| *run == self.own || now - source.mentioned_at <= KEEP_RUNS_FOR);
-        if self.cut_since.is_none() && !self.witnesses.is_empty() {
-            self.waited_for_witness += 1;
-            if self.waited_for_witness > PATIENCE {
-                self.miss = Some(Miss::NoWitness);
-                self.witnesses.clear();
-            }
+        self.sources.retain(|run, source| *run == self.own || source.is_needed(now));
+        if self.cut.handle_tick(now) {
+            self.miss = Some(Miss::NoWitness);
         }
     }
 
@@ -220,7 +232,9 @@ impl Journal {
 
     fn handle_status(&mut self, node: &str, from: Run, offers: Vec<Offer>, now: Time) {
         for Offer { run, up_to, has_ended } in offers {
-            let Some(source) = self.mention(run, now) else { continue };
+            // Another node can have this node's newest removal a moment before the journal has it.
+            let is_own = run == self.own;
+            let Some(source) = self.mention(run, now).filter(|_| !is_own) else { continue };
             let up_to = Dated::of(up_to, now);
             source.series.hear_of(up_to);
             source.alive_for = if run == from { ALIVE_FOR } else { source.alive_for };
@@ -230,12 +244,10 @@ impl Journal {
             if has_ended {
                 source.has_ended = true;
                 source.ended_at = source.ended_at.or((run == from).then_some(now));
-                self.witnesses.retain(|witness| *witness != run);
+                self.cut.handle_ended(run);
             }
         }
-        if self.cut_since.is_none() && self.witnesses.contains(&from) {
-            self.witnesses.clear();
-        }
+        self.cut.handle_status(from);
     }
 
     /// Returns `None` if there is no space for another run.
@@ -286,11 +298,17 @@ impl Journal {
 }
 
 impl Source {
+    fn is_needed(&self, now: Time) -> bool {
+        let may_return = !self.has_ended && self.series.newest.number > 0;
+        now - self.mentioned_at <= if may_return { KEEP_SILENT_RUNS_FOR } else { KEEP_ENDED_RUNS_FOR }
+    }
+
     /// Returns the newest removal if the node gives up waiting for those that it lacks.
     fn handle_tick(&mut self) -> Option<Dated> {
         self.alive_for = self.alive_for.saturating_sub(1);
-        self.has_asked = false;
         self.waited = if self.series.lacks_some() { self.waited + 1 } else { 0 };
+        // On a slow link, the answer may still be on its way, and its repetitions would delay the next one.
+        self.has_asked &= !self.waited.is_multiple_of(ASK_EVERY);
         (self.waited > PATIENCE).then_some(self.series.newest)
     }
 }

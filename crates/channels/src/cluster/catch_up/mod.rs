@@ -15,6 +15,7 @@
 //! The shared log cannot do this job: NATS without JetStream and the adapters of applications may have none, and a broker
 //! that restarts may lose it just when nodes need it.
 
+mod cut;
 mod journal;
 mod message;
 mod series;
@@ -22,6 +23,7 @@ mod series;
 mod tests;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -32,7 +34,7 @@ use wingbeat_phoenix::PayloadRef;
 
 use self::journal::Journal;
 pub(super) use self::message::Message;
-use self::message::{Aged, Label, Record};
+use self::message::{Aged, Label, Record, Run};
 use self::series::Time;
 use super::adapter::AdapterError;
 use super::nodes::Announcement;
@@ -41,35 +43,46 @@ use crate::envelope::{Envelope, TooLarge};
 use crate::worker::{Local, Removal};
 
 /// The size of the records in one answer, in bytes, unless the adapter needs less.
-const MAX_ANSWER_BYTES: usize = 256 << 10;
+const MAX_ANSWER_BYTES: usize = 128 << 10;
+
+/// A longer time between two ticks counts as a pause of the process.
+const MAX_TICK: Duration = Duration::from_secs(10);
 
 /// See the [module](self).
 pub(super) struct CatchUp {
     local: Arc<Local>,
+    run: Run,
     journal: Mutex<Journal>,
+    /// Held from choosing a number until the journal has it. The journal itself must stay free for an adapter that
+    /// delivers on the sender's thread.
+    sending: Mutex<()>,
     started_at: Instant,
+    /// By the real clock, because a test that advances tokio's clock has not paused its nodes.
+    ticked_at: Mutex<Option<std::time::Instant>>,
     /// Notified when the journal may have messages. An adapter may deliver on the sender's thread, so the code that
     /// receives a message must not send one.
     pub(super) has_messages: Notify,
 }
 
-/// A removal of this node that has its number, and is ready to be sent.
-pub(crate) struct Numbered {
-    label: Label,
-    removal: Removal,
-    envelope: Bytes,
-}
-
 impl CatchUp {
     pub(super) fn new(local: Arc<Local>) -> Self {
-        let journal = Mutex::new(Journal::new(random_u64()));
-        Self { local, journal, started_at: Instant::now(), has_messages: Notify::new() }
+        let (run, (sending, ticked_at, has_messages)) = (random_u64(), Default::default());
+        Self {
+            local,
+            run,
+            journal: Journal::new(run).into(),
+            sending,
+            started_at: Instant::now(),
+            ticked_at,
+            has_messages,
+        }
     }
 
     /// Takes a removal that has come in an envelope with this origin. Returns `false` if the node has had it before.
     pub(super) fn handle_removal(&self, origin: &str, removal: &Removal) -> bool {
         // Older releases and `direct_broadcast` give no label.
-        Label::from_origin(origin).is_none_or(|label| self.change(|journal, now| journal.add(label, removal, now)))
+        let Some(label) = Label::from_origin(origin) else { return true };
+        label.run != self.run && self.change(|journal, now| journal.add(label, removal, now))
     }
 
     pub(super) fn handle_message(&self, node: &str, message: Message) {
@@ -97,12 +110,16 @@ impl CatchUp {
 
     /// Call this once a second.
     pub(super) fn handle_tick(&self) {
+        let since_tick = self.ticked_at.lock().replace(std::time::Instant::now()).map(|at| at.elapsed());
+        if let Some(pause) = since_tick.filter(|time| *time > MAX_TICK) {
+            self.change(|journal, now| journal.handle_pause(now - millis(pause), now));
+        }
         self.change(Journal::handle_tick);
     }
 
     fn change<R>(&self, change: impl FnOnce(&mut Journal, Time) -> R) -> R {
         let mut journal = self.journal.lock();
-        let now = Time::try_from(self.started_at.elapsed().as_millis()).unwrap_or(Time::MAX);
+        let now = millis(self.started_at.elapsed());
         let result = change(&mut journal, now);
         if let Some(cause) = journal.take_miss(now) {
             warn_throttled!(%cause, "this node may have missed logouts or kicks: all its clients must log in again");
@@ -113,28 +130,38 @@ impl CatchUp {
 }
 
 impl Cluster {
-    /// Gives a removal its number. From then on, the other nodes get it even if [sending](Self::send_removal) fails.
-    pub(crate) fn number(&self, removal: Removal, payload: PayloadRef<'_>) -> Result<Numbered, TooLarge> {
-        let max_bytes = self.adapter().max_envelope_bytes();
-        self.nodes().catch_up.change(|journal, now| {
-            let label = journal.next_label();
-            let envelope = Envelope::encode(&label.to_origin(), &removal.id, removal.event(), payload, max_bytes)?;
-            journal.add(label, &removal, now);
-            Ok(Numbered { label, removal, envelope })
-        })
+    /// Checks that a removal with this payload fits into an envelope, whatever its number.
+    pub(crate) fn check_removal(&self, removal: &Removal, payload: PayloadRef<'_>) -> Result<(), TooLarge> {
+        self.labelled_envelope(Label { run: u64::MAX, number: u64::MAX }, removal, payload).map(drop)
     }
 
     /// Sends a removal to all nodes. One without sockets of this id needs it, too: such a socket may be connecting.
-    pub(crate) fn send_removal(&self, Numbered { label, removal, envelope }: Numbered) -> Result<(), AdapterError> {
-        let route = removal.topic.as_ref().filter(|_| !self.nodes().need_all(&removal.id, removal.event()));
-        let Some(route) = route else { return self.adapter().broadcast(&removal.id, envelope) };
+    pub(crate) fn send_removal(&self, removal: &Removal, payload: PayloadRef<'_>) -> Result<(), AdapterError> {
+        let (adapter, catch_up) = (self.adapter(), &self.nodes().catch_up);
+        let _sending = catch_up.sending.lock();
+        let (label, was_connected) = (catch_up.journal.lock().next_label(), adapter.is_connected());
+        let envelope = self.labelled_envelope(label, removal, payload)?;
         // A kick goes the same way as the broadcasts of its topic, so that none of the later ones overtakes it.
-        let sent = self.adapter().topic_broadcast(route, envelope);
-        if self.adapter().routes_by_topic() {
-            let copy = Message::Copy { run: label.run, record: Record::new(Aged(label.number, 0), &removal) };
+        let route = removal.topic.as_ref().filter(|_| !self.nodes().need_all(&removal.id, removal.event()));
+        let sent = match route {
+            Some(route) => adapter.topic_broadcast(route, envelope),
+            None => adapter.broadcast(&removal.id, envelope),
+        };
+        // The caller repeats such a call, so it must not take effect minutes later. After other errors, some node may
+        // have seen the number, and the next removal must not get it again.
+        if sent.is_err() && !was_connected {
+            return sent;
+        }
+        catch_up.change(|journal, now| journal.add(label, removal, now));
+        if route.is_some() && adapter.routes_by_topic() {
+            let copy = Message::Copy { run: label.run, record: Record::new(Aged(label.number, 0), removal) };
             self.send_announcement(None, &Announcement::Removals(copy));
         }
         sent
+    }
+
+    fn labelled_envelope(&self, label: Label, removal: &Removal, payload: PayloadRef<'_>) -> Result<Bytes, TooLarge> {
+        Envelope::encode(&label.to_origin(), &removal.id, removal.event(), payload, self.adapter().max_envelope_bytes())
     }
 
     /// Tells the other nodes which removals this one has. With `is_last`, it will make no more.
@@ -150,4 +177,8 @@ impl Cluster {
             self.send_announcement(to.as_deref(), &Announcement::Removals(message));
         }
     }
+}
+
+fn millis(duration: Duration) -> Time {
+    Time::try_from(duration.as_millis()).unwrap_or(Time::MAX)
 }

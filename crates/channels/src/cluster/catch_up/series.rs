@@ -51,7 +51,7 @@ pub(super) struct Series {
     pub(super) complete: Dated,
     /// The newest removal that is known to exist.
     pub(super) newest: Dated,
-    /// The removals up to this number were made before this node started.
+    /// The lacking removals up to this number were made before this node started.
     before_start: u64,
 }
 
@@ -68,6 +68,11 @@ impl Series {
         if removal.time < 0 {
             self.before_start = self.before_start.max(removal.number);
         }
+    }
+
+    /// Notes that the removals that the node lacks now were made before it started.
+    pub(super) fn excuse_lacking(&mut self) {
+        self.before_start = self.newest.number;
     }
 
     /// Returns whether the removal is new.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use wingbeat_base::SeededRandom;
 
-use super::journal::{MAX_BYTES, Miss, PATIENCE};
+use super::journal::{MAX_BYTES, Miss};
 use super::message::{Offer, Run};
 use super::*;
 
@@ -28,6 +28,7 @@ impl Network {
     fn of(count: u64) -> Self {
         let mut network = Self { nodes: BTreeMap::new(), now: 0, random: SeededRandom::new(0), loss_percent: 0 };
         (0..count).for_each(|run| network.start(run));
+        network.wait(3);
         network
     }
 
@@ -116,7 +117,7 @@ impl Network {
 
     /// What a node has done once its patience is over.
     fn outcome(&mut self, run: Run) -> String {
-        self.wait(2 * PATIENCE);
+        self.wait(400);
         format!("{:?} {:?}", self.nodes[&run].removed, self.nodes[&run].misses)
     }
 }
@@ -149,6 +150,53 @@ fn a_node_catches_up_after_a_cut_or_makes_its_clients_log_in_again() {
         network.connect(0);
         assert_eq!(network.outcome(0), expected, "{name}");
     }
+}
+
+#[test]
+fn a_pause_of_the_process_counts_as_a_cut() {
+    for (paused, cut, expected) in [(290, 0, r#"["ada"] []"#), (370, 0, "[] [LongCut]"), (200, 170, "[] [LongCut]")] {
+        let mut network = Network::of(3);
+        let frozen = network.nodes.remove(&0).unwrap();
+        network.log_out(1, "ada");
+        network.stop(1);
+        network.wait(paused);
+        network.nodes.insert(0, frozen);
+        network.at(0, |node, now| node.journal.handle_pause(now - 1_000 * Time::from(paused), now));
+        network.cut(0);
+        network.wait(cut);
+        network.connect(0);
+        assert_eq!(network.outcome(0), expected, "{paused} s and {cut} s");
+    }
+}
+
+#[test]
+fn the_cut_of_one_node_closes_no_client_of_another() {
+    for (seconds, other_reconnects) in [(200, true), (7_200, false)] {
+        let mut network = Network::of(2);
+        network.log_out(1, "before");
+        network.wait(400);
+        network.cut(1);
+        network.log_out(1, "unsent");
+        if other_reconnects {
+            network.cut(0);
+            network.connect(0);
+        }
+        network.wait(seconds);
+        network.connect(1);
+        assert_eq!(network.outcome(0), r#"["before", "unsent"] []"#, "{seconds} s");
+    }
+}
+
+#[test]
+fn a_new_node_does_not_need_the_old_removals_of_a_node_that_stops() {
+    let mut network = Network::of(1);
+    network.log_out(0, "old");
+    network.loss_percent = 100;
+    network.start(1);
+    network.loss_percent = 0;
+    network.log_out(0, "ada");
+    network.nodes.remove(&0);
+    assert_eq!(network.outcome(1), r#"["ada"] []"#);
 }
 
 #[test]
@@ -224,7 +272,7 @@ fn each_node_gets_each_removal_once_through_random_cuts_and_losses() {
         }
         network.loss_percent = 0;
         (0..3).for_each(|run| network.connect(run));
-        network.wait(2);
+        network.wait(10);
         for node in network.nodes.values_mut() {
             node.removed.sort();
             assert_eq!((&node.removed, &node.misses[..]), (&made, &[][..]), "seed {seed}");
