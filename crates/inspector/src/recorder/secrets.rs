@@ -1,4 +1,4 @@
-//! Masks secrets in payloads in place. Each byte becomes `*`, and each digit of a number becomes 0, so lengths and
+//! Masks secrets in payloads in place. Each byte becomes `*`, and a number becomes 0 with spaces, so lengths and
 //! offsets stay the same and JSON stays valid.
 //!
 //! Secrets are found by their names in any text format: `"token": "abc"`, `\"token\":\"abc\"` within a string,
@@ -12,7 +12,7 @@ const STAR: u8 = b'*';
 /// The longest name that is checked, in bytes.
 const MAX_NAME_BYTES: usize = 64;
 /// The beginnings of tokens that are found without a name: JSON Web Tokens and those of Phoenix.
-const BEGINNINGS: &[&[u8]] = &[b"eyJ", b"SFMyNTY.", b"SFMzODQ.", b"SFM1MTI."];
+const BEGINNINGS: &[&[u8]] = &[b"eyJ", b"SFMyNTY.", b"SFMzODQ.", b"SFM1MTI.", b"XCP.", b"QTEyOEdDTQ."];
 /// Shorter text with such a beginning is not a token.
 const MIN_TOKEN_BYTES: usize = 20;
 
@@ -55,9 +55,11 @@ fn mask_tree(tree: &mut [u8], slashes: usize) -> bool {
                 has_found |= star(&mut tree[at + 1..end]);
                 at = end + slashes;
             }
-            b'1'..=b'9' => {
+            b'0'..=b'9' => {
+                let length = tree[at..].iter().take_while(|byte| b"0123456789.eE+-".contains(byte)).count();
+                has_found |= tree[at..at + length] != *b"0";
+                tree[at..at + length].fill(b' ');
                 tree[at] = b'0';
-                has_found = true;
             }
             _ => {}
         }
@@ -183,7 +185,7 @@ fn mask_tokens(payload: &mut [u8]) -> bool {
     let mut has_found = false;
     let mut at = 0;
     let is_of_token = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.=+/".contains(byte);
-    while let Some(found) = payload[at..].iter().position(|byte| matches!(byte, b'e' | b'S')) {
+    while let Some(found) = payload[at..].iter().position(|byte| matches!(byte, b'e' | b'S' | b'X' | b'Q')) {
         at += found;
         let rest = &payload[at..];
         if BEGINNINGS.iter().any(|beginning| rest.starts_with(beginning)) {
@@ -257,7 +259,7 @@ mod tests {
         for (text, expected) in [
             (r#"["1","1","room:a","phx_join",{"token":"abc"}]"#, r#"["1","1","room:a","phx_join",{"token":"***"}]"#),
             (r#"{"a":1,"password" : "a\"b","c":"d"}"#, r#"{"a":1,"password" : "****","c":"d"}"#),
-            (r#"{"user_token":-120.5,"x":[4]}"#, r#"{"user_token":-000.0,"x":[4]}"#),
+            (r#"{"user_token":-120.5,"x":[4]}"#, r#"{"user_token":-0    ,"x":[4]}"#),
             (r#"{"auth":{"user":"x","p":["}",7]},"y":1}"#, r#"{"auth":{"****":"*","*":["*",0]},"y":1}"#),
             (r#"{"d":"{\"auth\":{\"user\":\"x\"}}","y":1}"#, r#"{"d":"{\"auth\":{\"****\":\"*\"}}","y":1}"#),
             (r#"{"d":"{\"auth\":{\"user\":\"x}y\"}}","z":1}"#, r#"{"d":"{\"auth\":{\"****\":\"***\"}}","z":1}"#),
@@ -273,6 +275,7 @@ mod tests {
             (r#"{"\u0074oken":"abc"}"#, r#"{"\u0074oken":"***"}"#),
             (r#"{"room":"x","rooms":"y"}"#, r#"{"room":"*","rooms":"y"}"#),
             ("say eyJhbGciOiJIUzI1NiJ9.e30.abc now", "say **************************** now"),
+            ("XCP.abcdefghijklmnop QTEyOEdDTQ.abc.def.g", "******************** ********************"),
             ("eyJ is short", "eyJ is short"),
             (r#"{"token":"cut sho"#, r#"{"token":"*******"#),
             (r#"{"message":"time: 12:30, a=b"}"#, r#"{"message":"time: 12:30, a=b"}"#),
