@@ -22,6 +22,8 @@ pub(super) struct Cut {
     /// cut, no node knows their last removals.
     witnesses: Vec<Run>,
     witnesses_lost_at: Time,
+    /// For how long the node has been connected since then, in all.
+    listened_for: Time,
 }
 
 impl Cut {
@@ -36,11 +38,15 @@ impl Cut {
 
     pub(super) fn handle_disconnected(&mut self, alive: impl Iterator<Item = Run>, now: Time) {
         if self.is_connected() {
-            // A connection that was lost during a pause is noticed only afterwards.
-            let since = self.pause.take().filter(|(_, end)| now - end <= MARGIN).map_or(now, |(begin, _)| begin);
+            // A connection that was lost during a pause is noticed only afterwards, so the pause adds to the cut.
+            let since = self
+                .pause
+                .take()
+                .filter(|(_, end)| now - end <= MARGIN)
+                .map_or(now, |(begin, end)| now - (end - begin));
             self.since = Some(since);
             if self.witnesses.is_empty() {
-                (self.witnesses, self.witnesses_lost_at) = (alive.collect(), since);
+                (self.witnesses, self.witnesses_lost_at, self.listened_for) = (alive.collect(), since, 0);
             }
         }
     }
@@ -79,9 +85,10 @@ impl Cut {
         self.witnesses.retain(|witness| *witness != run);
     }
 
-    /// Returns whether the node gives up waiting for a witness.
+    /// Call this once a second. Returns whether the node gives up waiting for a witness.
     pub(super) fn handle_tick(&mut self, now: Time) -> bool {
-        let is_late = self.is_over(now) && now - self.witnesses_lost_at > MAX_CUT;
+        self.listened_for += if self.is_connected() { 1_000 } else { 0 };
+        let is_late = self.listened_for > MARGIN && now - self.witnesses_lost_at > MAX_CUT;
         is_late && !std::mem::take(&mut self.witnesses).is_empty()
     }
 }

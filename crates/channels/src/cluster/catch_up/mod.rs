@@ -57,8 +57,8 @@ pub(super) struct CatchUp {
     /// delivers on the sender's thread.
     sending: Mutex<()>,
     started_at: Instant,
-    /// By the real clock, because a test that advances tokio's clock has not paused its nodes.
-    ticked_at: Mutex<Option<std::time::Instant>>,
+    /// By the real clock and by tokio's. In a test, either can advance alone, which is no pause of the process.
+    ticked_at: Mutex<Option<(std::time::Instant, Instant)>>,
     /// Notified when the journal may have messages. An adapter may deliver on the sender's thread, so the code that
     /// receives a message must not send one.
     pub(super) has_messages: Notify,
@@ -110,7 +110,8 @@ impl CatchUp {
 
     /// Call this once a second.
     pub(super) fn handle_tick(&self) {
-        let since_tick = self.ticked_at.lock().replace(std::time::Instant::now()).map(|at| at.elapsed());
+        let ticked_at = self.ticked_at.lock().replace((std::time::Instant::now(), Instant::now()));
+        let since_tick = ticked_at.map(|(real, of_tokio)| real.elapsed().min(of_tokio.elapsed()));
         if let Some(pause) = since_tick.filter(|time| *time > MAX_TICK) {
             self.change(|journal, now| journal.handle_pause(now - millis(pause), now));
         }

@@ -170,6 +170,30 @@ fn a_pause_of_the_process_counts_as_a_cut() {
 }
 
 #[test]
+fn the_time_between_a_pause_and_a_cut_does_not_count() {
+    let mut network = Network::of(2);
+    network.at(0, |node, now| node.journal.handle_pause(now - 12_000, now));
+    network.wait(55);
+    network.cut(0);
+    network.wait(240);
+    network.connect(0);
+    assert_eq!(network.outcome(0), "[] []");
+}
+
+#[test]
+fn reconnects_do_not_prolong_the_wait_for_a_witness() {
+    let mut network = Network::of(2);
+    network.cut(0);
+    network.stop(1);
+    for _ in 0..7 {
+        network.connect(0);
+        network.wait(45);
+        network.cut(0);
+    }
+    assert_eq!(network.nodes[&0].misses, [Miss::NoWitness]);
+}
+
+#[test]
 fn the_cut_of_one_node_closes_no_client_of_another() {
     for (seconds, other_reconnects) in [(200, true), (7_200, false)] {
         let mut network = Network::of(2);
