@@ -50,14 +50,14 @@ export class Project {
   }
 
   /**
-   * Answers the next login of `page` with a token that expires after ten seconds.
+   * Answers the next login of `page` with a token that expires after 20 s.
    * @param {import("playwright-core").Page} page
    */
   async shortenLogin(page) {
     const config = readFileSync(join(this.folder, ".cargo/config.toml"), "utf8");
     const env = { WINGBEAT_SECRET: config.match(/WINGBEAT_SECRET = "(.+)"/)?.[1], ...process.env };
     const answer = (/** @type {import("playwright-core").Route} */ route) => {
-      const args = ["token", "sign", "--max-age", "10", route.request().postData() ?? ""];
+      const args = ["token", "sign", "--max-age", "20", route.request().postData() ?? ""];
       const token = execFileSync(variable("TOKEN_SIGNER"), args, { env, encoding: "utf8" }).trim();
       return route.fulfill({ json: { token } });
     };
