@@ -194,7 +194,16 @@ const TRANSPORT_LAYERS: &[&[&str]] = &[
 
 /// The same for the channels crate.
 const CHANNELS_LAYERS: &[&[&str]] = &[
-    &["callback.rs", "envelope.rs", "limits", "params.rs", "payload.rs", "reason.rs", "serializers.rs"],
+    &[
+        "callback.rs",
+        "envelope.rs",
+        "limits",
+        "header_parts.rs",
+        "params.rs",
+        "payload.rs",
+        "reason.rs",
+        "serializers.rs",
+    ],
     &["etf", "long_poll", "refusal.rs", "telemetry", "token"],
     &["delivery"],
     &["history"],

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::borrow::Cow;
 use std::sync::Arc;
 
+pub use wingbeat_base::escaped::{Escaped, EscapingWriter};
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{IntoPayload, Payload, RawEvent, Topic, events};
 use wingbeat_transport::{Redaction, SendError};

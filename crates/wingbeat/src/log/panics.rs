@@ -4,7 +4,7 @@
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::{panic, ptr, thread};
 
-use wingbeat_base::escaped::Escaped;
+use wingbeat_channels::hooks::Escaped;
 
 use super::queue::Queue;
 
