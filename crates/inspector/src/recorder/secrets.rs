@@ -47,13 +47,18 @@ fn star(secret: &mut [u8]) -> bool {
 
 /// Masks the strings and numbers in JSON whose quotes have this many backslashes before them.
 fn mask_tree(tree: &mut [u8], slashes: usize) -> bool {
-    let (mut has_found, mut at) = (false, 0);
+    // Tokens come first, because the spaces of a number would split one that has no double quotes.
+    let (mut has_found, mut at) = (mask_tokens(tree), 0);
     while at < tree.len() {
         match tree[at] {
             b'"' => {
                 let end = at + 1 + end_of_string(&tree[at + 1..], b'"', slashes);
                 has_found |= star(&mut tree[at + 1..end]);
                 at = end + slashes;
+            }
+            // This is part of a word, or of an escape such as `\u00e9`.
+            b'0'..=b'9' if tree[..at].last().is_some_and(u8::is_ascii_alphanumeric) => {
+                has_found |= std::mem::replace(&mut tree[at], b'0') != b'0';
             }
             b'0'..=b'9' => {
                 let length = tree[at..].iter().take_while(|byte| b"0123456789.eE+-".contains(byte)).count();
@@ -276,6 +281,8 @@ mod tests {
             (r#"{"room":"x","rooms":"y"}"#, r#"{"room":"*","rooms":"y"}"#),
             ("say eyJhbGciOiJIUzI1NiJ9.e30.abc now", "say **************************** now"),
             ("XCP.abcdefghijklmnop QTEyOEdDTQ.abc.def.g", "******************** ********************"),
+            ("{'auth':['eyJhbGciOiJIUzI1NiJ9.e30.-1a']}", "{'auth':['****************************']}"),
+            (r#"{"m":"{'auth':['caf\u00e9']}"}"#, r#"{"m":"{'auth':['caf\u00e0']}"}"#),
             ("eyJ is short", "eyJ is short"),
             (r#"{"token":"cut sho"#, r#"{"token":"*******"#),
             (r#"{"message":"time: 12:30, a=b"}"#, r#"{"message":"time: 12:30, a=b"}"#),
