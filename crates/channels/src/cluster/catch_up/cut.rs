@@ -16,7 +16,7 @@ pub(super) struct Cut {
     since: Option<Time>,
     /// When the last cut or pause of the process ended.
     returned_at: Option<Time>,
-    /// The beginning and the end of the last pause of the process.
+    /// The beginning and the end of the last pause of the process. Pauses in close succession count as one.
     pause: Option<(Time, Time)>,
     /// The runs that were alive when a cut began, until one of them is heard again. If all of them have crashed during the
     /// cut, no node knows their last removals.
@@ -39,11 +39,7 @@ impl Cut {
     pub(super) fn handle_disconnected(&mut self, alive: impl Iterator<Item = Run>, now: Time) {
         if self.is_connected() {
             // A connection that was lost during a pause is noticed only afterwards, so the pause adds to the cut.
-            let since = self
-                .pause
-                .take()
-                .filter(|(_, end)| now - end <= MARGIN)
-                .map_or(now, |(begin, end)| now - (end - begin));
+            let since = now - self.take_pause(now);
             self.since = Some(since);
             if self.witnesses.is_empty() {
                 (self.witnesses, self.witnesses_lost_at, self.listened_for) = (alive.collect(), since, 0);
@@ -69,7 +65,7 @@ impl Cut {
         match &mut self.since {
             _ if is_too_long => {}
             Some(since) => *since = begin.min(*since),
-            None => self.pause = Some((begin, now)),
+            None => self.pause = Some((begin - self.take_pause(begin), now)),
         }
         is_too_long
     }
@@ -88,7 +84,12 @@ impl Cut {
     /// Call this once a second. Returns whether the node gives up waiting for a witness.
     pub(super) fn handle_tick(&mut self, now: Time) -> bool {
         self.listened_for += if self.is_connected() { 1_000 } else { 0 };
-        let is_late = self.listened_for > MARGIN && now - self.witnesses_lost_at > MAX_CUT;
+        let is_late = self.is_connected() && self.listened_for > MARGIN && now - self.witnesses_lost_at > MAX_CUT;
         is_late && !std::mem::take(&mut self.witnesses).is_empty()
+    }
+
+    /// The length of the pauses that have ended shortly before `now`.
+    fn take_pause(&mut self, now: Time) -> Time {
+        self.pause.take().filter(|(_, end)| now - end <= MARGIN).map_or(0, |(begin, end)| end - begin)
     }
 }

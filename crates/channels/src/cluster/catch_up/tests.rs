@@ -181,6 +181,30 @@ fn the_time_between_a_pause_and_a_cut_does_not_count() {
 }
 
 #[test]
+fn pauses_in_close_succession_add_up() {
+    let mut journal = Journal::new(0);
+    journal.handle_pause(0, 200_000);
+    journal.handle_pause(202_000, 402_000);
+    journal.handle_disconnected(403_000);
+    journal.handle_connected(404_000);
+    assert_eq!(journal.take_miss(404_000), Some(Miss::LongCut));
+}
+
+#[test]
+fn a_node_gives_up_its_witnesses_only_while_it_is_connected() {
+    let mut network = Network::of(2);
+    network.cut(0);
+    network.stop(1);
+    network.connect(0);
+    network.wait(200);
+    network.cut(0);
+    network.wait(150);
+    assert_eq!(network.nodes[&0].misses, []);
+    network.connect(0);
+    assert_eq!(network.outcome(0), "[] [NoWitness]");
+}
+
+#[test]
 fn reconnects_do_not_prolong_the_wait_for_a_witness() {
     let mut network = Network::of(2);
     network.cut(0);
