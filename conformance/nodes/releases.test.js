@@ -35,13 +35,13 @@ async function startNodes(t, name, first) {
   return cluster.nodes;
 }
 
-async function joinOn(t, node, topic, params = {}) {
-  const socket = connect(0, node.address);
+async function joinOn(t, node, topic, params = {}, uid = undefined) {
+  const socket = connect(0, node.address, uid);
   t.after(() => socket.disconnect());
   const channel = socket.channel(topic, params);
   const presence = new Presence(channel);
   await answered(channel.join());
-  return { channel, presence };
+  return { socket, channel, presence };
 }
 
 function untilListed(presence, names) {
@@ -73,6 +73,18 @@ for (const { name, skip } of ALL_BROKERS.filter(({ name }) => hasOption(optionOf
       await Promise.all([ann, bob].map(({ presence }) => untilListed(presence, "ann,bob")));
       bob.channel.leave();
       await untilListed(ann.presence, "ann");
+    }
+  });
+
+  test(`${releases} kick and disconnect each other's clients`, options, async (t) => {
+    const nodes = await startNodes(t, name, "earlier");
+    for (const [from, to] of [nodes, nodes.toReversed()]) {
+      const uid = String(portOf(to));
+      const { socket, channel } = await joinOn(t, to, "room:1", {}, uid);
+      const admin = (path) => fetch(`http://${from.address}/admin/${path}id=user_socket:${uid}`, { method: "POST" });
+      await Promise.all([new Promise((resolve) => channel.onClose(resolve)), admin("kick?topic=room:1&")]);
+      const [{ code }] = await Promise.all([new Promise((resolve) => socket.onClose(resolve)), admin("disconnect?")]);
+      assert.equal(code, 1001);
     }
   });
 
