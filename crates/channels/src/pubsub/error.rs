@@ -28,7 +28,7 @@ pub enum BroadcastError {
     #[error("the shared log did not confirm the broadcast in time")]
     Unconfirmed,
     /// The adapter did not accept the broadcast. Everybody on this node got it, unless the topic has a
-    /// [history](crate::Endpoint::with_history): then nobody did.
+    /// [history](crate::Endpoint::with_history): then nobody did. A logout or a kick may still reach other nodes later.
     #[error("the broadcast did not leave this node: {0}")]
     Adapter(#[from] AdapterError),
     /// A channel has called [`broadcast_confirmed`](crate::Context::broadcast_confirmed) in `join`. Nobody got it.
