@@ -39,7 +39,7 @@ impl<A> AsRef<A> for EndpointState<A> {
     }
 }
 
-/// What the application masks in its log.
+/// The rules by which the application masks secrets in its log.
 pub fn redaction(endpoint: &EndpointHandle) -> &Redaction {
     &endpoint.telemetry().redaction
 }

@@ -1,4 +1,4 @@
-//! What nodes tell each other about removals. Nodes of different releases exchange this as JSON, so a new field needs a
+//! The messages between nodes about removals. Nodes of different releases exchange them as JSON, so a new field needs a
 //! default. Times are ages in milliseconds, because the clocks of nodes differ.
 
 use serde::{Deserialize, Serialize};
@@ -40,7 +40,7 @@ pub(crate) enum Message {
     Copy { run: Run, record: Record },
 }
 
-/// What a node has of one run.
+/// The removals of one run that a node can supply.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Offer {
     pub(super) run: Run,

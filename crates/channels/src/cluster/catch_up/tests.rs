@@ -115,7 +115,7 @@ impl Network {
         }
     }
 
-    /// What a node has done once its patience is over.
+    /// Waits until all timeouts have passed. Returns the ids that a node has removed, and the misses that it has reported.
     fn outcome(&mut self, run: Run) -> String {
         self.wait(400);
         format!("{:?} {:?}", self.nodes[&run].removed, self.nodes[&run].misses)
