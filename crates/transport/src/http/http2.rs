@@ -47,7 +47,9 @@ impl Http {
                     return Ok::<_, h2::Error>(response.map(Either::Right));
                 }
                 let request = http::Request::from_parts(head, body);
-                let found = server.routes.find(request.uri().path()).map(|(mount, params)| (mount.clone(), params));
+                let found = server
+                    .find_route(request.uri().path(), source.listener)
+                    .map(|(mount, params)| (mount.clone(), params));
                 let Some((route, params)) = found else {
                     return Ok(application.respond(request).await.map(Either::Left));
                 };

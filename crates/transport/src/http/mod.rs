@@ -106,7 +106,9 @@ impl Http {
             let (application, server, permit, source) =
                 (application.clone(), server.clone(), permit.clone(), source.clone());
             async move {
-                let found = server.routes.find(request.uri().path()).map(|(mount, params)| (mount.clone(), params));
+                let found = server
+                    .find_route(request.uri().path(), source.listener)
+                    .map(|(mount, params)| (mount.clone(), params));
                 let Some((route, params)) = found else {
                     return Ok(application.respond(request).await.map(Either::Left));
                 };

@@ -101,7 +101,8 @@ impl Handshakes {
     }
 
     fn route(&self, mut cx: Context<'_>, head: http::request::Parts, input: &[u8], used: usize) -> Option<usize> {
-        let Some((Route::Socket(mount), path_params)) = self.server.routes.find(head.uri.path()) else {
+        let listener = Some(cx.connection_ref().listener);
+        let Some((Route::Socket(mount), path_params)) = self.server.find_route(head.uri.path(), listener) else {
             self.hand_over(cx, input);
             return Some(input.len());
         };

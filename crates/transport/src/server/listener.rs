@@ -27,6 +27,8 @@ pub struct Listener {
     pub(crate) proxies: Option<Vec<Network>>,
     /// The proxies whose header fields are trusted.
     pub(crate) trust: Option<Trust>,
+    /// Other listeners do not serve the mounts below this path, which has no slash at its end.
+    exclusive_path: Option<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -51,7 +53,7 @@ impl Listener {
     }
 
     fn new(place: Place) -> Self {
-        Self { place, tls: None, http2: true, proxies: None, trust: None }
+        Self { place, tls: None, http2: true, proxies: None, trust: None, exclusive_path: None }
     }
 
     /// Sets the permissions of a Unix socket's file, such as `0o660`, before clients can connect. Default: the
@@ -101,6 +103,20 @@ impl Listener {
     pub fn with_forwarded_fields(mut self, fields: ForwardedFields) -> Self {
         self.trust.get_or_insert_default().fields = fields;
         self
+    }
+
+    /// Serves the mounts at and below `path`, such as `/api`, only on the listeners that have this option. On the others,
+    /// such a request goes to the application's service, as for any path without a mount.
+    #[must_use]
+    pub fn with_exclusive_path(self, path: &str) -> Self {
+        let path = format!("/{}", path.trim_start_matches('/'));
+        Self { exclusive_path: Some(path.trim_end_matches('/').into()), ..self }
+    }
+
+    /// Whether `path` is at or below this listener's [exclusive path](Self::with_exclusive_path).
+    pub(crate) fn owns(&self, path: &str) -> bool {
+        let rest = self.exclusive_path.as_deref().and_then(|own| path.strip_prefix(own));
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
     /// The path of the Unix socket; `None` for a TCP address.

@@ -6,7 +6,7 @@ use wingbeat_websocket::handshake::HeadLimits;
 
 use crate::config::Config;
 use crate::connection::quota::ConnectionQuota;
-use crate::mount::{Request, Routes};
+use crate::mount::{PathParams, Request, Route, Routes};
 use crate::observer::Observer;
 use crate::options::SocketOptions;
 use crate::server::descriptors::Descriptors;
@@ -33,6 +33,12 @@ pub(crate) struct ServerState {
 impl ServerState {
     pub(crate) fn listener(&self, index: u8) -> &Listener {
         &self.listeners[usize::from(index)]
+    }
+
+    /// The mount that answers `path` on this listener, and the values of its variables.
+    pub(crate) fn find_route(&self, path: &str, listener: Option<u8>) -> Option<(&Route, PathParams)> {
+        let is_own = listener.is_some_and(|listener| self.listener(listener).owns(path));
+        self.routes.find(path).filter(|_| is_own || !self.listeners.iter().any(|other| other.owns(path)))
     }
 
     /// Replaces the client's address, scheme and host by those from trusted proxies, and sets the address that the
