@@ -90,7 +90,10 @@ impl Expected {
         }
         // RFC 7519 §4.1.3: a recipient that the audience does not name must refuse the token.
         Err(Cause::Audience(match audiences[..] {
-            [] => format!("expected no {claim}, found {}; accept it with Verifier::with_audience", show(found)),
+            [] => format!(
+                "expected no {claim}, found {}; accept it with Verifier::with_audience or --audience",
+                show(found)
+            ),
             _ => format!("expected {claim} in {audiences:?}, found {}", show(found)),
         }))
     }

@@ -114,15 +114,19 @@ impl Verifier {
     /// # Errors
     /// The secret is shorter than 32 bytes (RFC 7518 §3.2), or is PEM: anybody could sign with a public key.
     pub fn from_secret(secret: impl AsRef<[u8]>) -> Result<Self, SetupError> {
-        let secret = secret.as_ref();
-        if secret.len() < MIN_SECRET_BYTES {
-            let bytes = secret.len();
-            return Err(SetupError(format!("expected a secret of at least {MIN_SECRET_BYTES} bytes, found {bytes}")));
+        Self::from_secrets([secret])
+    }
+
+    /// Accepts tokens that are signed with one of `secrets`. Use this while you replace a secret.
+    ///
+    /// # Errors
+    /// There is no secret, or [`from_secret`](Self::from_secret) would refuse one of them.
+    pub fn from_secrets(secrets: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Result<Self, SetupError> {
+        let keys = secrets.into_iter().map(|secret| secret_key(secret.as_ref())).collect::<Result<Arc<[_]>, _>>()?;
+        if keys.is_empty() {
+            return Err(SetupError("expected a secret, found none".to_owned()));
         }
-        if wingbeat_base::pem::text(secret).contains("-----BEGIN") {
-            return Err(SetupError("expected a secret, found PEM; use Verifier::from_pem".to_owned()));
-        }
-        Ok(Self::new(Keys::Fixed(Arc::new([Key::secret(secret)]))))
+        Ok(Self::new(Keys::Fixed(keys)))
     }
 
     fn new(keys: Keys) -> Self {
@@ -278,4 +282,15 @@ impl fmt::Debug for Verifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Verifier").field("expected", &self.expected).finish_non_exhaustive()
     }
+}
+
+fn secret_key(secret: &[u8]) -> Result<Key, SetupError> {
+    if secret.len() < MIN_SECRET_BYTES {
+        let bytes = secret.len();
+        return Err(SetupError(format!("expected a secret of at least {MIN_SECRET_BYTES} bytes, found {bytes}")));
+    }
+    if wingbeat_base::pem::text(secret).contains("-----BEGIN") {
+        return Err(SetupError("expected a secret, found PEM; use Verifier::from_pem".to_owned()));
+    }
+    Ok(Key::secret(secret))
 }
