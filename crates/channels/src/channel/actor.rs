@@ -78,6 +78,9 @@ pub(crate) trait Actor: Send {
     /// Begins `handle_timeout`.
     fn handle_timeout(self: Box<Self>) -> Activation;
 
+    /// Begins `handle_socket_renewal`.
+    fn handle_socket_renewal(self: Box<Self>) -> Activation;
+
     /// The events of the broadcasts that go through `handle_out`.
     fn intercepts(&self) -> &'static [&'static str];
 

@@ -130,6 +130,12 @@ pub trait TryChannel: Sized + Send + 'static {
         async { Err(Refusal::reason("reauth is not supported")) }
     }
 
+    /// As [`Channel::handle_socket_renewal`]. It returns no error, because the channel would then keep its rights.
+    fn handle_socket_renewal(&mut self, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
+        let _ = cx;
+        async { Outcome::NoReply }
+    }
+
     /// As [`Channel::terminate`].
     fn terminate(&mut self, reason: Reason, cx: &mut Context<Self>) -> impl Future<Output = ()> + Send {
         let _ = (reason, cx);
@@ -169,6 +175,10 @@ impl<C: TryChannel> Channel for C {
     async fn handle_timeout(&mut self, cx: &mut Context<Self>) -> Outcome {
         let handled = <C as TryChannel>::handle_timeout(self, cx).await;
         unanswered("handle_timeout", handled, cx)
+    }
+
+    async fn handle_socket_renewal(&mut self, cx: &mut Context<Self>) -> Outcome {
+        <C as TryChannel>::handle_socket_renewal(self, cx).await
     }
 
     async fn reauth(&mut self, payload: Payload, cx: &mut Context<Self>) -> Result<(), Refusal> {

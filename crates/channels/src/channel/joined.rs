@@ -214,6 +214,14 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         })
     }
 
+    fn handle_socket_renewal(mut self: Box<Self>) -> Activation {
+        Box::pin(async move {
+            let callback = async { self.channel.handle_socket_renewal(&mut self.cx).await };
+            let handled = catch_or_stop(pin!(Some(callback))).await;
+            self.done(handled)
+        })
+    }
+
     fn handle_info(mut self: Box<Self>, info: Info) -> Activation {
         self.cx.cancel_timeout();
         Box::pin(async move {

@@ -212,6 +212,13 @@ pub trait Channel: Sized + Send + 'static {
         async { Err(Refusal::reason("reauth is not supported")) }
     }
 
+    /// Runs after the client has [renewed its socket](Socket::reauth), and before its later pushes. If a renewal can take
+    /// rights away, check them here. After `Outcome::stop(Reason::Expired)`, the client joins again.
+    fn handle_socket_renewal(&mut self, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
+        let _ = cx;
+        async { Outcome::NoReply }
+    }
+
     /// The last callback, when the channel ends. Messages that are pushed here are still sent if the connection is
     /// open.
     fn terminate(&mut self, reason: Reason, cx: &mut Context<Self>) -> impl Future<Output = ()> + Send {

@@ -34,7 +34,7 @@ impl OpenSocket<'_> {
         let is_expiry = match &notification {
             Notification::Alarm(alarm) if !alarm.is_current() => return,
             Notification::Alarm(alarm) => alarm.kind == AlarmKind::Expiry,
-            Notification::Info(_) | Notification::Broadcast(_) | Notification::End(_) => false,
+            Notification::Info(_) | Notification::Broadcast(_) | Notification::End(_) | Notification::Renewal => false,
         };
         let Some(index) = self.slots.find_instance(instance) else { return };
         match self.slots.take(index) {
@@ -45,6 +45,7 @@ impl OpenSocket<'_> {
                 let activation = match notification {
                     Notification::Info(info) => actor.handle_info(info),
                     Notification::Alarm(_) => actor.handle_timeout(),
+                    Notification::Renewal => actor.handle_socket_renewal(),
                     Notification::Broadcast(intercepted) => actor.handle_out(intercepted),
                     Notification::End(reason) if reason.is_graceful() => {
                         return self.close(index, &join, actor, reason, cx);
@@ -67,8 +68,8 @@ impl OpenSocket<'_> {
             }
             Stage::Raw(join, raw) => match notification {
                 Notification::Info(info) => self.inform_raw(index, join, raw, info, cx),
-                // Raw channels set no alarms, intercept no broadcasts, and enter no rooms.
-                Notification::Alarm(_) | Notification::Broadcast(_) | Notification::End(_) => {
+                // Raw channels set no alarms, intercept no broadcasts, enter no rooms, and are told of no renewal.
+                Notification::Alarm(_) | Notification::Broadcast(_) | Notification::End(_) | Notification::Renewal => {
                     self.slots[index].stage = Stage::Raw(join, raw);
                 }
             },

@@ -10,7 +10,9 @@ use wingbeat_base::bucket::{Bucket, nanos};
 use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, events};
 use wingbeat_transport::{self as transport, ConnectionHandle};
 
+use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
+use super::slots::Slot;
 use crate::channel::{Alarm, AlarmKind, ChannelCommand, Checked, FiredAlarm};
 use crate::delivery::SOCKET;
 use crate::limits::Rate;
@@ -124,7 +126,11 @@ impl OpenSocket<'_> {
         let (status, payload) = match checked.expires_at {
             Ok(expires_at) => {
                 expiry.renew(expires_at, &self.client.connection);
-                ("ok", expiry.remaining())
+                let remaining = expiry.remaining();
+                for instance in Vec::from_iter(self.slots.iter().filter_map(Slot::instance)) {
+                    self.notify(instance, Notification::Renewal, cx);
+                }
+                ("ok", remaining)
             }
             Err(refusal) => {
                 if let Some(level) = enabled(self.client.mounted.options.log) {

@@ -34,6 +34,8 @@ pub(super) enum Notification {
     Broadcast(Arc<Intercepted>),
     /// The channel's room has ended or has removed it, or its client lacks a change of the room.
     End(&'static crate::reason::Reason),
+    /// The client has renewed its socket.
+    Renewal,
 }
 
 /// Something that waits for a channel.
@@ -47,7 +49,7 @@ impl Notification {
     fn broadcast_bytes(&self) -> usize {
         match self {
             Self::Broadcast(intercepted) => intercepted.payload().borrow().len(),
-            Self::Info(_) | Self::Alarm(_) | Self::End(_) => 0,
+            Self::Info(_) | Self::Alarm(_) | Self::End(_) | Self::Renewal => 0,
         }
     }
 }
@@ -83,12 +85,19 @@ impl Mailbox {
         has_place
     }
 
-    /// Adds a notification if there is space for it; there always is for an alarm or a failure. The first dropped one
-    /// is logged, the others are counted.
+    /// Adds a notification if there is space for it; there always is for an alarm, a failure or a renewal. The first
+    /// dropped one is logged, the others are counted.
     pub(super) fn push_notification(&mut self, instance: u32, notification: Notification, topic: &Topic) -> bool {
+        // No limit counts renewals, so several in a row become one.
+        if matches!(notification, Notification::Renewal)
+            && matches!(self.items.back(), Some(MailboxItem::Notification(to, Notification::Renewal)) if *to == instance)
+        {
+            return true;
+        }
         let bytes = notification.broadcast_bytes();
         let has_bytes = bytes == 0 || self.broadcast_bytes == 0 || self.broadcast_bytes + bytes <= MAX_BROADCAST_BYTES;
-        if matches!(notification, Notification::Alarm(_) | Notification::End(_)) || self.infos < MAX_INFOS && has_bytes
+        if matches!(notification, Notification::Alarm(_) | Notification::End(_) | Notification::Renewal)
+            || self.infos < MAX_INFOS && has_bytes
         {
             self.put(MailboxItem::Notification(instance, notification));
             return true;
@@ -160,7 +169,7 @@ impl Mailbox {
                 self.bytes += bytes;
                 self.leaves += leaves;
             }
-            MailboxItem::Notification(_, Notification::Alarm(_) | Notification::End(_)) => {}
+            MailboxItem::Notification(_, Notification::Alarm(_) | Notification::End(_) | Notification::Renewal) => {}
             MailboxItem::Notification(_, notification) => {
                 self.infos += 1;
                 self.broadcast_bytes += notification.broadcast_bytes();
@@ -182,7 +191,7 @@ impl Mailbox {
                 self.bytes -= bytes;
                 self.leaves -= leaves;
             }
-            MailboxItem::Notification(_, Notification::Alarm(_) | Notification::End(_)) => {}
+            MailboxItem::Notification(_, Notification::Alarm(_) | Notification::End(_) | Notification::Renewal) => {}
             MailboxItem::Notification(_, notification) => {
                 self.infos -= 1;
                 self.broadcast_bytes -= notification.broadcast_bytes();

@@ -24,6 +24,15 @@ pub(super) struct Slot {
 }
 
 impl Slot {
+    /// The instance number of the slot's join.
+    pub(super) fn instance(&self) -> Option<u32> {
+        match &self.stage {
+            Stage::Idle(join, _) | Stage::Raw(join, _) => Some(join.instance),
+            Stage::Busy(busy) => Some(busy.instance),
+            Stage::Vacant => None,
+        }
+    }
+
     /// The join of the channel, if it has joined and is not ending.
     pub(super) fn join(&self) -> Option<&ActiveJoin> {
         match &self.stage {
@@ -220,11 +229,7 @@ impl Slots {
 
     /// The slot of the join with this instance number.
     pub(super) fn find_instance(&self, instance: u32) -> Option<usize> {
-        self.0.iter().position(|slot| match &slot.stage {
-            Stage::Idle(join, _) | Stage::Raw(join, _) => join.instance == instance,
-            Stage::Busy(busy) => busy.instance == instance,
-            Stage::Vacant => false,
-        })
+        self.0.iter().position(|slot| slot.instance() == Some(instance))
     }
 
     /// Adds a topic. Most clients have one channel, so the vector starts with space for one, and then doubles.

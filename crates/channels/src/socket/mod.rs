@@ -104,7 +104,9 @@ pub trait Socket: Sized + Send + Sync + 'static {
     /// [expires](Self::expires_at). Default: accepts.
     ///
     /// **Channels keep seeing `self`**, with the roles of its first token. If roles can change, or several users share
-    /// an id, compare them here and refuse: the socket then ends at its old expiry, and the client reconnects.
+    /// an id, compare them here and refuse: the socket then ends at its old expiry, and the client reconnects. Or keep
+    /// the roles behind a lock, replace them here, and check them in
+    /// [`Channel::handle_socket_renewal`](crate::Channel::handle_socket_renewal).
     ///
     /// # Errors
     /// The client gets the refusal as the reply `error`.
