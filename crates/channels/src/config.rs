@@ -33,6 +33,8 @@ pub struct Config {
     pub rate_limits: RateLimits,
     /// The secret that signs tokens; at least 20 bytes. Default: random, so tokens are no longer valid after a restart.
     pub secret_key_base: Option<String>,
+    /// Whether the endpoint warns if it has no secret.
+    pub(crate) needs_secret: bool,
 }
 
 /// The default limit of connections from one address.
@@ -43,7 +45,7 @@ impl Default for Config {
         let transport = transport::Config::default()
             .with_max_connections_per_address(Some(DEFAULT_MAX_CONNECTIONS_PER_ADDRESS))
             .with_private_addresses_exempt(true);
-        Self { transport, rate_limits: RateLimits::default(), secret_key_base: None }
+        Self { transport, rate_limits: RateLimits::default(), secret_key_base: None, needs_secret: true }
     }
 }
 
@@ -173,6 +175,13 @@ impl Config {
     pub fn with_secret_key_base(self, secret_key_base: impl Into<String>) -> Self {
         Self { secret_key_base: Some(secret_key_base.into()), ..self }
     }
+
+    /// Turns off the warning that no secret is configured. Use this if the application signs no
+    /// [tokens](crate::token), for example because its clients log in with a JWT.
+    #[must_use]
+    pub fn without_secret_warning(self) -> Self {
+        Self { needs_secret: false, ..self }
+    }
 }
 
 /// All settings whose names begin with `WINGBEAT_`.
@@ -190,8 +199,8 @@ const NAMES: [&str; 11] = [
     "WINGBEAT_API_RATE",
 ];
 
-/// The settings of `wingbeat serve` for its broker. The program reads them itself.
-const BROKER_NAMES: [&str; 8] = [
+/// The settings of `wingbeat serve` for its broker and for the standalone server. The program reads them itself.
+const PROGRAM_NAMES: [&str; 24] = [
     "WINGBEAT_NATS",
     "WINGBEAT_REDIS",
     "WINGBEAT_POSTGRES",
@@ -200,6 +209,22 @@ const BROKER_NAMES: [&str; 8] = [
     "WINGBEAT_BROKER_CA",
     "WINGBEAT_NATS_CREDENTIALS",
     "WINGBEAT_NATS_REPLICAS",
+    "WINGBEAT_STANDALONE",
+    "WINGBEAT_JWT_SECRET",
+    "WINGBEAT_JWT_KEY",
+    "WINGBEAT_JWKS",
+    "WINGBEAT_ISSUER",
+    "WINGBEAT_AUDIENCE",
+    "WINGBEAT_AUDIENCE_CLAIM",
+    "WINGBEAT_ALLOW",
+    "WINGBEAT_PUBLIC",
+    "WINGBEAT_HISTORY",
+    "WINGBEAT_API_LISTEN",
+    "WINGBEAT_ORIGIN",
+    "WINGBEAT_REVOKE_FOR",
+    "WINGBEAT_WEBHOOK",
+    "WINGBEAT_WEBHOOK_SECRET",
+    "WINGBEAT_OFFLINE_AFTER",
 ];
 
 fn rate_limits(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<RateLimits, ConfigError> {
@@ -238,7 +263,7 @@ impl FromStr for RateOrOff {
 /// Refuses unknown names that begin with `WINGBEAT_`, unless they are empty or a platform has set them.
 fn check_name(name: &str, value: &str) -> Result<(), ConfigError> {
     let Some(rest) = name.strip_prefix("WINGBEAT_") else { return Ok(()) };
-    let known = || NAMES.into_iter().chain([KEY_VARIABLE]).chain(BROKER_NAMES);
+    let known = || NAMES.into_iter().chain([KEY_VARIABLE]).chain(PROGRAM_NAMES);
     if value.is_empty() || known().any(|known| known == name) || is_service_link(rest, value) {
         return Ok(());
     }

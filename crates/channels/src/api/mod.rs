@@ -34,6 +34,7 @@ use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, timeout};
 
 use crate::cluster::BatchMessage;
 use crate::handle::EndpointHandle;
+use crate::handle::revocations::{self, Revocation};
 use crate::limits::{Rate, RateLimits, rate};
 use crate::pubsub::{Attempt, BatchError};
 
@@ -46,10 +47,11 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time between two warnings of one kind.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
-const ROUTES: [(&str, Route); 5] = [
+const ROUTES: [(&str, Route); 6] = [
     ("broadcast", Route::Broadcast),
     ("batch", Route::Batch),
     ("disconnect", Route::Disconnect),
+    ("revoke", Route::Revoke),
     ("kick", Route::Kick),
     ("presence", Route::Presence),
 ];
@@ -59,6 +61,7 @@ enum Route {
     Broadcast,
     Batch,
     Disconnect,
+    Revoke,
     Kick,
     Presence,
 }
@@ -67,6 +70,7 @@ enum Route {
 enum Call {
     Send(Vec<BatchMessage>, Option<KeyedCall>),
     Disconnect(String),
+    Revoke(String),
     Kick(String, String),
     Presence(PageRequest),
 }
@@ -110,7 +114,8 @@ pub(crate) fn mounts(
         rate_warnings: LogThrottle::new(WARN_EVERY),
         server_warnings: LogThrottle::new(WARN_EVERY),
     });
-    Ok(ROUTES.map(|(name, route)| (format!("{}/{name}", options.path), ApiMount(api.clone(), route))).into())
+    let routes = ROUTES.into_iter().filter(|(_, route)| *route != Route::Revoke || options.revocations.is_some());
+    Ok(routes.map(|(name, route)| (format!("{}/{name}", options.path), ApiMount(api.clone(), route))).collect())
 }
 
 impl HttpMount for ApiMount {
@@ -165,6 +170,7 @@ impl Api {
                 return Ok(serde_json::to_string(&page.list(&self.handle).await).expect("strings, numbers and JSON"));
             }
             Call::Disconnect(id) => self.handle.disconnect(&id).map(|()| None)?,
+            Call::Revoke(id) => Box::pin(self.revoke(&id)).await.map(|()| None)?,
             Call::Kick(id, topic) => self.handle.kick(&id, topic.as_str()).map(|()| Some(topic))?,
         };
         let Some(cluster) = self.handle.pubsub().cluster() else { return Ok("{}".into()) };
@@ -187,6 +193,22 @@ impl Api {
         if let Some(call) = keyed {
             self.recent.lock().handle_confirmed(call);
         }
+        Ok(())
+    }
+
+    /// Returns when the broker has the revocation, and a token that the caller signs afterwards is valid.
+    async fn revoke(&self, id: &str) -> Result<(), Failure> {
+        if !self.handle.has_space_for_revocation() {
+            let mib = revocations::MAX_BYTES >> 20;
+            return Err(Failure::unavailable(format!(
+                "the revocations have reached their limit of {mib} MiB; to log out all users, replace the key of their tokens"
+            )));
+        }
+        let revocation = Revocation::now();
+        self.send(revocation.messages(id), None).await?;
+        // A node that falls behind the shared log skips the logout there, but it catches up on this one.
+        self.handle.disconnect(id)?;
+        tokio::time::sleep(revocation.time_until_next_second()).await;
         Ok(())
     }
 
@@ -231,6 +253,7 @@ impl Call {
             Route::Broadcast => vec![request::broadcast(body)?],
             Route::Batch => request::batch(body)?,
             Route::Disconnect => return request::disconnect(body).map(Self::Disconnect),
+            Route::Revoke => return request::disconnect(body).map(Self::Revoke),
             Route::Kick => return request::kick(body).map(|(id, topic)| Self::Kick(id, topic)),
             Route::Presence => return PageRequest::parse(request.query().unwrap_or_default()).map(Self::Presence),
         };

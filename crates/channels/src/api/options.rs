@@ -1,5 +1,7 @@
 //! The keys, the path and the size limit of the HTTP API.
 
+use std::time::Duration;
+
 /// The environment variable with the keys.
 pub(crate) const KEY_VARIABLE: &str = "WINGBEAT_API_KEY";
 
@@ -10,13 +12,15 @@ pub struct ApiOptions {
     pub(super) keys: Vec<String>,
     pub(super) path: String,
     pub(super) max_body_bytes: usize,
+    /// How long a revocation lasts; `None` if the API has no such route.
+    pub(crate) revocations: Option<Duration>,
 }
 
 impl ApiOptions {
     /// The default options: no key, the path `/api`, and bodies of up to 512 KiB.
     #[must_use]
     pub fn new() -> Self {
-        Self { keys: Vec::new(), path: "/api".into(), max_body_bytes: 512 << 10 }
+        Self { keys: Vec::new(), path: "/api".into(), max_body_bytes: 512 << 10, revocations: None }
     }
 
     /// The defaults, with the keys in `WINGBEAT_API_KEY`: one, or several with commas between them.
@@ -49,6 +53,17 @@ impl ApiOptions {
     pub fn with_max_body_bytes(self, max_body_bytes: usize) -> Self {
         Self { max_body_bytes, ..self }
     }
+
+    /// Adds the route `/revoke`, which disconnects an id, and revokes its earlier tokens for the time `lasting`. Your
+    /// `connect` must call [`check_revocation`](crate::EndpointHandle::check_revocation). Default: no such route.
+    ///
+    /// The revocations are a [history](crate::Endpoint::with_history), so a broker needs its shared log, and a server
+    /// without a broker forgets them when it stops. A node without a key keeps them, too. When they take 24 MiB, the
+    /// route answers 503.
+    #[must_use]
+    pub fn with_revocations(self, lasting: Duration) -> Self {
+        Self { revocations: Some(lasting), ..self }
+    }
 }
 
 impl Default for ApiOptions {
@@ -64,6 +79,7 @@ impl std::fmt::Debug for ApiOptions {
             .field("keys", &self.keys.len())
             .field("path", &self.path)
             .field("max_body_bytes", &self.max_body_bytes)
+            .field("revocations", &self.revocations)
             .finish()
     }
 }

@@ -65,14 +65,14 @@ pub(crate) fn batch(body: &[u8]) -> Result<Vec<Message>, Invalid> {
 pub(crate) fn disconnect(body: &[u8]) -> Result<String, Invalid> {
     let text = text(body)?;
     let [id] = fields(&text, "", ["id"])?;
-    id.name(check_name)
+    id.id()
 }
 
 /// Reads `{"id", "topic"}`.
 pub(crate) fn kick(body: &[u8]) -> Result<(String, String), Invalid> {
     let text = text(body)?;
     let [id, topic] = fields(&text, "", ["id", "topic"])?;
-    Ok((id.name(check_name)?, topic.name(check_name)?))
+    Ok((id.id()?, topic.name(check_name)?))
 }
 
 /// Checks the length of a topic, an event or an id.
@@ -127,6 +127,12 @@ impl Field<'_> {
         let name: String = from_json(self.json).map_err(|_| self.expected("a string"))?;
         check(&name).map_err(|why| self.invalid(why))?;
         Ok(name)
+    }
+
+    /// Many backends have numbers as the ids of their users.
+    fn id(&self) -> Result<String, Invalid> {
+        let is_number = !self.json.is_empty() && self.json.bytes().all(|byte| byte.is_ascii_digit());
+        if is_number && check_name(self.json).is_ok() { Ok(self.json.into()) } else { self.name(check_name) }
     }
 
     fn object(&self) -> Result<Box<RawValue>, Invalid> {

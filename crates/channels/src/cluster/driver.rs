@@ -132,6 +132,11 @@ impl Driver {
         self.has_been_live.load(Ordering::Relaxed)
     }
 
+    /// Whether the node has read the old entries of the log.
+    pub(crate) fn is_live(&self) -> bool {
+        *self.is_live.borrow()
+    }
+
     /// Whether the broker refuses to append or to read.
     pub(crate) fn is_refused(&self) -> bool {
         self.outage.lock().is_refused()

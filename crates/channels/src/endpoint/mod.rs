@@ -22,6 +22,7 @@ use crate::api::{self, ApiOptions};
 use crate::cluster::{Adapter, Extension};
 use crate::config::Config;
 use crate::error::Error;
+use crate::handle::revocations::Revocation;
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::history::History;
 use crate::long_poll::{LongPollMount, LongPollOptions, RawOpener};
@@ -86,6 +87,12 @@ impl Endpoint {
     /// An endpoint without sockets. It serves the browser client at `/wingbeat.js`.
     pub fn new(config: Config) -> Self {
         let has_secret = config.secret_key_base.is_some();
+        if !has_secret && config.needs_secret {
+            tracing::warn!(
+                "no secret is configured: the server uses a random one, and its tokens are valid only until it stops; \
+                 set WINGBEAT_SECRET, which Config::from_env reads"
+            );
+        }
         let (tokens, secret) = tokens(config.secret_key_base);
         let faults = secret.map_err(Error::from).err().into_iter().collect();
         let telemetry = Telemetry::new(config.transport.redaction.clone());
@@ -275,6 +282,10 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     /// it. If no history keeps any, a node that loses its connection to the broker can miss the whole batch.
     #[must_use]
     pub fn with_api(mut self, options: ApiOptions) -> Self {
+        if let Some(lasting) = options.revocations {
+            // First, so that a history of all topics does not take these.
+            self.histories.insert(0, Revocation::history(lasting));
+        }
         match api::mounts(options, self.handle(), &self.shared.rate_limits) {
             Ok(mounts) => {
                 self.server = mounts.into_iter().fold(self.server, |server, (path, it)| server.http(&path, it));
@@ -515,13 +526,7 @@ fn tokens(secret: Option<String>) -> (Tokens, Result<(), SecretError>) {
     let outcome = match secret.map(Tokens::new) {
         Some(Ok(tokens)) => return (tokens, Ok(())),
         Some(Err(error)) => Err(error),
-        None => {
-            tracing::warn!(
-                "no secret is configured: the server uses a random one, and its tokens are valid only until it stops; \
-                 set WINGBEAT_SECRET, which Config::from_env reads"
-            );
-            Ok(())
-        }
+        None => Ok(()),
     };
     (Tokens::new(random_bytes::<64>()).expect("64 bytes are enough"), outcome)
 }

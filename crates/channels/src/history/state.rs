@@ -166,6 +166,12 @@ impl LogState {
         self.memories.iter().map(Memory::bytes).sum()
     }
 
+    /// The approximate size of the messages that one history still keeps, in bytes.
+    pub(crate) fn bytes_of(&mut self, HistoryId(index): HistoryId, now: Instant) -> usize {
+        self.memories[index].expire(now);
+        self.memories[index].bytes()
+    }
+
     /// Whether `delivered`, the newest message of a worker, belongs to this log. If not, the node has started to read
     /// another log, and the worker does not know yet.
     pub(crate) fn knows(&self, delivered: Position) -> bool {

@@ -17,6 +17,7 @@ use super::slots::{Activity, JoinRef, Joining, Stage, Subscribing};
 use crate::callback::poll_once;
 use crate::channel::{Activation, Actor, Done, JoinRequest, TimeLimit};
 use crate::delivery::BrokerSubscription;
+use crate::handle::revocations;
 use crate::history::HistoryRequest;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
@@ -179,7 +180,8 @@ impl OpenSocket<'_> {
     /// Returns the topic as the client names it, and its route.
     fn find_route<'m>(&self, message: &'m Message<'_>) -> Result<(&'m str, Entry), Halt> {
         let routes = &self.client.mounted.routes;
-        message.topic.as_str().and_then(|name| Some((name, routes.find(name)?.entry))).ok_or_else(|| {
+        let name = message.topic.as_str().filter(|name| !name.starts_with(revocations::TOPIC_PREFIX));
+        name.and_then(|name| Some((name, routes.find(name)?.entry))).ok_or_else(|| {
             if let Some(suppressed) = self.client.mounted.unmatched_log.admit().map(NonZero::new) {
                 let (topic, served) = (message.topic.as_json().map(shorten), routes.patterns());
                 let text = "a client joins a topic that no channel serves; see Socket::channels";

@@ -81,6 +81,11 @@ impl Histories {
         self.local.deliver_history(&self.feed)
     }
 
+    /// The memory of the whole history that `topic` belongs to, in bytes.
+    pub(crate) fn bytes_of(&self, topic: &str) -> usize {
+        self.feed.bytes_of(topic, Instant::now().into_std())
+    }
+
     /// All kept messages of `topic`, oldest first.
     pub(crate) fn recent(&self, topic: &Topic) -> Vec<Broadcast> {
         self.feed.recent(topic, Instant::now().into_std())

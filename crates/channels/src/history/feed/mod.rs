@@ -136,6 +136,11 @@ impl Feed {
         &self.patterns
     }
 
+    /// The memory of the whole history that `topic` belongs to, in bytes.
+    pub(crate) fn bytes_of(&self, topic: &str, now: Instant) -> usize {
+        self.patterns.find(topic).map_or(0, |history| self.state().bytes_of(history, now))
+    }
+
     /// All kept messages of `topic`, oldest first.
     pub(crate) fn recent(&self, topic: &Topic, now: Instant) -> Vec<Broadcast> {
         self.patterns.find(topic).map(|history| self.state().recent(history, topic, now)).unwrap_or_default()
