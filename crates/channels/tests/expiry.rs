@@ -105,6 +105,20 @@ async fn a_socket_ends_at_its_expiry_unless_it_is_renewed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn sockets_of_one_worker_expire_each_at_its_own_time() {
+    let endpoint = start(MountOptions::new());
+    let mut sockets = Vec::new();
+    for seconds in [3 * HOUR, HOUR, 2 * HOUR, 2 * HOUR, 600] {
+        sockets.push(endpoint.connecting::<User>().at("/red/websocket").params(ada(seconds)).await.expect("let in"));
+    }
+    // This cancels the alarm that the worker waits for.
+    sockets[4].reauth(ada(4 * HOUR), None).await.expect("renewed");
+    for (index, after_previous) in [(1, HOUR), (2, HOUR), (3, 0), (0, HOUR), (4, HOUR)] {
+        assert_eq!(lifetime(&sockets[index]).await, after_previous, "socket {index}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_client_is_asked_each_time_the_rest_has_halved() {
     for (params, expected) in [
         (ada(600), &[150, 75, 38, 19, 9, 5, 2, 1, 1, 0][..]),

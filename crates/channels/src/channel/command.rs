@@ -16,6 +16,8 @@ pub(crate) enum ChannelCommand {
     HandleInfo(u32, Info),
     /// Tells a channel that its alarm went off.
     HandleAlarm(FiredAlarm),
+    /// Tells the socket that it has expired, or must ask its client to renew.
+    HandleExpiryAlarm,
     /// Returns a channel whose callback ran as a task.
     Finish(Box<Finished>),
     /// Returns the result of a task that has checked new credentials of the socket.

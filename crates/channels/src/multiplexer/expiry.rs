@@ -8,13 +8,13 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use wingbeat_base::bucket::{Bucket, nanos};
 use wingbeat_phoenix::{Message, Name, Outgoing, Payload, Ref, Topic, events};
-use wingbeat_transport::{self as transport, ConnectionHandle};
+use wingbeat_transport as transport;
 
+use super::expiry_alarms::ExpiryAlarm;
 use super::mailbox::Notification;
 use super::open_socket::OpenSocket;
 use super::slots::Slot;
-use crate::channel::{Alarm, AlarmKind, ChannelCommand, Checked, FiredAlarm};
-use crate::delivery::SOCKET;
+use crate::channel::{ChannelCommand, Checked};
 use crate::limits::Rate;
 use crate::refusal::{Refusal, to_millis};
 use crate::socket::KeptRequest;
@@ -37,7 +37,7 @@ const RENEWALS: Rate = Rate::per_second(1).with_burst(10);
 pub(super) struct Expiry {
     pub(super) deadline: Instant,
     /// Goes off for the next notice, and at last at the deadline.
-    alarm: Alarm,
+    alarm: ExpiryAlarm,
     request: KeptRequest,
     /// The time of `renewals` counts from here.
     opened_at: Instant,
@@ -47,15 +47,15 @@ pub(super) struct Expiry {
 }
 
 impl Expiry {
-    pub(super) fn new(expires_at: SystemTime, request: KeptRequest, connection: &ConnectionHandle) -> Self {
+    pub(super) fn new(expires_at: SystemTime, request: KeptRequest, cx: &mut transport::Context<'_>) -> Self {
         let (deadline, opened_at) = (deadline_of(Some(expires_at)), Instant::now());
-        let alarm = next_alarm(deadline, connection);
+        let alarm = next_alarm(deadline, cx);
         Self { deadline, alarm, request, opened_at, renewals: Bucket::default(), check: None }
     }
 
-    fn renew(&mut self, expires_at: Option<SystemTime>, connection: &ConnectionHandle) {
+    fn renew(&mut self, expires_at: Option<SystemTime>, cx: &mut transport::Context<'_>) {
         self.deadline = deadline_of(expires_at);
-        self.alarm = next_alarm(self.deadline, connection);
+        self.alarm = next_alarm(self.deadline, cx);
     }
 
     /// Counts a renewal, if it may begin now.
@@ -91,10 +91,10 @@ impl OpenSocket<'_> {
     }
 
     /// Asks the client to renew, and sets the next alarm.
-    pub(super) fn handle_expiry_alarm(&mut self, alarm: &FiredAlarm, cx: &mut transport::Context<'_>) {
+    pub(super) fn handle_expiry_alarm(&mut self, cx: &mut transport::Context<'_>) {
         let expiry = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut());
-        let Some(expiry) = expiry.filter(|_| alarm.is_current()) else { return };
-        expiry.alarm = next_alarm(expiry.deadline, &self.client.connection);
+        let Some(expiry) = expiry.filter(|expiry| expiry.alarm.is_due()) else { return };
+        expiry.alarm = next_alarm(expiry.deadline, cx);
         // A socket without an id cannot be renewed.
         if let Some(payload) = &expiry.remaining().filter(|_| self.client.id.is_some()) {
             let topic = &Topic::from(events::PHOENIX);
@@ -125,7 +125,7 @@ impl OpenSocket<'_> {
         expiry.check = None;
         let (status, payload) = match checked.expires_at {
             Ok(expires_at) => {
-                expiry.renew(expires_at, &self.client.connection);
+                expiry.renew(expires_at, cx);
                 let remaining = expiry.remaining();
                 for instance in Vec::from_iter(self.slots.iter().filter_map(Slot::instance)) {
                     self.notify(instance, Notification::Renewal, cx);
@@ -158,8 +158,9 @@ fn deadline_of(expires_at: Option<SystemTime>) -> Instant {
 
 /// Notices come each time the remaining time has halved, because the SDKs of identity providers return their cached
 /// token until shortly before it expires.
-fn next_alarm(deadline: Instant, connection: &ConnectionHandle) -> Alarm {
-    let remaining = deadline.saturating_duration_since(Instant::now());
+fn next_alarm(deadline: Instant, cx: &mut transport::Context<'_>) -> ExpiryAlarm {
+    let now = Instant::now();
+    let remaining = deadline.saturating_duration_since(now);
     let pause = remaining.saturating_sub(LEAD).max(remaining / 2).max(MIN_PAUSE).min(remaining);
-    Alarm::set(connection.clone(), SOCKET, AlarmKind::Expiry, pause)
+    ExpiryAlarm::set(now + pause, cx)
 }

@@ -25,6 +25,7 @@ mod callbacks;
 mod dropped;
 mod ending;
 mod expiry;
+mod expiry_alarms;
 mod joining;
 pub(crate) mod listing;
 mod mailbox;
@@ -49,7 +50,7 @@ use wingbeat_transport::{self as transport, Closed, Handler};
 use wingbeat_websocket::CloseCode;
 
 use crate::callback::discard;
-use crate::channel::{AlarmKind, ChannelCommand, Info};
+use crate::channel::{ChannelCommand, Info};
 use crate::delivery::{SOCKET, SocketCommand};
 use crate::limits::CountedConnection;
 use crate::reason::Reason;
@@ -235,14 +236,12 @@ impl OpenSocket<'_> {
             Ok(command) => {
                 return match *command {
                     ChannelCommand::HandleInfo(instance, info) => self.notify(instance, Notification::Info(info), cx),
-                    ChannelCommand::HandleAlarm(alarm) if alarm.instance == SOCKET => match alarm.kind {
-                        AlarmKind::Expiry => self.handle_expiry_alarm(&alarm, cx),
-                        AlarmKind::Silence => {
-                            if let Err(code) = self.end_pause(&alarm, cx) {
-                                self.disconnect(code, "too many pushes", cx);
-                            }
+                    ChannelCommand::HandleExpiryAlarm => self.handle_expiry_alarm(cx),
+                    ChannelCommand::HandleAlarm(alarm) if alarm.instance == SOCKET => {
+                        if let Err(code) = self.end_pause(&alarm, cx) {
+                            self.disconnect(code, "too many pushes", cx);
                         }
-                    },
+                    }
                     ChannelCommand::HandleAlarm(alarm) => self.notify(alarm.instance, Notification::Alarm(alarm), cx),
                     ChannelCommand::Finish(finished) => self.handle_finished(finished, cx),
                     ChannelCommand::Checked(checked) => self.handle_checked(*checked, cx),

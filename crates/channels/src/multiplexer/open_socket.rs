@@ -91,7 +91,7 @@ impl SocketState {
             let interest = mounted.endpoint.pubsub().add_interest(id, connection.id().worker());
             Deliveries::of(cx.turn()).add_member(&Topic::from(id), member, interest)
         });
-        let expiry = expiry.map(|expiry| Box::new(Expiry::new(expiry.0, expiry.1, &connection)));
+        let expiry = expiry.map(|expiry| Box::new(Expiry::new(expiry.0, expiry.1, cx)));
         let (id, logged_out) = (id.map(Into::into), false.into());
         let checked = mounted.removals.up_to_now();
         let client =

@@ -1,0 +1,86 @@
+//! The alarms of all sockets of one worker that expire. They share one task, because a task for each would take a fifth
+//! of an idle client's memory.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep_until};
+use wingbeat_transport::{self as transport, ConnectionId, Workers};
+
+use crate::channel::ChannelCommand;
+use crate::worker::post;
+
+/// Sends [`ChannelCommand::HandleExpiryAlarm`] to a socket. Dropping it cancels it.
+pub(super) struct ExpiryAlarm {
+    queue: SharedQueue,
+    entry: Entry,
+}
+
+/// Only the worker's thread uses the lock, but handlers and tasks must be `Send`.
+type SharedQueue = Arc<Mutex<Queue>>;
+
+#[derive(Default)]
+struct Queue {
+    entries: BTreeSet<Entry>,
+    /// The number of the newest entry.
+    serial: u32,
+    /// Runs while there are entries, and wakes no later than the first is due.
+    task: Option<AbortHandle>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Entry {
+    due: Instant,
+    connection: ConnectionId,
+    /// Tells an alarm from the one that replaces it, which may be due at the same time.
+    serial: u32,
+}
+
+impl ExpiryAlarm {
+    pub(super) fn set(due: Instant, cx: &mut transport::Context<'_>) -> Self {
+        let shared = cx.turn().local::<SharedQueue>();
+        let mut queue = shared.lock();
+        queue.serial = queue.serial.wrapping_add(1);
+        let entry = Entry { due, connection: cx.id(), serial: queue.serial };
+        if queue.entries.first().is_none_or(|first| due < first.due) {
+            queue.stop();
+            queue.task = Some(tokio::spawn(run(Arc::clone(&shared), cx.turn().workers().clone())).abort_handle());
+        }
+        queue.entries.insert(entry);
+        Self { queue: Arc::clone(&shared), entry }
+    }
+
+    /// If this is false, the command came from an alarm that this one has replaced.
+    pub(super) fn is_due(&self) -> bool {
+        self.entry.due <= Instant::now()
+    }
+}
+
+impl Drop for ExpiryAlarm {
+    fn drop(&mut self) {
+        let mut queue = self.queue.lock();
+        queue.entries.remove(&self.entry);
+        if queue.entries.is_empty() {
+            queue.stop();
+        }
+    }
+}
+
+impl Queue {
+    fn stop(&mut self) {
+        self.task.take().iter().for_each(AbortHandle::abort);
+    }
+}
+
+async fn run(queue: SharedQueue, workers: Workers) {
+    let first = || queue.lock().entries.first().copied();
+    while let Some(entry) = first() {
+        // If many entries are due at once, tokio lets the worker run between some of these calls.
+        sleep_until(entry.due).await;
+        if queue.lock().entries.remove(&entry) {
+            post::report(&workers.handle(entry.connection), ChannelCommand::HandleExpiryAlarm);
+        }
+    }
+}
