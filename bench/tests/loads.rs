@@ -10,6 +10,7 @@ use wingbeat_bench::load::echo::EchoLoad;
 use wingbeat_bench::load::fanout::FanoutLoad;
 use wingbeat_bench::load::flood::{Flood, FloodLoad};
 use wingbeat_bench::load::idle::{IdleLoad, Lane};
+use wingbeat_bench::load::notifications::{Calls, Protocol, Users};
 use wingbeat_bench::load::payload::Payload;
 use wingbeat_bench::load::slow::SlowLoad;
 use wingbeat_bench::load::storm::StormLoad;
@@ -222,4 +223,17 @@ fn the_typed_application_answers_and_measures_each_push() {
     let line = metrics.lines().find(|line| line.starts_with("wingbeat_channels_handle_in_duration_seconds_count"));
     let measured: u64 = line.expect(&metrics).rsplit(' ').next().unwrap().parse().unwrap();
     assert!(report.messages > 0 && measured > report.messages, "{measured} of {report}");
+}
+
+#[test]
+fn the_floor_delivers_notifications_singly_and_in_batches() {
+    let (_server, target) = start_with(SERVERS[0], &["--notifications"]);
+    let mut users = Users::new(target, Protocol::Floor);
+    assert_eq!(users.connect(150).expect("all connect").0.messages, 120);
+    for (messages, connections) in [(1, 1), (1, 10), (100, 1)] {
+        assert_eq!(
+            users.notify(Calls { messages, connections }, 200, Duration::MAX).expect("all arrive").messages,
+            200
+        );
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::steps::{BROKERS, POSTGRES, VALGRIND};
+use crate::steps::{BROKERS, POSTGRES, SOCKET_IO, VALGRIND};
 use crate::workspace::{Failure, Workspace};
 use crate::{guard, install};
 
@@ -14,6 +14,9 @@ pub(crate) fn run(workspace: &Workspace, profile: &str, arguments: &[String]) ->
     let (name, options) = arguments.split_first().ok_or_else(|| Failure("which benchmark?".into()))?;
     if name == "guard" {
         install::tools(workspace, VALGRIND)?;
+    }
+    if ["notifications", "all"].contains(&name.as_str()) && !options.iter().any(|option| option == "--no-peers") {
+        install::tools(workspace, SOCKET_IO)?;
     }
     match name.as_str() {
         CODEC => codec(workspace, options),

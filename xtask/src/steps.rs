@@ -75,6 +75,8 @@ pub(crate) const NPM: &[Tool] = &[Tool::Npm("conformance")];
 const PAGES: &[Tool] = &[Tool::AnyBrowser, Tool::Npm("conformance")];
 /// The packages of the page of the example `editor`.
 const EDITOR: &[Tool] = &[Tool::Npm("examples/editor")];
+/// The packages of the server that the benchmark of notifications compares with.
+pub(crate) const SOCKET_IO: &[Tool] = &[Tool::Npm("bench/socket-io")];
 const CHROMIUM: &[Tool] = &[program("chromium")];
 const AUTOBAHN: &[Tool] = &[Tool::Python("conformance/autobahn")];
 /// nginx and haproxy stand in front of servers, tinyproxy and microsocks in front of clients.
@@ -125,7 +127,7 @@ pub(crate) const STEPS: &[Step] = &[
         "every crate can be packaged for the registry (--all: and built from its package)"),
     Step::new("scripts", Computes, scripts::check,
         "new JavaScript and Python: Biome, Ruff, and types")
-        .needs(&[NPM, EDITOR, &[Tool::Python("xtask/lints")]]),
+        .needs(&[NPM, EDITOR, SOCKET_IO, &[Tool::Python("xtask/lints")]]),
     Step::new("documents", Computes, documents::check,
         "references in Markdown files and comments: files, headings, commands, Rust paths, rows; the rules for pages"),
     Step::new("book", Computes, |workspace| book::build(workspace, None),

@@ -45,13 +45,16 @@ struct Arguments {
     /// Path of the reference app for cells with channels. Default: built by cargo.
     #[arg(long)]
     app: Option<PathBuf>,
+    /// Path of the program `wingbeat` for `notifications`. Default: built by cargo.
+    #[arg(long)]
+    wingbeat: Option<PathBuf>,
     /// Another server to compare: "NAME=PROGRAM ARGUMENTS". The program must accept `--listen ADDRESS`, print
     /// `listening on ADDRESS`, and serve in its own process. For `channels` and `presence` it must have the channels
     /// of the reference app. For `tls` it must speak TLS, with an ECDSA key on P-256.
     #[arg(long, value_parser = other)]
     other: Vec<Other>,
-    /// A folder with the programs `echo`, `reference-app` and `typed` of another version of Wingbeat. Each cell is then
-    /// compared with that version.
+    /// A folder with the programs `echo`, `reference-app`, `typed` and `wingbeat` of another version of Wingbeat. Each
+    /// cell is then compared with that version.
     #[arg(long)]
     baseline: Option<PathBuf>,
 }
@@ -86,6 +89,7 @@ fn main() -> ExitCode {
             _ => Peers::Selected,
         },
         app: arguments.app,
+        wingbeat: arguments.wingbeat,
         others: arguments.other,
         baseline: arguments.baseline,
     };

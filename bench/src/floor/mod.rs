@@ -11,6 +11,7 @@
 mod connection;
 mod frames;
 mod inbox;
+mod notifier;
 pub(crate) mod upgrade;
 mod worker;
 
@@ -21,6 +22,7 @@ use std::sync::Arc;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use inbox::Inbox;
+pub use notifier::Notifier;
 use worker::Worker;
 
 /// The number of connections that may wait to be accepted.

@@ -17,11 +17,11 @@ use super::frames::{Header, MovePayloads, echo_in_place};
 use super::inbox::{Inbox, WAKER};
 use super::upgrade::{self, MAX_HEAD_BYTES};
 
-const LISTENER: Token = Token(usize::MAX - 1);
+pub(super) const LISTENER: Token = Token(usize::MAX - 1);
 /// The number of events per call of epoll.
-const MAX_EVENTS: usize = 1024;
+pub(super) const MAX_EVENTS: usize = 1024;
 /// The size of the shared receive buffer.
-const RECEIVE_BYTES: usize = 512 << 10;
+pub(super) const RECEIVE_BYTES: usize = 512 << 10;
 /// Frames up to this length are collected in the shared buffer, longer ones in their own.
 const MAX_SHARED_FRAME_BYTES: usize = 64 << 10;
 /// The number of buffers for long frames that are kept for reuse.
@@ -75,21 +75,10 @@ impl Worker {
             }
             for event in &events {
                 match event.token() {
-                    LISTENER => self.accept(),
+                    LISTENER => accept(&self.listener, &self.poll, &mut self.connections),
                     WAKER => self.deliver(),
                     token => self.handle_event(token.0, event),
                 }
-            }
-        }
-    }
-
-    fn accept(&mut self) {
-        while let Ok((mut stream, _)) = self.listener.accept() {
-            let _ = stream.set_nodelay(true);
-            let entry = self.connections.vacant_entry();
-            let interest = Interest::READABLE | Interest::WRITABLE;
-            if self.poll.registry().register(&mut stream, Token(entry.key()), interest).is_ok() {
-                entry.insert(Connection::new(stream));
             }
         }
     }
@@ -260,6 +249,18 @@ impl Worker {
         }
         for subscriber in lost {
             self.drop_connection(subscriber);
+        }
+    }
+}
+
+/// Accepts all waiting connections. The token of each is its index.
+pub(super) fn accept(listener: &TcpListener, poll: &Poll, connections: &mut Slab<Connection>) {
+    while let Ok((mut stream, _)) = listener.accept() {
+        let _ = stream.set_nodelay(true);
+        let entry = connections.vacant_entry();
+        let interest = Interest::READABLE | Interest::WRITABLE;
+        if poll.registry().register(&mut stream, Token(entry.key()), interest).is_ok() {
+            entry.insert(Connection::new(stream));
         }
     }
 }

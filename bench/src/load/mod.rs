@@ -10,6 +10,7 @@ pub mod flood;
 pub mod frame;
 pub mod history;
 pub mod idle;
+pub mod notifications;
 pub mod payload;
 pub mod presence;
 pub mod receive;

@@ -75,9 +75,10 @@ pub(super) fn print_channels(measured: &[CellResult]) {
     let (memory, loads): (Vec<_>, Vec<_>) = measured.iter().partition(|cell| is_memory(cell));
     let (loads, quiet): (Vec<_>, Vec<_>) =
         loads.into_iter().partition(|cell| cell.rows().iter().any(|row| row.cpu_ns.is_some()));
-    for (cells, columns) in
+    for (cells, mut columns) in
         [(loads, load_columns(&others)), (memory, memory_columns(&others)), (quiet, latency_columns(&others))]
     {
+        columns.retain(|column| cells.iter().any(|cell| (column.figure)(cell).is_some()));
         if !cells.is_empty() {
             println!();
             print_lines(table(&cells, &columns));

@@ -14,6 +14,7 @@ mod inspector;
 mod log;
 mod markdown;
 pub(crate) mod measurements;
+mod notifications;
 mod presence;
 mod programs;
 mod raw;
@@ -60,6 +61,8 @@ pub enum Name {
     Channels,
     /// Topics with history, compared with topics without: CPU time, memory, and clients that rejoin.
     History,
+    /// Logins with a JWT, and notifications through the HTTP API, compared with the floor and Socket.IO on Node.
+    Notifications,
     /// Many clients that join one topic with presence, compared with `--baseline` and the servers of `--other`.
     Presence,
     /// Many small topics, with 1 to 32 workers on one core: CPU time and wake-ups per broadcast.
@@ -73,7 +76,7 @@ pub enum Name {
 }
 
 impl Name {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::Echo,
         Self::Fanout,
         Self::Tls,
@@ -82,6 +85,7 @@ impl Name {
         Self::Flood,
         Self::Channels,
         Self::History,
+        Self::Notifications,
         Self::Presence,
         Self::Topics,
         Self::Client,
@@ -130,6 +134,8 @@ pub struct Suite {
     pub peers: Peers,
     /// The path of the reference app. If `None`, cargo builds it.
     pub app: Option<PathBuf>,
+    /// The path of the program `wingbeat`. If `None`, cargo builds it.
+    pub wingbeat: Option<PathBuf>,
     /// More servers to compare.
     pub others: Vec<Other>,
     /// A folder with the programs of another version of Wingbeat, to compare each cell with.
@@ -169,6 +175,9 @@ impl Suite {
             }
             if name == Name::History {
                 history::run(self, placement)?;
+            }
+            if name == Name::Notifications {
+                notifications::run(self, placement.with_one_thread())?;
             }
             if name == Name::Presence {
                 presence::run(self, placement)?;
@@ -211,6 +220,7 @@ impl Suite {
             Name::Slow
             | Name::Flood
             | Name::History
+            | Name::Notifications
             | Name::Presence
             | Name::Topics
             | Name::Client

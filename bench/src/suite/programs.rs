@@ -66,10 +66,20 @@ impl Program {
 /// Always selects both packages, as xtask/src/bench.rs does for this program, so that cargo unifies the features of
 /// their dependencies and compiles them only once.
 pub(super) fn build(bin: &str, features: &[&str]) -> io::Result<PathBuf> {
+    let packages = ["--package", env!("CARGO_PKG_NAME"), "--package", APP_PACKAGE];
+    build_with(bin, &[&packages[..], &["--no-default-features", "--features", &features.join(",")]].concat())
+}
+
+/// The path of the program `wingbeat`: the one in the options, or a new build with its default features.
+pub(super) fn wingbeat(suite: &Suite) -> io::Result<PathBuf> {
+    suite.wingbeat.clone().map_or_else(|| build_with("wingbeat", &["--package", "wingbeat-cli"]), Ok)
+}
+
+/// Builds `bin` in the profile of this program. `selection` has cargo's options for packages and features.
+fn build_with(bin: &str, selection: &[&str]) -> io::Result<PathBuf> {
     let folder = program_folder()?;
     let mut command = cargo();
-    command.args(["build", "--quiet", "--package", env!("CARGO_PKG_NAME"), "--package", APP_PACKAGE]);
-    command.args(["--no-default-features", "--features", &features.join(","), "--bin", bin]).stdout(Stdio::null());
+    command.args(["build", "--quiet", "--bin", bin]).args(selection).stdout(Stdio::null());
     // Each profile except `dev` has a folder with its name.
     match folder.file_name().and_then(|name| name.to_str()) {
         None | Some("debug") => {}

@@ -85,7 +85,8 @@ impl Server {
         let mut stdout = BufReader::new(stdout);
         let mut line = String::new();
         stdout.read_line(&mut line)?;
-        match line.trim().strip_prefix("listening on ").and_then(|address| address.parse().ok()) {
+        let address = line.trim().strip_prefix("listening on ");
+        match address.and_then(|address| address.trim_start_matches("http://").parse().ok()) {
             Some(address) => {
                 let server = Self { child, address, _stdout: stdout };
                 wait_until_idle(server.child.id())?;

@@ -10,13 +10,13 @@ use crate::load::frame::{Opcode, client_frame};
 use crate::load::phoenix::{Answer, ask, join_frame_with, push_frame};
 use crate::load::target::{Target, check_response};
 
-const SOCKET_IO_PATH: &str = "/socket.io/?EIO=4&transport=websocket";
+pub(crate) const SOCKET_IO_PATH: &str = "/socket.io/?EIO=4&transport=websocket";
 // socketioxide sends its first heartbeat right after a connection has opened.
 const PING: &[u8] = b"2";
 const PONG: &[u8] = b"3";
 // A packet of Socket.IO is a prefix and JSON. The 4 is Engine.IO's "message"; a 1 at the end is the ID of a request.
-const CONNECT: &str = "40";
-const EVENT: &str = "42";
+pub(crate) const CONNECT: &str = "40";
+pub(crate) const EVENT: &str = "42";
 const REQUEST: &str = "421";
 const ACKNOWLEDGEMENT: &str = "431";
 
@@ -92,27 +92,31 @@ impl Dialect {
     }
 }
 
-/// Opens a WebSocket, and reads the packet with which Engine.IO begins. It can arrive together with the response.
 fn open_engine_io(target: &Target, index: usize) -> io::Result<TcpStream> {
     let mut stream = target.connect(index)?;
     stream.write_all(target.request(SOCKET_IO_PATH).as_bytes())?;
+    read_opening(&mut stream)?;
+    Ok(stream)
+}
+
+/// Reads the response to the upgrade, and the packet with which Engine.IO begins. The two can arrive together.
+pub(crate) fn read_opening(stream: &mut TcpStream) -> io::Result<()> {
     let mut input = [0; 1024];
     let received = stream.peek(&mut input)?;
     let end = input[..received].windows(4).position(|bytes| bytes == b"\r\n\r\n");
     let head = &mut input[..4 + end.ok_or_else(|| Error::other("expected the whole response in one read"))?];
     stream.read_exact(head)?;
     check_response(head)?;
-    let open = Answer::receive(&mut stream)?;
-    open.expect(json_after("0", &open)["sid"].is_string())?;
-    Ok(stream)
+    let open = Answer::receive(stream)?;
+    open.expect(json_after("0", &open)["sid"].is_string())
 }
 
-fn packet(prefix: &str, json: &Value) -> Vec<u8> {
+pub(crate) fn packet(prefix: &str, json: &Value) -> Vec<u8> {
     client_frame(Opcode::Text, format!("{prefix}{json}").as_bytes())
 }
 
 /// The JSON of a packet; null if it has another prefix.
-fn json_after(prefix: &str, answer: &Answer) -> Value {
+pub(crate) fn json_after(prefix: &str, answer: &Answer) -> Value {
     let json = answer.text().and_then(|text| text.strip_prefix(prefix.as_bytes()));
     json.and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default()
 }

@@ -1,7 +1,7 @@
 //! Loads for applications that decode their payloads and track presence: ours in `bench/src/bin/typed`, and the one on
 //! socketioxide. The reference app takes them, too; it passes the payloads on unread.
 
-mod dialect;
+pub(super) mod dialect;
 mod order;
 
 use std::io::{self, Write};

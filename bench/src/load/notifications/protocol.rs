@@ -1,0 +1,106 @@
+//! How a user logs in to each server, and what a notification looks like when it arrives.
+
+use std::io::{self, Write};
+use std::net::TcpStream;
+use std::ops::Range;
+
+use serde_json::json;
+
+use super::backend::{EVENT, Notification, inbox, token};
+use crate::load::channels::SOCKET_PATH;
+use crate::load::phoenix::{Answer, join_frame_with};
+use crate::load::target::{Target, read_response};
+use crate::load::typed::dialect::{self, CONNECT, SOCKET_IO_PATH, json_after, packet, read_opening};
+
+/// The protocol of a server. With each, a login takes two round trips after the TCP handshake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// The token is in the URL. The client joins its topic, and asks for the history.
+    Wingbeat,
+    /// The token is in the packet that connects. The server puts the client into its room.
+    SocketIo,
+    /// The client sends the same as to Wingbeat. It gets its join back, and then the messages as the backend wrote them.
+    Floor,
+}
+
+impl Protocol {
+    /// Logs these users in at the same time.
+    pub(super) fn connect(self, target: &Target, users: Range<usize>) -> io::Result<Vec<TcpStream>> {
+        let logins = Vec::from_iter(users.clone().map(|user| self.login(user)));
+        let mut streams = Vec::new();
+        for (user, (path, _)) in users.clone().zip(&logins) {
+            let mut stream = target.connect(user)?;
+            stream.write_all(target.request(path).as_bytes())?;
+            streams.push(stream);
+        }
+        for (stream, (_, frame)) in streams.iter_mut().zip(&logins) {
+            if self == Self::SocketIo { read_opening(stream) } else { read_response(stream) }?;
+            stream.write_all(frame)?;
+        }
+        streams.iter_mut().zip(users).try_for_each(|(stream, user)| self.check_login(stream, user))?;
+        Ok(streams)
+    }
+
+    /// The path of a user's request, and the first frame.
+    fn login(self, user: usize) -> (String, Vec<u8>) {
+        let token = token(user);
+        match self {
+            Self::SocketIo => (SOCKET_IO_PATH.into(), packet(CONNECT, &json!({ "token": token }))),
+            _ => (format!("{SOCKET_PATH}&token={token}"), join_frame_with(&inbox(user), &json!({ "phx_history": {} }))),
+        }
+    }
+
+    /// Checks that the user is accepted, and could recover missed messages.
+    fn check_login(self, stream: &mut TcpStream, user: usize) -> io::Result<()> {
+        let answer = Answer::receive(stream)?;
+        match self {
+            Self::Floor => answer.expect(answer.message().unwrap_or_default()[2] == inbox(user)),
+            Self::SocketIo => answer.expect(json_after(CONNECT, &answer)["pid"].is_string()),
+            Self::Wingbeat => {
+                answer.check_reply(&inbox(user), None)?;
+                let answer = Answer::receive(stream)?;
+                let message = answer.message().unwrap_or_default();
+                answer.expect(message[3] == "phx_history" && message[4]["kept"] != false)
+            }
+        }
+    }
+
+    /// Checks that `answer` is `notification`, with the position from which a client would recover.
+    pub(super) fn check_delivery(self, answer: &Answer, notification: &Notification) -> io::Result<()> {
+        let Notification { user, payload, message } = notification;
+        answer.expect(match self {
+            Self::Floor => answer.message() == serde_json::from_str(message).ok(),
+            Self::SocketIo => {
+                let event = json_after(dialect::EVENT, answer);
+                event[0] == EVENT && event[1] == *payload && event[2].is_string()
+            }
+            Self::Wingbeat => {
+                let event = answer.message().unwrap_or_default();
+                event[1].is_string() && event[2] == inbox(*user) && event[3] == EVENT && event[4] == *payload
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::load::frame::{Opcode, server_frame};
+
+    #[test]
+    fn only_the_expected_notification_with_a_position_counts() {
+        let (sent, next) = (Notification::new(1, 7), Notification::new(2, 7));
+        for (protocol, text, is_valid) in [
+            (Protocol::Floor, sent.message.clone(), true),
+            (Protocol::Wingbeat, json!([null, "a", inbox(7), EVENT, sent.payload]).to_string(), true),
+            (Protocol::Wingbeat, json!([null, "a", inbox(8), EVENT, sent.payload]).to_string(), false),
+            (Protocol::Wingbeat, json!([null, null, inbox(7), EVENT, sent.payload]).to_string(), false),
+            (Protocol::SocketIo, format!("42{}", json!([EVENT, sent.payload, "a"])), true),
+            (Protocol::SocketIo, format!("42{}", json!([EVENT, sent.payload])), false),
+        ] {
+            let answer = Answer(server_frame(Opcode::Text, text.as_bytes()));
+            assert_eq!(protocol.check_delivery(&answer, &sent).is_ok(), is_valid, "{text}");
+            assert!(protocol.check_delivery(&answer, &next).is_err(), "{text}");
+        }
+    }
+}
