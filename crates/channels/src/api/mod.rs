@@ -29,7 +29,6 @@ pub use options::ApiOptions;
 pub(crate) use options::KEY_VARIABLE;
 use presence::PageRequest;
 use request::{Invalid, Message};
-use serde_json::json;
 use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, timeout};
 
 use crate::cluster::BatchMessage;
@@ -159,9 +158,9 @@ impl Api {
     async fn run(&self, call: Call) -> Result<String, Failure> {
         let route = match call {
             Call::Send(messages, keyed) => {
-                let sent = json!({ "sent": messages.len() });
+                let sent = messages.len();
                 self.send(messages, keyed).await?;
-                return Ok(sent.to_string());
+                return Ok(format!(r#"{{"sent":{sent}}}"#));
             }
             Call::Presence(_) if !self.handle.pubsub().is_connected() => {
                 return Err(Failure::unavailable("the broker is away, so other nodes' presences are unknown".into()));

@@ -1,10 +1,16 @@
 //! Parses the bodies of requests. A payload stays JSON text. An error names its field, such as `messages[2].event`.
 //!
+//! serde reads a broadcast or a batch in one pass. If that fails, or a check does, the body is read again field by field,
+//! which finds the words for the error.
+//!
 //! This file does no IO. The fuzzer compiles it alone, so it imports nothing of this crate.
 
 use std::fmt;
+use std::marker::PhantomData;
 
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use serde::Deserialize;
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use wingbeat_phoenix::{events, from_json, from_utf8, shorten};
 
@@ -21,12 +27,25 @@ pub(crate) const MAX_DEPTH: usize = 100;
 const PROTOCOL: &str = "phx_";
 
 /// A broadcast that may be sent.
-#[derive(Debug)]
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(crate) struct Message {
     pub(crate) topic: String,
     pub(crate) event: String,
     /// A JSON object.
     pub(crate) payload: Box<RawValue>,
+}
+
+impl Message {
+    fn is_valid(&self) -> bool {
+        check_topic(&self.topic).and(check_event(&self.event)).and(check_payload(self.payload.get())).is_ok()
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Batch {
+    messages: Vec<Object<Message>>,
 }
 
 /// The caller has to change the request.
@@ -46,12 +65,22 @@ impl Invalid {
 
 /// Reads `{"topic", "event", "payload"}`.
 pub(crate) fn broadcast(body: &[u8]) -> Result<Message, Invalid> {
-    message(&text(body)?, "")
+    let text = text(body)?;
+    match serde_json::from_str::<Object<Message>>(&text) {
+        Ok(Object(message)) if message.is_valid() => Ok(message),
+        _ => message(&text, ""),
+    }
 }
 
 /// Reads `{"messages": [..]}`.
 pub(crate) fn batch(body: &[u8]) -> Result<Vec<Message>, Invalid> {
     let text = text(body)?;
+    if let Ok(Object(Batch { messages })) = serde_json::from_str(&text)
+        && (1..=MAX_MESSAGES).contains(&messages.len())
+        && messages.iter().all(|Object(message)| message.is_valid())
+    {
+        return Ok(messages.into_iter().map(|Object(message)| message).collect());
+    }
     let [messages] = fields(&text, "", ["messages"])?;
     let items: Vec<&RawValue> = from_json(messages.json).map_err(|_| messages.expected("an array"))?;
     if !(1..=MAX_MESSAGES).contains(&items.len()) {
@@ -136,15 +165,8 @@ impl Field<'_> {
     }
 
     fn object(&self) -> Result<Box<RawValue>, Invalid> {
-        let object = Some(self.json).filter(|json| json.starts_with('{'));
-        let object = object.and_then(|json| RawValue::from_string(json.into()).ok());
-        match depth(self.json) {
-            _ if object.is_some() && has_huge_number(self.json) => {
-                Err(self.invalid("expected numbers that fit a 64-bit float, found one beyond 1.8e308".into()))
-            }
-            ..=MAX_DEPTH => object.ok_or_else(|| self.expected("an object")),
-            depth => Err(self.invalid(format!("expected at most {MAX_DEPTH} levels of nesting, found {depth}"))),
-        }
+        check_payload(self.json).map_err(|why| self.invalid(why))?;
+        RawValue::from_string(self.json.into()).map_err(|_| self.expected("an object"))
     }
 }
 
@@ -180,32 +202,71 @@ fn kind(json: &str) -> &'static str {
     }
 }
 
-/// The deepest nesting of valid JSON.
-fn depth(json: &str) -> usize {
-    let (mut bytes, mut is_in_string, mut depth, mut deepest) = (json.bytes(), false, 0, 0);
-    while let Some(byte) = bytes.next() {
+/// Checks that valid JSON is an object which every client can read.
+fn check_payload(json: &str) -> Result<(), String> {
+    if !json.starts_with('{') {
+        return Err(format!("expected an object, found {}", kind(json)));
+    }
+    let (mut at, mut depth, mut deepest) = (0, 0, 0);
+    while let Some(byte) = json.as_bytes().get(at) {
+        let mut len = 1;
         match byte {
-            b'\\' => drop(bytes.next()),
-            b'"' => is_in_string = !is_in_string,
-            b'{' | b'[' if !is_in_string => depth += 1,
-            b'}' | b']' if !is_in_string => depth -= 1,
+            b'"' => len = string_len(&json.as_bytes()[at..]),
+            b'0'..=b'9' => len = check_number(&json[at..])?,
+            b'{' | b'[' => (depth, deepest) = (depth + 1, deepest.max(depth + 1)),
+            b'}' | b']' => depth -= 1,
             _ => {}
         }
-        deepest = deepest.max(depth);
+        at += len;
     }
-    deepest
+    match deepest {
+        ..=MAX_DEPTH => Ok(()),
+        _ => Err(format!("expected at most {MAX_DEPTH} levels of nesting, found {deepest}")),
+    }
 }
 
-/// Whether valid JSON has a number such as `1e400`, which MessagePack cannot carry.
-fn has_huge_number(json: &str) -> bool {
-    let (mut is_in_string, mut is_escaped) = (false, false);
-    let is_separator = |character| {
-        is_in_string ^= character == '"' && !is_escaped;
-        is_escaped = character == '\\' && !is_escaped;
-        is_in_string || !matches!(character, '0'..='9' | '+' | '-' | '.' | 'e' | 'E')
-    };
-    // The words `true` and `false` leave an `e`.
-    json.split(is_separator).any(|number| number.len() > 1 && from_json::<f64>(number).is_err())
+/// The length of the string at the start of `json`, with its quotes.
+fn string_len(json: &[u8]) -> usize {
+    let mut at = 1;
+    loop {
+        match json.get(at) {
+            Some(b'"') | None => return at + 1,
+            Some(b'\\') => at += 2,
+            Some(_) => at += json[at..].iter().take_while(|byte| !matches!(byte, b'"' | b'\\')).count(),
+        }
+    }
+}
+
+/// Returns the length of the number at the start of `json`. Refuses one such as `1e400`, which MessagePack cannot carry.
+fn check_number(json: &str) -> Result<usize, String> {
+    let len = json.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E')).count();
+    match from_json::<f64>(&json[..len]) {
+        Ok(_) => Ok(len),
+        Err(_) => Err("expected numbers that fit a 64-bit float, found one beyond 1.8e308".into()),
+    }
+}
+
+/// A struct that is written as an object. serde alone would also accept an array of its fields.
+struct Object<T>(T);
+
+struct ObjectVisitor<T>(PhantomData<T>);
+
+impl<'a, T: Deserialize<'a>> Deserialize<'a> for Object<T> {
+    fn deserialize<D: Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(ObjectVisitor(PhantomData)).map(Self)
+    }
+}
+
+impl<'a, T: Deserialize<'a>> Visitor<'a> for ObjectVisitor<T> {
+    type Value = T;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<M: MapAccess<'a>>(self, map: M) -> Result<T, M::Error> {
+        T::deserialize(MapAccessDeserializer::new(map))
+    }
 }
 
 /// The members of an object in their order, with duplicates.

@@ -60,6 +60,10 @@ fn an_error_in_a_batch_has_the_index() {
     for (messages, field, is_too_large) in [
         ("{}".to_owned(), "messages", false),
         ("[]".to_owned(), "messages", false),
+        (r#"[["t","e",{}]]"#.to_owned(), "messages[0]", false),
+        (format!("[{}]", body("t", "e", r#"{},"event":"f""#)), "messages[0].event", false),
+        (format!("[{}]", body("t", "e", r#"{},"data":1"#)), "messages[0].data", false),
+        (format!(r#"[{good}],"data":1"#), "data", false),
         (format!("[{good},7]"), "messages[1]", false),
         (format!("[{good},{good},{}]", body("t", "phx_join", "{}")), "messages[2].event", false),
         (format!("[{}]", vec![&*good; MAX_MESSAGES + 1].join(",")), "messages", true),
