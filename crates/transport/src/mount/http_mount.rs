@@ -98,7 +98,7 @@ impl RequestBody {
             return Err(BodyError::TooLarge(max_bytes));
         }
         self.is_arriving = true;
-        let gathering = gather(&mut self.body, max_bytes, self.max_pause.unwrap_or(within));
+        let gathering = gather(&mut self.body, max_bytes, self.max_pause);
         let read = timeout(within, gathering).await.unwrap_or(Err(BodyError::TooSlow));
         self.is_arriving = matches!(read, Err(BodyError::TooLarge(_) | BodyError::TooSlow));
         read
@@ -119,10 +119,10 @@ async fn discard(mut body: Body) {
     while let Ok(Some(Ok(_))) = timeout(DISCARD_PAUSE, body.frame()).await {}
 }
 
-async fn gather(body: &mut Body, max_bytes: usize, max_pause: Duration) -> Result<Bytes, BodyError> {
+async fn gather(body: &mut Body, max_bytes: usize, max_pause: Option<Duration>) -> Result<Bytes, BodyError> {
     let mut gathered = Bytes::new();
-    while let Some(frame) = timeout(max_pause, body.frame()).await.map_err(|_| BodyError::TooSlow)? {
-        let Ok(data) = frame.map_err(BodyError::Broken)?.into_data() else { continue };
+    while let Some(frame) = next_frame(body, max_pause).await? {
+        let Ok(data) = frame.into_data() else { continue };
         if gathered.len() + data.len() > max_bytes {
             return Err(BodyError::TooLarge(max_bytes));
         }
@@ -136,6 +136,14 @@ async fn gather(body: &mut Body, max_bytes: usize, max_pause: Duration) -> Resul
         }
     }
     Ok(gathered)
+}
+
+async fn next_frame(body: &mut Body, max_pause: Option<Duration>) -> Result<Option<Frame<Bytes>>, BodyError> {
+    let frame = match max_pause {
+        Some(max_pause) => timeout(max_pause, body.frame()).await.map_err(|_| BodyError::TooSlow)?,
+        None => body.frame().await,
+    };
+    frame.transpose().map_err(BodyError::Broken)
 }
 
 impl fmt::Debug for RequestBody {
