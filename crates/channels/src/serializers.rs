@@ -3,7 +3,7 @@
 //! numbers, so a serializer is never removed or replaced.
 
 use std::cell::Cell;
-use std::fmt::Display;
+use std::fmt::{Display, Write as _};
 use std::sync::{Arc, OnceLock};
 
 use serde_json::value::RawValue;
@@ -143,9 +143,20 @@ pub(crate) fn encode_at(
     position: impl Display,
 ) -> Result<EncodedMessage, EncodeError> {
     let kind = if serializer.is_binary(outgoing) { MessageKind::Binary } else { MessageKind::Text };
-    let position = RawValue::from_string(format!("\"{position}\"")).expect("a position has no character to escape");
-    EncodedMessage::try_with(kind, |output| serializer.encode_at(outgoing, &Ref::from_raw(&position), output))
+    let mut text = String::with_capacity(POSITION_BYTES);
+    write!(text, "\"{position}\"").expect("a string takes any text");
+    let position: &RawValue = serde_json::from_str(&text).expect("a position has no character to escape");
+    EncodedMessage::try_with(kind, |output| {
+        // Otherwise the frame would grow in several steps, for what is often its only receiver.
+        if let Outgoing::Broadcast { topic, event, payload } = outgoing {
+            output.reserve(POSITION_BYTES + topic.len() + event.len() + payload.borrow().len());
+        }
+        serializer.encode_at(outgoing, &Ref::from_raw(position), output)
+    })
 }
+
+/// Enough for a position, and for the punctuation of its message.
+const POSITION_BYTES: usize = 64;
 
 /// The largest buffer that is kept for the next message, in bytes.
 const MAX_KEPT_BYTES: usize = 64 << 10;
