@@ -173,7 +173,7 @@ fn path(key: &str) -> Result<Vec<&str>, ParamsError> {
 
 /// Form decoding: `+` is a space, `%` begins a byte.
 fn decode(text: &str) -> Result<String, ParamsError> {
-    if !text.contains(['%', '+']) {
+    if !text.contains('%') && !text.contains('+') {
         return Ok(text.to_owned());
     }
     let mut bytes = Vec::with_capacity(text.len());

@@ -1,37 +1,39 @@
 //! Checks the header fields of an upgrade, in the same order and with the same error texts as Phoenix's HTTP server.
 
-use http::HeaderMap;
 use http::header::{CONNECTION, HOST, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE};
+use http::{HeaderMap, HeaderName};
 
 use crate::header_parts::header_parts;
 
 /// Returns why the request cannot be upgraded, as the body of a 400 response.
 pub(crate) fn refusal(headers: &HeaderMap) -> Option<String> {
-    absent(headers, HOST.as_str())
-        .or_else(|| lacks(headers, CONNECTION.as_str(), "upgrade"))
-        .or_else(|| lacks(headers, UPGRADE.as_str(), "websocket"))
-        .or_else(|| absent(headers, SEC_WEBSOCKET_KEY.as_str()))
-        .or_else(|| differs(headers, SEC_WEBSOCKET_VERSION.as_str(), "13"))
+    absent(headers, &HOST)
+        .or_else(|| lacks(headers, &CONNECTION, "upgrade"))
+        .or_else(|| lacks(headers, &UPGRADE, "websocket"))
+        .or_else(|| absent(headers, &SEC_WEBSOCKET_KEY))
+        .or_else(|| differs(headers, &SEC_WEBSOCKET_VERSION, "13"))
 }
 
-fn absent(headers: &HeaderMap, name: &str) -> Option<String> {
+fn absent(headers: &HeaderMap, name: &HeaderName) -> Option<String> {
     (!headers.contains_key(name)).then(|| format!("'{name}' header is absent"))
 }
 
-fn lacks(headers: &HeaderMap, name: &str, token: &str) -> Option<String> {
-    let values = values(headers, name);
+fn lacks(headers: &HeaderMap, name: &HeaderName, token: &str) -> Option<String> {
     let mut items = headers.get_all(name).iter().flat_map(|value| header_parts(value, b','));
     let has_token = items.any(|item| item.trim_ascii().eq_ignore_ascii_case(token));
-    (!has_token).then(|| format!("'{name}' header must contain '{token}', got {values:?}"))
+    (!has_token).then(|| format!("'{name}' header must contain '{token}', got {:?}", values(headers, name)))
 }
 
-fn differs(headers: &HeaderMap, name: &str, expected: &str) -> Option<String> {
-    let values = values(headers, name);
-    (values != [expected]).then(|| format!("'{name}' header must equal '{expected}', got {values:?}"))
+fn differs(headers: &HeaderMap, name: &HeaderName, expected: &str) -> Option<String> {
+    headers
+        .get_all(name)
+        .iter()
+        .ne([&expected])
+        .then(|| format!("'{name}' header must equal '{expected}', got {:?}", values(headers, name)))
 }
 
 /// The values of a field. A value that is not text becomes empty.
-fn values<'a>(headers: &'a HeaderMap, name: &str) -> Vec<&'a str> {
+fn values<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Vec<&'a str> {
     headers.get_all(name).iter().map(|value| value.to_str().unwrap_or_default()).collect()
 }
 
@@ -42,7 +44,7 @@ mod tests {
     #[test]
     fn a_foreign_item_hides_no_other() {
         let headers = HeaderMap::from_iter([(CONNECTION, http::HeaderValue::from_bytes(b"\xFC, Upgrade").unwrap())]);
-        assert_eq!(lacks(&headers, "connection", "upgrade"), None);
+        assert_eq!(lacks(&headers, &CONNECTION, "upgrade"), None);
     }
 
     #[test]
@@ -69,7 +71,7 @@ mod tests {
             }
             headers.remove(name);
             if let Some(value) = value {
-                headers.insert(http::HeaderName::from_static(name), value.parse().unwrap());
+                headers.insert(HeaderName::from_static(name), value.parse().unwrap());
             }
             assert_eq!(refusal(&headers).as_deref(), expected, "{name}: {value:?}");
         }

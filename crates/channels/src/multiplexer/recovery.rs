@@ -1,9 +1,10 @@
 //! Connects a client to the [`Replay`](crate::history::Replay) of its topics with history, and encodes what that sends.
 
+use serde::Serialize;
 use serde_json::json;
 use tokio::time::Instant;
 use wingbeat_base::warn_throttled;
-use wingbeat_phoenix::{IntoPayload as _, Outgoing, Payload, Topic, events};
+use wingbeat_phoenix::{Outgoing, Payload, Topic, events};
 use wingbeat_transport as transport;
 
 use super::open_socket::OpenSocket;
@@ -115,6 +116,16 @@ impl OpenSocket<'_> {
     }
 }
 
+/// An [`Answer`] as the client gets it.
+#[derive(Serialize)]
+struct AnswerPayload {
+    at: String,
+    missed: usize,
+    #[serde(rename = "self")]
+    author: String,
+    state: &'static str,
+}
+
 /// The connection of one channel.
 struct Connection<'a, 'turn> {
     socket: &'a OpenSocket<'a>,
@@ -123,8 +134,8 @@ struct Connection<'a, 'turn> {
 }
 
 impl Connection<'_, '_> {
-    fn send_history(&mut self, payload: serde_json::Value) {
-        if let Ok(payload) = payload.into_payload() {
+    fn send_history(&mut self, payload: impl Serialize) {
+        if let Ok(payload) = Payload::json(&payload) {
             self.socket.send_history(self.channel, &payload, self.cx);
         }
     }
@@ -138,9 +149,12 @@ impl Client for Connection<'_, '_> {
             RecoveryState::Recovered => tally.joins_recovered.increment(),
             RecoveryState::Gap => tally.joins_with_gap.increment(),
         }
-        self.send_history(json!({
-            "state": state.name(), "missed": missed, "at": at.to_string(), "self": author.to_string(),
-        }));
+        self.send_history(AnswerPayload {
+            at: at.to_string(),
+            missed,
+            author: author.to_string(),
+            state: state.name(),
+        });
     }
 
     fn send(&mut self, broadcast: &Broadcast) -> bool {
