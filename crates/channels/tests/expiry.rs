@@ -211,6 +211,17 @@ async fn a_renewal_keeps_the_path_but_no_old_credentials() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_socket_renews_with_its_own_path() {
+    let (endpoint, mut sockets) = (start(MountOptions::new()), Vec::new());
+    for (team, path) in [("red", "/red/websocket"), ("blue", "/blue/websocket"), ("blue", "/blue/websocket")] {
+        sockets.push((team, endpoint.connecting::<User>().at(path).params(ada(HOUR)).await.expect("let in")));
+    }
+    for (team, socket) in sockets {
+        assert_eq!(refusal(&socket, json!({ "do": "tell" })).await["params"]["team"], team);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_expiry_in_the_past_refuses_the_client() {
     let connecting = start(MountOptions::new()).connecting::<User>().at("/red/websocket").params(ada(0));
     assert_eq!(connecting.await.expect_err("refused").to_string(), "refused with 403 Forbidden: token has expired");

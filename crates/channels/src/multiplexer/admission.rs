@@ -79,7 +79,7 @@ impl OpenSocket<'_> {
             return Admission::Admitted;
         }
         if let Some(most) = limits.rates.refusals
-            && self.rare().buckets.refusals.take(most.refill(), 1, rate::now()).is_err()
+            && self.buckets().refusals.take(most.refill(), 1, rate::now()).is_err()
         {
             let limit = Limit::Refusals;
             limits.log(limit, topic);
@@ -101,11 +101,11 @@ impl OpenSocket<'_> {
         let most = mounted.limits.rates.messages;
         if event == Some(events::LEAVE) {
             // A leave is handled even if the bucket is empty.
-            let _ = most.map(|most| self.rare().buckets.messages.take(most.refill(), 1, rate::now()));
+            let _ = most.map(|most| self.buckets().messages.take(most.refill(), 1, rate::now()));
             return None;
         }
         if let Some(most) = most
-            && let Err(after) = self.rare().buckets.messages.check(most.refill(), 1, rate::now())
+            && let Err(after) = self.buckets().messages.check(most.refill(), 1, rate::now())
         {
             return Some((Limit::Messages, after));
         }
@@ -120,7 +120,7 @@ impl OpenSocket<'_> {
         if over.is_none()
             && let Some(most) = most
         {
-            let _ = self.rare().buckets.messages.take(most.refill(), 1, rate::now());
+            let _ = self.buckets().messages.take(most.refill(), 1, rate::now());
         }
         over
     }
@@ -136,7 +136,7 @@ impl OpenSocket<'_> {
             return None;
         }
         self.find_slot(topic)?;
-        let (now, buckets) = (rate::now(), &mut self.rare().buckets);
+        let (now, buckets) = (rate::now(), self.buckets());
         let rates = [of_event, of_topic].map(|rate| {
             let (limit, event, rate) = rate?;
             Some((limit, BucketKey::new(topic, event), rate))

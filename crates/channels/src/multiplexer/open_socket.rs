@@ -54,7 +54,8 @@ pub(super) struct OpenSocket<'a> {
     pub(super) has_ended: bool,
 }
 
-/// State that few clients need. It is boxed to save memory for the others.
+/// State that few clients need. It is boxed to save memory for the others. So are its larger parts, because most
+/// of these clients need only one of them.
 #[derive(Default)]
 pub(super) struct RareState {
     /// The number of malformed messages.
@@ -62,9 +63,9 @@ pub(super) struct RareState {
     /// Each channel that has left its topic and still runs `terminate` holds a clone, which counts them.
     pub(super) ending: Option<Arc<()>>,
     /// The rate limits of messages.
-    pub(super) buckets: Buckets,
+    buckets: Option<Box<Buckets>>,
     /// Counts this connection towards the limit for its id, if there is one.
-    pub(super) _counted: Option<CountedConnection>,
+    pub(super) _counted: Option<Box<CountedConnection>>,
     pub(super) expiry: Option<Box<Expiry>>,
     pub(super) backpressure: Option<Box<Backpressure>>,
 }
@@ -98,7 +99,7 @@ impl SocketState {
             Client { id, serializer, transport, logged_out, checked, heartbeat_ms: 0.into(), connection, mounted };
         client.note_heartbeat();
         let rare = (counted.is_some() || expiry.is_some())
-            .then(|| Box::new(RareState { _counted: counted, expiry, ..RareState::default() }));
+            .then(|| Box::new(RareState { _counted: counted.map(Box::new), expiry, ..RareState::default() }));
         (client, Self { slots: Slots::default(), instances: SOCKET, member_index, joins: Bucket::default(), rare })
     }
 
@@ -117,6 +118,10 @@ impl OpenSocket<'_> {
 
     pub(super) fn rare(&mut self) -> &mut RareState {
         self.rare.get_or_insert_default()
+    }
+
+    pub(super) fn buckets(&mut self) -> &mut Buckets {
+        self.rare().buckets.get_or_insert_default()
     }
 
     pub(super) fn pubsub(&self) -> &PubSub {

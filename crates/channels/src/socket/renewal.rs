@@ -2,6 +2,7 @@
 //! extensions are not kept for this: they are as old as the connection, and would renew it for ever.
 
 use std::any::type_name;
+use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -27,10 +28,21 @@ const TIME_LIMIT: Duration = Duration::from_secs(10);
 
 /// The parts of a socket's request that `connect` gets again at each renewal.
 pub(crate) struct KeptRequest {
+    target: Arc<Target>,
+    peer_addr: Option<SocketAddr>,
+}
+
+/// What a client has connected to.
+#[derive(Default, PartialEq)]
+struct Target {
     /// Without the query. It is a copy, because a `Uri` would keep the buffer of the whole request.
     uri: Box<str>,
-    peer_addr: Option<SocketAddr>,
     path_params: PathParams,
+}
+
+thread_local! {
+    /// Most clients have the same target as the one before them, and share its memory.
+    static LAST_TARGET: RefCell<Arc<Target>> = RefCell::default();
 }
 
 /// The payload of a `reauth` (protocol-extensions.md). Logs and the inspector mask values with these names.
@@ -65,7 +77,13 @@ impl KeptRequest {
 
     fn new(uri: &Uri, peer_addr: Option<SocketAddr>, path_params: &PathParams) -> Self {
         let uri = uri.to_string().split('?').next().unwrap_or_default().into();
-        Self { uri, peer_addr, path_params: path_params.clone() }
+        let target = Target { uri, path_params: path_params.clone() };
+        LAST_TARGET.with_borrow_mut(|last| {
+            if **last != target {
+                *last = Arc::new(target);
+            }
+            Self { target: last.clone(), peer_addr }
+        })
     }
 }
 
@@ -73,9 +91,9 @@ impl<S: Socket> Renewal<S> {
     /// Reads the payload of a `reauth`. The refusal does not quote it.
     pub(crate) fn read(payload: PayloadRef<'_>, kept: &KeptRequest, mounted: &Mounted) -> Result<Self, Refusal> {
         let Credentials { auth_query, auth_token } = Credentials::read(payload)?;
-        let params = Params::with_path(&auth_query, &kept.path_params).map_err(Refusal::reason)?;
+        let params = Params::with_path(&auth_query, &kept.target.path_params).map_err(Refusal::reason)?;
         let (mut head, ()) = http::Request::new(()).into_parts();
-        head.uri = Uri::try_from(&*kept.uri).unwrap_or_default();
+        head.uri = Uri::try_from(&*kept.target.uri).unwrap_or_default();
         let info = ConnectInfo {
             endpoint: mounted.state(),
             scheme: head.uri.scheme().cloned().unwrap_or(Scheme::HTTP),
