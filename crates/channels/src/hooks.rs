@@ -10,8 +10,11 @@ use wingbeat_phoenix::{IntoPayload, Payload, RawEvent, Topic, events};
 use wingbeat_transport::{Redaction, SendError};
 
 use crate::channel::{Channel, Context, Reply};
-pub use crate::cluster::{AdapterWrapper, Bridge, Extension, SharedChanges, SharedPresence, SharedPresences};
-use crate::cluster::{Inbound, Subsystem};
+pub use crate::cluster::{
+    AdapterWrapper, Background, Bridge, Extension, LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, SharedChanges,
+    SharedPresence, SharedPresences, lease_request,
+};
+use crate::cluster::{Inbound, Leases, Subsystem};
 use crate::delivery::{Broadcast, Position};
 use crate::endpoint::Endpoint;
 pub use crate::endpoint::assets::MODULES as CLIENT_MODULES;
@@ -57,6 +60,11 @@ pub fn extend<A: Send + Sync + 'static, E: Extension>(
     let handle = endpoint.handle();
     let extension = endpoint.extension.get_or_insert_with(|| Arc::new(new(handle))).clone();
     (downcast(extension).expect("an endpoint has one extension"), endpoint.shared.clone())
+}
+
+/// The leases of the endpoint's adapter, if it has any. Call this before the adapter starts.
+pub fn leases(endpoint: &EndpointHandle) -> Option<Arc<dyn Leases>> {
+    endpoint.pubsub().cluster()?.leases()
 }
 
 /// The position of a broadcast in its history.

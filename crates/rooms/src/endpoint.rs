@@ -11,7 +11,6 @@ use wingbeat_channels::{Adapter, Endpoint};
 use wingbeat_phoenix::TopicPattern;
 use wingbeat_transport::Workers;
 
-use crate::background::Background;
 use crate::cluster::Cluster;
 use crate::instance::Kind;
 use crate::node::Node;
@@ -87,7 +86,7 @@ impl Extension for Node {
                         .cluster
                         .get()
                         .filter(|_| has_threads)
-                        .and_then(|_| Background::start(keep_lease(node.clone())));
+                        .and_then(|_| hooks::Background::start("wingbeat-lease", keep_lease(node.clone())));
                     if renewals.is_none() {
                         tasks.spawn(keep_lease(node.clone()));
                     }
@@ -120,7 +119,7 @@ struct Started {
     node: Arc<Node>,
     _tasks: JoinSet<()>,
     /// The lease has a thread of its own, so that no work of clients or rooms delays a renewal.
-    _renewals: Option<Background>,
+    _renewals: Option<hooks::Background>,
 }
 
 impl Drop for Started {

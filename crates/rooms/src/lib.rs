@@ -87,7 +87,6 @@ mod access;
 mod agenda;
 mod alarms;
 mod audience;
-mod background;
 mod call;
 mod channel;
 mod cluster;

@@ -1,7 +1,22 @@
 //! The interface with which a broker decides which node owns a room. Applications can implement it for their own
 //! brokers, so a new method needs a default.
 
+use std::time::Duration;
+
+use tokio::time::timeout;
+
 use super::adapter::{AdapterError, BoxFuture};
+
+/// How long the broker keeps a lease after its last renewal. Nodes of different releases must agree on it.
+pub const LEASE_DURATION: Duration = Duration::from_secs(10);
+
+/// How long a node relies on a lease after it has sent the last successful renewal.
+pub const LEASE_SERVES: Duration = Duration::from_secs(8);
+
+/// The time between two renewals of a lease.
+pub const LEASE_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The leases of all nodes, and the topics that they own, in a broker. A node has one lease and renews it. It owns its
 /// topics for as long as this lease lasts, so a topic needs no renewal.
@@ -64,4 +79,15 @@ pub enum Claim {
     },
     /// The lease that claims has ended, or was begun in another epoch.
     NoLease,
+}
+
+/// Waits for the answer to a method of [`Leases`].
+///
+/// # Errors
+/// The broker has failed, or has not answered in time. The text is for the log.
+pub async fn lease_request<T>(request: BoxFuture<'_, Result<T, AdapterError>>) -> Result<T, String> {
+    match timeout(REQUEST_TIMEOUT, request).await {
+        Ok(answer) => answer.map_err(|error| format!("{error:?}")),
+        Err(_) => Err(format!("no answer within {REQUEST_TIMEOUT:?}")),
+    }
 }

@@ -11,6 +11,7 @@
 
 mod adapter;
 mod announcer;
+mod background;
 mod bridge;
 pub(crate) mod bundle;
 mod catch_up;
@@ -27,13 +28,14 @@ mod subsystem;
 mod survey;
 
 pub use adapter::{Adapter, AdapterError, AdapterWrapper, BoxFuture, DEFAULT_MAX_ENVELOPE_BYTES};
+pub use background::Background;
 pub use bridge::{Bridge, SharedChanges, SharedPresence, SharedPresences};
 pub(crate) use bundle::BatchMessage;
 pub(crate) use driver::{Confirmed, Destination, Driver, Unconfirmed};
 pub use extension::Extension;
 pub use hub::{Hub, HubNode};
 pub use inbound::{Inbound, InboundError};
-pub use leases::{Claim, Leases};
+pub use leases::{Claim, LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, Leases, lease_request};
 pub(crate) use outbound::Cluster;
 pub use shared_log::SharedLog;
 pub(crate) use subsystem::Subsystem;

@@ -1,6 +1,6 @@
 //! This node's side of a cluster: it puts messages into envelopes, and gives them to the adapter.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use wingbeat_base::warn_throttled;
@@ -9,6 +9,7 @@ use wingbeat_phoenix::PayloadRef;
 use super::adapter::{Adapter, AdapterError};
 use super::bridge;
 use super::inbound::{COPY_ORIGIN, Inbound};
+use super::leases::{LEASE_DURATION, Leases};
 use super::nodes::{Nodes, Profile};
 use super::subsystem::{Inboxes, Subsystem};
 use crate::delivery::{Broker, Confirmation};
@@ -21,12 +22,13 @@ pub(crate) struct Cluster {
     local: Arc<Local>,
     inboxes: Arc<Inboxes>,
     nodes: Arc<Nodes>,
+    leases: OnceLock<Option<Arc<dyn Leases>>>,
 }
 
 impl Cluster {
     pub(crate) fn new(adapter: Arc<dyn Adapter>, local: Arc<Local>) -> Self {
         let nodes = Arc::new(Nodes::new(local.clone()));
-        let cluster = Self { adapter, local, inboxes: Arc::default(), nodes: nodes.clone() };
+        let cluster = Self { adapter, local, inboxes: Arc::default(), nodes: nodes.clone(), leases: OnceLock::new() };
         cluster.register(Subsystem::Nodes, move |envelope| nodes.handle_envelope(&envelope));
         cluster
     }
@@ -37,6 +39,11 @@ impl Cluster {
 
     pub(crate) fn adapter(&self) -> &Arc<dyn Adapter> {
         &self.adapter
+    }
+
+    /// The leases of the adapter, which is asked only once. The first call must come before the start.
+    pub(crate) fn leases(&self) -> Option<Arc<dyn Leases>> {
+        self.leases.get_or_init(|| self.adapter.leases(LEASE_DURATION)).clone()
     }
 
     /// Starts the adapter, which then passes the envelopes of other nodes to this node. `secret` is the fingerprint of

@@ -10,20 +10,17 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use wingbeat_base::{LogThrottle, OutageCauses};
 use wingbeat_channels::Topic;
-use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
+use wingbeat_channels::hooks::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, lease_request as request};
+use wingbeat_channels::pubsub::{Claim, Leases};
 
-use super::lease::{self, Lease, Tenure};
+use super::lease::{Lease, Tenure};
 use crate::{metrics, random_id};
-
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The delay after a request for the lease has failed.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The most claims that are under way.
 const MAX_CLAIMS: usize = 256;
@@ -106,7 +103,7 @@ impl Keeper {
             causes = OutageCauses::default();
             has_lost_data |= known_epoch.replace(epoch).is_some_and(|known| known != epoch);
             if std::mem::take(&mut has_lost_data) && !planted!(IgnoresEpoch) {
-                let pause = lease::DURATION;
+                let pause = LEASE_DURATION;
                 tracing::warn!(
                     ?pause,
                     "the broker may have lost the owners of rooms; rooms pause until all old leases are over"
@@ -131,7 +128,7 @@ impl Keeper {
 
     /// Returns when the lease no longer serves. If that begins an outage, `causes` gets its first cause.
     async fn renew(&self, lease: &Lease, causes: &mut OutageCauses) -> LeaseEnd {
-        let mut next = Instant::now() + RENEWAL_INTERVAL;
+        let mut next = Instant::now() + LEASE_RENEWAL_INTERVAL;
         let mut error = "this process was paused or blocked".to_owned();
         loop {
             sleep_until(next.min(lease.serves_until())).await;
@@ -142,7 +139,7 @@ impl Keeper {
             match timeout_at(lease.serves_until(), request(self.leases.renew(lease.id))).await {
                 Ok(Ok(true)) => {
                     lease.note_renewal(sent_at);
-                    next = sent_at + RENEWAL_INTERVAL;
+                    next = sent_at + LEASE_RENEWAL_INTERVAL;
                 }
                 Ok(Ok(false)) if !lease.serves() => break,
                 Ok(Ok(false)) => {
@@ -242,13 +239,5 @@ async fn wake_in_doubt(lease: &Lease, wake_rooms: impl Fn()) -> Infallible {
         while lease.in_doubt_from() == from {
             sleep(RETRY_DELAY).await;
         }
-    }
-}
-
-/// Waits for the broker. The error is a text for the log.
-async fn request<T>(request: BoxFuture<'_, Result<T, AdapterError>>) -> Result<T, String> {
-    match timeout(REQUEST_TIMEOUT, request).await {
-        Ok(answer) => answer.map_err(|error| format!("{error:?}")),
-        Err(_) => Err(format!("no answer within {REQUEST_TIMEOUT:?}")),
     }
 }

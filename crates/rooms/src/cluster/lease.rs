@@ -1,6 +1,6 @@
 //! The lease of this node, by its own clock.
 //!
-//! The broker counts [`DURATION`] from the moment at which it gets a renewal. The node counts from the moment at which
+//! The broker counts [`LEASE_DURATION`] from the moment at which it gets a renewal. The node counts from the moment at which
 //! it has sent it, and stops earlier. So it has stopped before another node can have its rooms, even if it is paused or
 //! cut off, and if its clock is a little slower. Only saves may go on, because the store refuses an outdated generation.
 
@@ -10,12 +10,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
-
-/// How long the broker keeps a lease after its last renewal. Nodes of different releases must agree on it.
-pub(crate) const DURATION: Duration = Duration::from_secs(10);
-
-/// How long rooms answer and broadcast after the last renewal.
-const SERVE: Duration = Duration::from_secs(8);
+use wingbeat_channels::hooks::{LEASE_DURATION, LEASE_SERVES};
 
 /// From this long after the last renewal, rooms save their changes without their usual delay.
 const DOUBT: Duration = Duration::from_millis(2500);
@@ -61,7 +56,7 @@ impl Lease {
     }
 
     pub(super) fn serves_until(&self) -> Instant {
-        self.renewed_at() + SERVE
+        self.renewed_at() + LEASE_SERVES
     }
 
     /// Whether renewals fail or are late, so that the lease may be lost.
@@ -79,7 +74,7 @@ impl Lease {
     }
 
     pub(super) fn over_at(&self) -> Instant {
-        self.renewed_at() + DURATION
+        self.renewed_at() + LEASE_DURATION
     }
 
     pub(super) fn note_renewal(&self, sent_at: Instant) {

@@ -21,7 +21,7 @@ use keeper::Keeper;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use wingbeat_channels::pubsub::Envelope;
-use wingbeat_channels::{Adapter, EndpointHandle};
+use wingbeat_channels::{Adapter, EndpointHandle, hooks};
 use wire::Wire;
 
 /// The memory of the envelopes that wait to be handled, in bytes. Beyond it they are dropped, which ends their sessions.
@@ -47,7 +47,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// `None` if the adapter has no leases.
     pub(crate) fn new(adapter: &Arc<dyn Adapter>, endpoint: &EndpointHandle) -> Option<Self> {
-        let keeper = Arc::new(Keeper::new(adapter.leases(lease::DURATION)?));
+        let keeper = Arc::new(Keeper::new(hooks::leases(endpoint)?));
         let wire = Arc::new(Wire::new(adapter.clone()));
         let guest = Guest::new(wire.clone(), endpoint.clone());
         let (sender, inbox) = mpsc::unbounded_channel();

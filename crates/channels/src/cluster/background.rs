@@ -5,11 +5,12 @@ use std::thread::{Builder, JoinHandle};
 use tokio::sync::oneshot;
 
 /// Dropping this cancels the future, and waits until its thread has dropped it.
-pub(crate) struct Background(Option<(oneshot::Sender<()>, JoinHandle<()>)>);
+#[derive(Debug)]
+pub struct Background(Option<(oneshot::Sender<()>, JoinHandle<()>)>);
 
 impl Background {
     /// Returns `None`, and logs why, if the system gives no thread or no runtime.
-    pub(crate) fn start(future: impl Future<Output = ()> + Send + 'static) -> Option<Self> {
+    pub fn start(name: &str, future: impl Future<Output = ()> + Send + 'static) -> Option<Self> {
         let (stop, stopped) = oneshot::channel();
         let run = async {
             tokio::select! {
@@ -18,19 +19,20 @@ impl Background {
             }
         };
         let (send_outcome, outcome) = std::sync::mpsc::channel();
-        let thread = Builder::new().name("wingbeat-lease".into()).spawn(move || {
-            match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-                Ok(runtime) => {
-                    let _ = send_outcome.send(Ok(()));
-                    runtime.block_on(run);
+        let thread =
+            Builder::new().name(name.into()).spawn(move || {
+                match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+                    Ok(runtime) => {
+                        let _ = send_outcome.send(Ok(()));
+                        runtime.block_on(run);
+                    }
+                    Err(error) => drop(send_outcome.send(Err(error))),
                 }
-                Err(error) => drop(send_outcome.send(Err(error))),
-            }
-        });
+            });
         match thread.and_then(|thread| outcome.recv().unwrap_or(Ok(())).map(|()| thread)) {
             Ok(thread) => Some(Self(Some((stop, thread)))),
             Err(error) => {
-                tracing::warn!(%error, "the lease for rooms has no thread of its own; a busy worker can delay it");
+                tracing::warn!(%error, name, "a lease has no thread of its own; a busy worker can delay it");
                 None
             }
         }
