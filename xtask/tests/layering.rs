@@ -211,6 +211,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
     &["cluster"],
     &["pubsub"],
     &["presence"],
+    &["online"],
     &["handle"],
     &["channel", "socket"],
     &["api", "multiplexer", "typescript"],

@@ -61,6 +61,10 @@ pub enum Error {
     /// The endpoint has rooms, but its adapter has no [leases](crate::Adapter::leases).
     #[error("rooms need an adapter with leases: without them each node would load its own room for a topic")]
     RoomsWithoutLeases,
+    /// The endpoint [reports who is online](crate::Endpoint::with_online), but its adapter has no
+    /// [leases](crate::Adapter::leases).
+    #[error("online reports need an adapter with leases: without them the nodes cannot choose the one that reports")]
+    OnlineWithoutLeases,
     /// The adapter to other nodes cannot be used.
     #[error("cannot join the other nodes: {0}")]
     Adapter(#[from] AdapterError),

@@ -29,6 +29,7 @@
 //! api, multiplexer      the HTTP API for other programs; one client, with its topics and their queues
 //! socket, channel       what an application implements; the two depend on each other
 //! handle                the endpoint, for use in any task
+//! online                reports who comes and goes, once for all nodes
 //! presence              who is in a topic
 //! pubsub                chooses the way of a broadcast through the next four
 //! cluster               the other nodes, through an adapter
@@ -62,6 +63,7 @@ mod limits;
 mod long_poll;
 mod mount;
 mod multiplexer;
+pub mod online;
 mod params;
 mod payload;
 pub mod presence;

@@ -46,6 +46,8 @@ mod model;
 mod mounted;
 #[cfg(feature = "axum")]
 mod one_order;
+#[cfg(feature = "testing")]
+mod online;
 mod ordering;
 mod panics;
 #[cfg(feature = "testing")]

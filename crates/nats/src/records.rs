@@ -217,7 +217,7 @@ impl Records {
                 Err(error.into())
             }
             Err(error) if error.kind() == RequestErrorKind::NoResponders => {
-                Err("rooms need JetStream, but NATS does not offer it: start nats-server with --jetstream".into())
+                Err("online reports and rooms need JetStream, but NATS does not offer it: start nats-server with --jetstream".into())
             }
             Err(error) => Err(error.into()),
         }

@@ -92,7 +92,7 @@ pub use wingbeat_channels::{
     KeyFn, Lagged, Limit, LoginTime, LongPollOptions, MountOptions, Msgpack, Outcome, Param, Params, Payload, Presence,
     PresenceOptions, PushError, Rate, RateError, RateLimits, RawChannel, RawContext, RawEvent, Reason, Refusal, Reply,
     ReplyError, RouteOptions, Routes, Running, Socket, SocketRef, SubscribeError, Subscription, Topic, TrackError,
-    Tracked, TryChannel, View, WhenSlow, presence, pubsub, token,
+    Tracked, TryChannel, View, WhenSlow, online, presence, pubsub, token,
 };
 #[cfg(feature = "client")]
 pub use wingbeat_channels_client as channels_client;

@@ -49,6 +49,8 @@ mod pages {
     struct Nodes;
     #[doc = include_str!("../../guide/observing.md")]
     struct Observing;
+    #[doc = include_str!("../../guide/online.md")]
+    struct Online;
     #[doc = include_str!("../../guide/phoenix-presence.md")]
     struct PhoenixPresence;
     #[doc = include_str!("../../guide/postgres.md")]

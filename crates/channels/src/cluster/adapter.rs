@@ -71,9 +71,9 @@ pub trait Adapter: Send + Sync + 'static {
         None
     }
 
-    /// The leases of the cluster, which last for `duration`. Rooms need them. Called once, before
-    /// [`start`](Self::start), and only if there are rooms. Default: `None`; an endpoint with rooms then does not
-    /// start.
+    /// The leases of the cluster, which last for `duration`. Rooms and [online reports](crate::online) need them.
+    /// Called once, before [`start`](Self::start), and only if the endpoint has one of these. Default: `None`; such an
+    /// endpoint then does not start.
     ///
     /// An adapter with leases must keep the order of all envelopes that are passed to it one after the other, whichever
     /// threads pass them, and whether they are for one node or for all.

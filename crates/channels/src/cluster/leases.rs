@@ -18,8 +18,8 @@ pub const LEASE_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The leases of all nodes, and the topics that they own, in a broker. A node has one lease and renews it. It owns its
-/// topics for as long as this lease lasts, so a topic needs no renewal.
+/// The leases of all nodes, and the topics that they own, in a broker. A node renews one lease for its rooms, and one
+/// for [online reports](crate::online). It owns its topics for as long as their lease lasts, so a topic needs no renewal.
 ///
 /// The caller names each lease with a random number, and never begins it again after it has ended. Workers do not wait
 /// for these methods. An error means that the broker has not answered: the request may still take effect, even later.

@@ -14,10 +14,11 @@ pub(crate) enum Subsystem {
     Survey,
     Rooms,
     Nodes,
+    Online,
 }
 
 impl Subsystem {
-    const ALL: [Self; 4] = [Self::Presence, Self::Survey, Self::Rooms, Self::Nodes];
+    const ALL: [Self; 5] = [Self::Presence, Self::Survey, Self::Rooms, Self::Nodes, Self::Online];
 
     /// The event of the subsystem's envelopes. Nodes of all releases must agree on it.
     pub(crate) const fn event(self) -> &'static str {
@@ -28,6 +29,7 @@ impl Subsystem {
             // subsystem delivers them to a topic that nobody has joined.
             Self::Rooms => events::JOIN,
             Self::Nodes => events::LEAVE,
+            Self::Online => events::REPLY,
         }
     }
 

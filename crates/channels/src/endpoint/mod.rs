@@ -450,6 +450,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         if self.extension.as_ref().is_some_and(|rooms| !pubsub.set_extension(rooms)) {
             return Err(Error::RoomsWithoutLeases);
         }
+        if self.shared.handle.online().is_some() && pubsub.cluster().is_some_and(|cluster| cluster.leases().is_none()) {
+            return Err(Error::OnlineWithoutLeases);
+        }
         if pubsub.cluster().is_some() {
             self.server.set_last_task(self.shared.handle.leave_cluster());
         }

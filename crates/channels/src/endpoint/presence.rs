@@ -1,11 +1,13 @@
 //! The presence methods of an endpoint and of its handle.
 
 use std::fmt::Display;
+use std::time::Duration;
 
 use wingbeat_phoenix::{IntoPayload, Topic};
 
 use super::Endpoint;
 use crate::handle::EndpointHandle;
+use crate::online::{Online, Reporter};
 use crate::presence::{Listed, Presence, PresenceCount, Presences, ReplicationOptions, TrackError, Tracked, Tracker};
 
 /// Presence.
@@ -41,6 +43,23 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     #[track_caller]
     pub fn with_tracker(self, pattern: &str, tracker: impl Tracker) -> Self {
         self.presences().rules.add_tracker(pattern, tracker);
+        self
+    }
+
+    /// Tells `reporter` when a user comes online or goes offline, once for all nodes. A user is online from the first
+    /// socket with that [id](crate::Socket::id), until no node has had one for `offline_after`. All nodes need this
+    /// call. The module [`online`](crate::online) has an example.
+    ///
+    /// The endpoint does not start if it has an adapter without [leases](crate::Adapter::leases). While the broker
+    /// refuses the first lease, as NATS does without JetStream, the node logs an error and is not
+    /// [ready](EndpointHandle::is_ready).
+    ///
+    /// # Panics
+    /// If there is a reporter already.
+    #[must_use]
+    #[track_caller]
+    pub fn with_online(self, offline_after: Duration, reporter: impl Reporter) -> Self {
+        self.shared.handle.set_online(Online::new(offline_after, reporter));
         self
     }
 

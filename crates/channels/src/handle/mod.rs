@@ -6,7 +6,7 @@ mod leaving;
 mod listing;
 mod tasks;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use listing::Listing;
 pub use listing::{ChannelStatus, ListedChannel, ListedSocket};
@@ -16,6 +16,7 @@ use wingbeat_transport::{ConnectionId, Workers};
 
 use crate::delivery::{Broadcast, SubscriberId, Subscription};
 use crate::limits::RateLimits;
+use crate::online::Online;
 use crate::presence::Service;
 use crate::pubsub::{BroadcastError, PubSub};
 use crate::telemetry::{ChannelStats, Telemetry};
@@ -61,6 +62,7 @@ pub struct EndpointHandle(Arc<Inner>);
 struct Inner {
     pubsub: Arc<PubSub>,
     presence: Arc<Service>,
+    online: OnceLock<Arc<Online>>,
     tokens: Tokens,
     listing: Listing,
     tasks: Tasks,
@@ -70,7 +72,8 @@ impl EndpointHandle {
     pub(crate) fn new(tokens: Tokens, telemetry: Telemetry) -> Self {
         let pubsub = Arc::new(PubSub::new(Arc::new(telemetry)));
         let presence = Arc::new(Service::new(pubsub.clone()));
-        Self(Arc::new(Inner { pubsub, presence, tokens, listing: Listing::default(), tasks: Tasks::default() }))
+        let (online, listing, tasks) = Default::default();
+        Self(Arc::new(Inner { pubsub, presence, online, tokens, listing, tasks }))
     }
 
     pub(crate) fn telemetry(&self) -> &Arc<Telemetry> {
@@ -136,6 +139,9 @@ impl EndpointHandle {
         self.0.tasks.start(workers);
         self.0.presence.flush_at_shutdown(workers);
         self.0.presence.start_replication();
+        if let Some(online) = self.online() {
+            online.start(self.pubsub().cluster(), self.0.presence.replica(), workers, has_threads);
+        }
         if let Some(extension) = self.pubsub().extension() {
             extension.start(workers, has_threads);
         }
@@ -150,6 +156,18 @@ impl EndpointHandle {
             // An error only means that the worker has ended.
             let _ = post::job(workers, post::first(workers), move |_| drop(tokio::spawn(watch)));
         }
+    }
+
+    #[track_caller]
+    pub(crate) fn set_online(&self, online: Online) {
+        assert!(
+            self.0.online.set(Arc::new(online)).is_ok(),
+            "an endpoint has one reporter, and this one has it already"
+        );
+    }
+
+    pub(crate) fn online(&self) -> Option<&Arc<Online>> {
+        self.0.online.get()
     }
 
     pub(crate) fn presence_service(&self) -> &Arc<Service> {
@@ -239,6 +257,8 @@ impl EndpointHandle {
     /// - read the recent messages of topics with [history](crate::Endpoint::with_history), and
     /// - got its first lease, if it has rooms.
     ///
+    /// With [online reports](crate::online), the node also needs a lease, and a copy of what other nodes have reported.
+    ///
     /// The node then stays ready until it [drains](crate::Running::drain), even while its [broker is
     /// unavailable](Self::is_broker_available).
     ///
@@ -251,7 +271,9 @@ impl EndpointHandle {
     /// }
     /// ```
     pub fn is_ready(&self) -> bool {
-        self.pubsub().is_ready() && self.0.presence.has_greeted()
+        self.pubsub().is_ready()
+            && self.0.presence.has_greeted()
+            && self.online().is_none_or(|online| online.is_ready())
     }
 
     /// Waits until this node knows the recent messages of topics with [history](crate::Endpoint::with_history), and the

@@ -20,6 +20,7 @@ use super::mailbox::{Mailbox, MailboxItem};
 use super::slots::{Activity, Slots, Stage};
 use crate::delivery::{Lane, Member, MemberId, MemberIndex, SOCKET};
 use crate::limits::{Buckets, CountedConnection};
+use crate::online::OnlineSocket;
 use crate::pubsub::PubSub;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
@@ -65,6 +66,8 @@ pub(super) struct RareState {
     pub(super) buckets: Buckets,
     /// Counts this connection towards the limit for its id, if there is one.
     pub(super) _counted: Option<CountedConnection>,
+    /// Keeps the user online, if the endpoint reports that.
+    pub(super) _online: Option<OnlineSocket>,
     pub(super) expiry: Option<Box<Expiry>>,
     pub(super) backpressure: Option<Box<Backpressure>>,
 }
@@ -92,13 +95,14 @@ impl SocketState {
             Deliveries::of(cx.turn()).add_member(&Topic::from(id), member, interest)
         });
         let expiry = expiry.map(|expiry| Box::new(Expiry::new(expiry.0, expiry.1, &connection)));
+        let online = mounted.endpoint.online().and_then(|online| online.count_socket(id.as_deref()?));
         let (id, logged_out) = (id.map(Into::into), false.into());
         let checked = mounted.removals.up_to_now();
         let client =
             Client { id, serializer, transport, logged_out, checked, heartbeat_ms: 0.into(), connection, mounted };
         client.note_heartbeat();
-        let rare = (counted.is_some() || expiry.is_some())
-            .then(|| Box::new(RareState { _counted: counted, expiry, ..RareState::default() }));
+        let rare = (counted.is_some() || online.is_some() || expiry.is_some())
+            .then(|| Box::new(RareState { _counted: counted, _online: online, expiry, ..RareState::default() }));
         (client, Self { slots: Slots::default(), instances: SOCKET, member_index, joins: Bucket::default(), rare })
     }
 

@@ -57,12 +57,16 @@ mod state;
 mod tracked;
 mod window;
 
+pub(crate) use clock::Replica;
+pub(crate) use delta::{Diff, Key};
 pub use error::TrackError;
 pub use meta::{Meta, PhxRef};
 pub use options::{PresenceMode, PresenceOptions};
 pub use presences::{Listed, PresenceCount, PresenceDiff, Presences};
+pub(crate) use replication::{Output, Replication, WireMeta};
 pub use replication::{ReplicationOptions, ReplicationOptionsError};
 pub(crate) use service::{PublishWhen, Service};
+pub(crate) use state::State;
 pub use tracked::Tracked;
 use wingbeat_phoenix::Topic;
 

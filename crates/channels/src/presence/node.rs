@@ -236,12 +236,8 @@ impl Node {
     }
 
     fn send(&self, to: &To, message: &[u8]) {
-        let to = match to {
-            To::All => None,
-            To::Node(name) => Some(&**name),
-        };
         let (Some(cluster), topic) = (self.pubsub.cluster(), format!("{TOPIC_PREFIX}{}", self.index)) else { return };
-        if let Err(error) = cluster.send(Subsystem::Presence, to, &topic, PayloadRef::Binary(message)) {
+        if let Err(error) = cluster.send(Subsystem::Presence, to.node(), &topic, PayloadRef::Binary(message)) {
             // This has the same effect as a lost message.
             tracing::debug!(%error, "presence changes were not sent to other nodes");
         }

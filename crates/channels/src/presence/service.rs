@@ -92,7 +92,7 @@ impl Service {
     }
 
     /// This run of this node.
-    pub(super) fn replica(&self) -> Replica {
+    pub(crate) fn replica(&self) -> Replica {
         let vsn = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
         Replica::new(self.pubsub.node_name(), vsn)
     }

@@ -78,6 +78,16 @@ pub(crate) enum IgnoredMessage {
     SameName(Arc<str>),
 }
 
+impl To {
+    /// The name of the receiver; `None` for all nodes.
+    pub(crate) fn node(&self) -> Option<&str> {
+        match self {
+            Self::All => None,
+            Self::Node(name) => Some(name),
+        }
+    }
+}
+
 impl<M> Output<M> {
     fn new() -> Self {
         Self { messages: Vec::new(), diff: Diff::default(), too_long: 0 }
@@ -182,6 +192,20 @@ impl<M: WireMeta> Replication<M> {
         }
         self.request_if_greeting(state, &from, now, &mut output);
         Ok(output)
+    }
+
+    /// Sends the changes that wait for the next period now, because this node is about to leave.
+    pub(crate) fn flush(&mut self, state: &State<M>) -> Output<M> {
+        let mut output = Output::new();
+        if state.context(state.replica()) > Some(self.sent) {
+            self.heartbeat(state, &mut output);
+        }
+        output
+    }
+
+    /// The time up to which this node has the changes of all nodes that are up. `None` if it has missed some.
+    pub(crate) fn complete_until(&self, state: &State<M>, now: Duration) -> Option<Duration> {
+        self.peers.complete_until(state, now)
     }
 
     /// The message that tells all other nodes that `replica` leaves. They forget it at once.

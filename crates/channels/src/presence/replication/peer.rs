@@ -64,12 +64,18 @@ impl<M: WireMeta> Peer<M> {
     /// Marks the peer as down, and gives up its answer.
     pub(super) fn set_down(&mut self) {
         self.is_up = false;
+        self.clocks.clear();
         self.pending = None;
     }
 
     /// Whether the peer is up, and has seen more of `replica` than `seen`.
     pub(super) fn is_ahead(&self, replica: &Replica, seen: u64) -> bool {
         self.is_up && self.clocks.iter().any(|(other, clock)| other == replica && *clock > seen)
+    }
+
+    /// Whether the peer has sent a heartbeat since it is up, and `state` has its changes up to the last one.
+    pub(super) fn is_merged_into(&self, state: &State<M>) -> bool {
+        !self.clocks.is_empty() && !self.is_ahead(&self.replica, state.context(&self.replica).unwrap_or(0))
     }
 
     /// Whether the answer to a request is not complete yet.

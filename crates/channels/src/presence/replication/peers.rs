@@ -36,6 +36,12 @@ impl<M: WireMeta> Peers<M> {
         !self.known.values().any(Peer::owes_answer)
     }
 
+    /// See [`Replication::complete_until`](super::Replication::complete_until).
+    pub(super) fn complete_until(&self, state: &State<M>, now: Duration) -> Option<Duration> {
+        let mut up = self.known.values().filter(|peer| peer.is_up);
+        up.try_fold(now, |until, peer| peer.is_merged_into(state).then(|| until.min(peer.last_heard)))
+    }
+
     /// This node was paused for this long. The time does not count as silence of the others.
     pub(super) fn note_pause(&mut self, pause: Duration) {
         self.known.values_mut().for_each(|peer| peer.last_heard += pause);

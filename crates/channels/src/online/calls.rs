@@ -1,0 +1,160 @@
+//! Calls the reporter with the oldest change of each user, and retries.
+//!
+//! First attempts and retries wait apart, so that users whose reports always fail hold up no others. Each of the two
+//! kinds slows down when its calls fail in a row, and the first success ends that.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+use wingbeat_base::{backoff, random_fraction, warn_throttled};
+
+use super::ledger::Ledger;
+use super::{Change, Reporter, Retry};
+use crate::callback::catch;
+use crate::cluster::BoxFuture;
+use crate::presence::Key;
+
+/// The most calls at a time, and the most retries among them.
+const MAX_CALLS: usize = 64;
+const MAX_RETRIES: usize = MAX_CALLS / 2;
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The upper bounds of the first delay of a change, and of all its delays.
+const FIRST_DELAY: Duration = Duration::from_secs(1);
+const MAX_DELAY: Duration = Duration::from_secs(60);
+
+/// After this many failures in a row, only one call of that kind starts in each [`SLOW_INTERVAL`].
+const SLOW_AFTER_FAILURES: u32 = 16;
+const SLOW_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A reporter of any type.
+pub(super) trait AnyReporter: Send + Sync {
+    fn call<'a>(&'a self, change: &'a Change) -> BoxFuture<'a, Result<(), Retry>>;
+}
+
+impl<T: Reporter> AnyReporter for T {
+    fn call<'a>(&'a self, change: &'a Change) -> BoxFuture<'a, Result<(), Retry>> {
+        // Inside the future, so that a panic of `report` itself is caught, too.
+        Box::pin(async move { self.report(change).await })
+    }
+}
+
+/// See the [module](self). Dropping this cancels the calls.
+pub(super) struct Calls {
+    reporter: Arc<dyn AnyReporter>,
+    fresh: VecDeque<Key>,
+    retries: BTreeSet<(Instant, Attempt)>,
+    fresh_pace: Pace,
+    retry_pace: Pace,
+    running: JoinSet<(Attempt, Result<(), Retry>)>,
+    running_retries: usize,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Attempt {
+    id: Key,
+    /// How often this change has failed.
+    failures: u32,
+}
+
+#[derive(Default)]
+struct Pace {
+    failures: u32,
+    paused_until: Option<Instant>,
+}
+
+impl Calls {
+    pub(super) fn new(reporter: Arc<dyn AnyReporter>) -> Self {
+        let (fresh, retries, fresh_pace, retry_pace, running) = Default::default();
+        Self { reporter, fresh, retries, fresh_pace, retry_pace, running, running_retries: 0 }
+    }
+
+    /// Adds users with queued changes. A user may be added again only after [`next_end`](Self::next_end) has returned it.
+    pub(super) fn add(&mut self, ids: Vec<Key>) {
+        self.fresh.extend(ids);
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.running.is_empty()
+    }
+
+    /// Starts the calls that are due.
+    pub(super) fn start(&mut self, ledger: &Ledger) {
+        let now = Instant::now();
+        while self.running.len() < MAX_CALLS
+            && let Some(attempt) = self.take_due(now)
+        {
+            let Some(change) = ledger.queued(&attempt.id).first() else { continue };
+            let (reporter, change) = (self.reporter.clone(), Change(change.clone()));
+            self.running_retries += usize::from(attempt.failures > 0);
+            self.running.spawn(async move { (attempt, call(&*reporter, &change).await) });
+        }
+    }
+
+    /// Waits until a call ends, and returns its user if it has succeeded. Cancel-safe.
+    pub(super) async fn next_end(&mut self) -> Option<Key> {
+        let Some(ended) = self.running.join_next().await else { return std::future::pending().await };
+        // Panics are caught, so an error means that the runtime shuts down.
+        let (Attempt { id, failures }, result) = ended.ok()?;
+        self.running_retries -= usize::from(failures > 0);
+        let Err(Retry { after }) = result else {
+            (self.fresh_pace, self.retry_pace) = Default::default();
+            return Some(id);
+        };
+        let pace = if failures == 0 { &mut self.fresh_pace } else { &mut self.retry_pace };
+        pace.failures = pace.failures.saturating_add(1);
+        let (now, failures) = (Instant::now(), failures.saturating_add(1));
+        // Many different users have failed, so the delay is meant for all.
+        if self.fresh_pace.is_slow() {
+            self.fresh_pace.pause(now + after.min(MAX_DELAY));
+        }
+        let delay = backoff::delay(FIRST_DELAY, MAX_DELAY, failures, random_fraction());
+        self.retries.insert((now + delay.max(after), Attempt { id, failures }));
+        None
+    }
+
+    fn take_due(&mut self, now: Instant) -> Option<Attempt> {
+        let has_retry = self.running_retries < MAX_RETRIES && self.retries.first().is_some_and(|(at, _)| *at <= now);
+        if has_retry && self.retry_pace.admit(now) {
+            return self.retries.pop_first().map(|(_, attempt)| attempt);
+        }
+        if self.fresh.is_empty() || !self.fresh_pace.admit(now) {
+            return None;
+        }
+        self.fresh.pop_front().map(|id| Attempt { id, failures: 0 })
+    }
+}
+
+impl Pace {
+    fn is_slow(&self) -> bool {
+        self.failures >= SLOW_AFTER_FAILURES
+    }
+
+    fn pause(&mut self, until: Instant) {
+        self.paused_until = self.paused_until.max(Some(until));
+    }
+
+    fn admit(&mut self, now: Instant) -> bool {
+        let is_admitted = self.paused_until.is_none_or(|until| now >= until);
+        if is_admitted && self.is_slow() {
+            self.pause(now + SLOW_INTERVAL);
+        }
+        is_admitted
+    }
+}
+
+async fn call(reporter: &dyn AnyReporter, change: &Change) -> Result<(), Retry> {
+    match timeout(CALL_TIMEOUT, catch(pin!(Some(reporter.call(change))))).await {
+        Ok(Some(result)) => return result,
+        Ok(None) => tracing::error!(id = change.id(), "an online report panicked; trying again"),
+        Err(_) => {
+            warn_throttled!(id = change.id(), limit = ?CALL_TIMEOUT, "an online report took too long; trying again")
+        }
+    }
+    Err(Retry::new())
+}

@@ -1,0 +1,49 @@
+//! One report: a user has come online, or has gone offline.
+
+use std::time::{Duration, SystemTime};
+
+use serde::{Deserialize, Serialize};
+use wingbeat_base::random_bytes;
+
+/// A user has come online, or has gone offline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change(pub(super) Record);
+
+/// A change as nodes exchange it. This is a type of its own, so that the format is not public.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) id: Box<str>,
+    pub(super) is_online: bool,
+    /// Since 1970.
+    micros: u64,
+    key: Box<str>,
+}
+
+impl Change {
+    /// The [id](crate::Socket::id) of the user's sockets.
+    pub fn id(&self) -> &str {
+        &self.0.id
+    }
+
+    /// Whether the user has come online. Otherwise the user has gone offline.
+    pub fn is_online(&self) -> bool {
+        self.0.is_online
+    }
+
+    /// When the reporting node queued the change. For a user who has gone, that is after the time `offline_after`.
+    pub fn time(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(self.0.micros)).unwrap_or(SystemTime::UNIX_EPOCH)
+    }
+
+    /// Identifies the change, in ASCII letters and digits. Each retry has the same key, also on another node.
+    pub fn key(&self) -> &str {
+        &self.0.key
+    }
+}
+
+impl Record {
+    pub(super) fn new(id: &str, is_online: bool) -> Self {
+        let micros = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
+        Self { id: id.into(), is_online, micros, key: format!("{:032x}", u128::from_be_bytes(random_bytes())).into() }
+    }
+}

@@ -1,0 +1,109 @@
+//! The users who have a socket on any node. They are replicated as presences are, but in a state of their own, which no
+//! client or tracker can reach.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use wingbeat_base::warn_throttled;
+use wingbeat_phoenix::{PayloadRef, Topic};
+
+use super::link::{DOWN_AFTER, Link, TICK};
+use super::sockets::Sockets;
+use crate::presence::{Diff, Key, Output, Replica, Replication, ReplicationOptions, State, WireMeta};
+
+/// The state has one shard and one topic, and a node has at most one presence for each user.
+const SHARDS: usize = 1;
+const TOPIC: &str = "online";
+const OWNER: u64 = 1;
+
+/// See the [module](self).
+pub(super) struct Connected {
+    state: State<()>,
+    replication: Replication<()>,
+    link: Arc<Link>,
+}
+
+/// A user has opened or closed a socket. Ask [`Connected::has`] for the result.
+pub(super) struct Movement {
+    pub(super) id: Key,
+    /// The user has certainly had a socket just now. The users of a node that was unreachable may have left long ago.
+    pub(super) has_come: bool,
+}
+
+impl WireMeta for () {
+    fn bytes(&self) -> &[u8] {
+        &[]
+    }
+
+    fn read(_: &[u8]) -> Option<Self> {
+        Some(())
+    }
+}
+
+impl Connected {
+    pub(super) fn new(replica: Replica, link: Arc<Link>) -> Self {
+        let options =
+            ReplicationOptions::new().with_broadcast_period(TICK, 2).with_down_period(DOWN_AFTER, 6 * DOWN_AFTER);
+        let mut state = State::new(replica.clone());
+        if link.cluster.is_some() {
+            state.replicate(replica, options.max_delta_size);
+        }
+        let replication = Replication::new(options, SHARDS, link.max_message_bytes(), 0, Duration::ZERO);
+        Self { state, replication, link }
+    }
+
+    pub(super) fn has(&self, id: &str) -> bool {
+        !self.state.members(TOPIC, id).is_empty()
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = &Key> {
+        self.state.list(TOPIC).map(|(id, _)| id)
+    }
+
+    /// See [`Replication::complete_until`].
+    pub(super) fn complete_until(&self, now: Duration) -> Option<Duration> {
+        self.replication.complete_until(&self.state, now)
+    }
+
+    /// Takes the changes of this node's sockets, and sends them to the other nodes.
+    pub(super) fn handle_tick(&mut self, sockets: &Sockets, now: Duration) -> Vec<Movement> {
+        let (topic, mut movements) = (Topic::from(TOPIC), Vec::new());
+        for id in sockets.take_changed() {
+            let has_come = self.state.join(&topic, OWNER, &id, ()).is_ok();
+            match (sockets.has(&id), has_come) {
+                (true, _) => {}
+                // Even the shortest visit lasts for a tick, so that the other nodes see it.
+                (false, true) => sockets.note_changed(id.clone()),
+                (false, false) => _ = self.state.leave(TOPIC, OWNER, &id),
+            }
+            movements.push(Movement { id, has_come });
+        }
+        let output = self.replication.handle_timeout(&mut self.state, now);
+        movements.extend(self.send(output));
+        movements
+    }
+
+    pub(super) fn handle_message(&mut self, message: &[u8], now: Duration) -> Vec<Movement> {
+        match self.replication.handle_message(&mut self.state, message, now) {
+            Ok(output) => self.send(output),
+            Err(error) => {
+                warn_throttled!(%error, "ignoring a message of another node about its users");
+                Vec::new()
+            }
+        }
+    }
+
+    pub(super) fn say_goodbye(&self) {
+        self.link.send(None, PayloadRef::Binary(&Replication::<()>::goodbye(SHARDS, self.state.replica())));
+    }
+
+    /// Sends the messages of `output`, and returns its changes.
+    fn send(&self, output: Output<()>) -> Vec<Movement> {
+        for (to, message) in &output.messages {
+            self.link.send(to.node(), PayloadRef::Binary(message));
+        }
+        let Diff { joins, leaves } = output.diff;
+        let joins = joins.into_iter().map(|join| Movement { id: join.key, has_come: !join.is_back });
+        joins.chain(leaves.into_iter().map(|leave| Movement { id: leave.key, has_come: false })).collect()
+    }
+}

@@ -1,0 +1,240 @@
+//! Keeps a copy of the ledger on every node, so that any node can continue the reports.
+//!
+//! The reporting node sends its new entries to all. Every node says which version it has. A node that is behind, because
+//! it is new or has missed a message, asks for a whole copy.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use wingbeat_phoenix::Payload;
+
+use super::ledger::{Entry, Ledger};
+use super::link::{DOWN_AFTER, Link};
+
+/// How long a node waits for the next part of a copy, before it asks again.
+const ASK_AGAIN_AFTER: Duration = Duration::from_secs(5);
+
+/// The most bytes that a message takes without its entries.
+const HEAD_BYTES: usize = 256;
+
+/// See the [module](self).
+pub(super) struct Copies {
+    ledger: Ledger,
+    version: Version,
+    /// Entries that `ledger` has, and `version` does not count yet.
+    unsent: Vec<Entry>,
+    peers: HashMap<Box<str>, Peer>,
+    asks_from: Duration,
+    link: Arc<Link>,
+}
+
+/// The ledger with the greatest version counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Version {
+    /// Grows whenever a node begins to report.
+    generation: u64,
+    updates: u64,
+}
+
+/// The payload of an envelope. Nodes of different releases must agree on its JSON.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Message {
+    Status { version: Version, is_reporting: bool },
+    Update { from: Version, to: Version, entries: Vec<Entry> },
+    Ask(()),
+    Copy { version: Version, part: usize, is_last: bool, entries: Vec<Entry> },
+    Goodbye(()),
+}
+
+#[derive(Default)]
+struct Peer {
+    version: Version,
+    is_reporting: bool,
+    heard_at: Duration,
+    incoming: Option<PartialCopy>,
+}
+
+struct PartialCopy {
+    ledger: Ledger,
+    version: Version,
+    next_part: usize,
+}
+
+/// What a message has done to the ledger.
+pub(super) enum Effect {
+    None,
+    /// It has queued that these users are online.
+    Updated(Vec<Box<str>>),
+    /// It has replaced the ledger, which was empty if this `is_first`.
+    Replaced {
+        is_first: bool,
+    },
+}
+
+impl Copies {
+    pub(super) fn new(link: Arc<Link>) -> Self {
+        let (ledger, version, unsent, peers, asks_from) = Default::default();
+        Self { ledger, version, unsent, peers, asks_from, link }
+    }
+
+    pub(super) fn ledger(&self) -> &Ledger {
+        &self.ledger
+    }
+
+    /// Whether the ledger comes from a node that has reported.
+    pub(super) fn has_begun(&self) -> bool {
+        self.version != Version::default()
+    }
+
+    pub(super) fn is_behind(&self) -> bool {
+        self.peers.values().any(|peer| peer.version > self.version)
+    }
+
+    pub(super) fn is_alone(&self) -> bool {
+        self.peers.is_empty()
+    }
+
+    pub(super) fn is_another_reporting(&self) -> bool {
+        self.peers.values().any(|peer| peer.is_reporting)
+    }
+
+    /// This node begins to report, with a claim of this generation.
+    pub(super) fn begin(&mut self, generation: u64) {
+        let generation = generation.max(self.version.generation.saturating_add(1));
+        self.send_update(Version { generation, updates: 0 }, Vec::new());
+    }
+
+    /// Only the reporting node may write.
+    pub(super) fn write(&mut self, entry: Entry) {
+        if self.link.cluster.is_some() {
+            self.unsent.push(entry.clone());
+        }
+        self.ledger.apply(entry);
+    }
+
+    /// Sends the entries that were written.
+    pub(super) fn flush(&mut self) {
+        let mut unsent = std::mem::take(&mut self.unsent).into_iter().peekable();
+        while unsent.peek().is_some() {
+            let entries = self.take_part(&mut unsent);
+            self.send_update(Version { updates: self.version.updates + 1, ..self.version }, entries);
+        }
+    }
+
+    pub(super) fn handle_tick(&mut self, is_reporting: bool, now: Duration) {
+        self.flush();
+        self.send(None, &Message::Status { version: self.version, is_reporting });
+        self.peers.retain(|_, peer| now <= peer.heard_at + DOWN_AFTER);
+        // The reporting node is the best source, because its next update fits its copy.
+        let ahead = self.peers.iter().filter(|(_, peer)| peer.version > self.version);
+        match ahead.max_by_key(|(_, peer)| (peer.is_reporting, peer.version, peer.heard_at)) {
+            Some((node, _)) if now >= self.asks_from => {
+                self.send(Some(node), &Message::Ask(()));
+                self.asks_from = now + ASK_AGAIN_AFTER;
+            }
+            Some(_) => {}
+            None => self.asks_from = now,
+        }
+    }
+
+    pub(super) fn handle_message(&mut self, node: &str, message: Message, now: Duration) -> Effect {
+        self.flush();
+        let peer = self.peers.entry(node.into()).or_default();
+        peer.heard_at = now;
+        match message {
+            Message::Status { version, is_reporting } => (peer.version, peer.is_reporting) = (version, is_reporting),
+            Message::Update { from, to, entries } if from == self.version => {
+                let online = entries.iter().filter_map(|entry| match entry {
+                    Entry::Queued(change) if change.is_online => Some(change.id.clone()),
+                    _ => None,
+                });
+                let effect = Effect::Updated(online.collect());
+                entries.into_iter().for_each(|entry| self.ledger.apply(entry));
+                self.version = to;
+                return effect;
+            }
+            Message::Update { to, .. } => peer.version = to,
+            Message::Ask(()) => self.send_copy(Some(node)),
+            Message::Copy { version, part, is_last, entries } => {
+                if part == 0 {
+                    peer.incoming = Some(PartialCopy { ledger: Ledger::default(), version, next_part: 0 });
+                }
+                let is_next = |copy: &PartialCopy| (copy.version, copy.next_part) == (version, part);
+                let copy = peer.incoming.take().filter(|copy| is_next(copy) && version > self.version);
+                let Some(mut copy) = copy else { return Effect::None };
+                entries.into_iter().for_each(|entry| copy.ledger.apply(entry));
+                if is_last {
+                    let is_first = !self.has_begun();
+                    (self.ledger, self.version) = (copy.ledger, version);
+                    return Effect::Replaced { is_first };
+                }
+                peer.incoming = Some(PartialCopy { next_part: part + 1, ..copy });
+                self.asks_from = now + ASK_AGAIN_AFTER;
+            }
+            Message::Goodbye(()) => drop(self.peers.remove(node)),
+        }
+        Effect::None
+    }
+
+    /// Also sends a copy to all: the only node that stays may be so new that this one has not heard of it.
+    pub(super) fn say_goodbye(&mut self) {
+        self.flush();
+        if self.link.cluster.is_some() {
+            self.send_copy(None);
+            self.send(None, &Message::Goodbye(()));
+        }
+    }
+
+    fn send_update(&mut self, to: Version, entries: Vec<Entry>) {
+        let from = std::mem::replace(&mut self.version, to);
+        self.send(None, &Message::Update { from, to, entries });
+    }
+
+    fn send_copy(&self, to: Option<&str>) {
+        let mut rest = self.ledger.entries().peekable();
+        for part in 0.. {
+            let (entries, is_last) = (self.take_part(&mut rest), rest.peek().is_none());
+            self.send(to, &Message::Copy { version: self.version, part, is_last, entries });
+            if is_last {
+                return;
+            }
+        }
+    }
+
+    /// Takes as many entries as fit into a message, but at least one.
+    fn take_part(&self, entries: &mut std::iter::Peekable<impl Iterator<Item = Entry>>) -> Vec<Entry> {
+        let (mut part, mut bytes, max) = (Vec::new(), HEAD_BYTES, self.link.max_message_bytes());
+        while let Some(entry) = entries.next_if(|entry| part.is_empty() || bytes + entry.max_json_bytes() <= max) {
+            bytes += entry.max_json_bytes();
+            part.push(entry);
+        }
+        part
+    }
+
+    fn send(&self, to: Option<&str>, message: &Message) {
+        self.link.send(to, Payload::json(message).expect("strings and numbers").borrow());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_json() {
+        for json in [
+            r#"{"status":{"version":V,"is_reporting":true}}"#,
+            r#"{"update":{"from":V,"to":V,"entries":[{"queued":{"id":"7","is_online":true,"micros":1,"key":"a"}}]}}"#,
+            r#"{"update":{"from":V,"to":V,"entries":[{"reported":"7"}]}}"#,
+            r#"{"ask":null}"#,
+            r#"{"copy":{"version":V,"part":0,"is_last":true,"entries":[{"online":"7"}]}}"#,
+            r#"{"goodbye":null}"#,
+        ] {
+            let json = json.replace('V', r#"{"generation":1,"updates":2}"#);
+            assert_eq!(serde_json::to_string(&serde_json::from_str::<Message>(&json).unwrap()).unwrap(), json);
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! The users of whom the ledger does not say the truth yet. Every node keeps them, so that a node that begins to report
+//! knows who has come and gone since the last one has stopped.
+//!
+//! A difference stays until the queue has space for its change. So a full queue can hide a visit or an absence, but the
+//! last report of each user is right.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use wingbeat_base::LogThrottle;
+
+use super::change::Record;
+use super::connected::{Connected, Movement};
+use super::copies::{Copies, Effect};
+use super::ledger::{Entry, Ledger};
+use super::link::TICK;
+use crate::presence::Key;
+
+/// How long, and for how many users, a visit is remembered that has ended before it could be queued.
+const VISIT_KEPT_FOR: Duration = Duration::from_secs(60);
+const MAX_VISITS: usize = 32_768;
+
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// See the [module](self).
+pub(super) struct Differences {
+    offline_after: Duration,
+    /// Users who have come, and until when that counts even if they have left again.
+    arrivals: HashMap<Key, Duration>,
+    /// Users without a socket, and from when they are offline.
+    departures: HashMap<Key, Duration>,
+    full_log: LogThrottle,
+}
+
+impl Differences {
+    pub(super) fn new(offline_after: Duration) -> Self {
+        // A return takes up to a tick to leave its node, and another to be handled here.
+        let offline_after = offline_after.saturating_add(2 * TICK);
+        Self {
+            offline_after,
+            arrivals: HashMap::new(),
+            departures: HashMap::new(),
+            full_log: LogThrottle::new(WARN_EVERY),
+        }
+    }
+
+    pub(super) fn handle_movement(
+        &mut self,
+        movement: Movement,
+        connected: &Connected,
+        ledger: &Ledger,
+        now: Duration,
+    ) {
+        let Movement { id, has_come } = movement;
+        let is_connected = connected.has(&id);
+        if (has_come || is_connected) && !ledger.is_online(&id) {
+            let until = if has_come && self.arrivals.len() < MAX_VISITS { now + VISIT_KEPT_FOR } else { now };
+            self.arrivals.entry(id.clone()).and_modify(|kept| *kept = until.max(*kept)).or_insert(until);
+        }
+        if is_connected {
+            self.departures.remove(&id);
+        } else {
+            self.departures.insert(id, now.saturating_add(self.offline_after));
+        }
+    }
+
+    /// Forgets the arrivals that another node has queued, or may have.
+    pub(super) fn handle_effect(&mut self, effect: &Effect) {
+        match effect {
+            Effect::None | Effect::Replaced { is_first: true } => {}
+            Effect::Updated(online) => online.iter().for_each(|id| _ = self.arrivals.remove(&**id)),
+            Effect::Replaced { is_first: false } => self.arrivals.clear(),
+        }
+    }
+
+    /// Compares all users, because this node begins to report.
+    pub(super) fn find_all(&mut self, connected: &Connected, ledger: &Ledger, now: Duration) {
+        for id in connected.ids().filter(|id| !ledger.is_online(id)) {
+            self.arrivals.entry(id.clone()).or_insert(now);
+        }
+        for id in ledger.online().filter(|id| !connected.has(id)) {
+            self.departures.entry(id.clone()).or_insert(now.saturating_add(self.offline_after));
+        }
+    }
+
+    /// Forgets what is no longer a difference.
+    pub(super) fn prune(&mut self, connected: &Connected, ledger: &Ledger, now: Duration) {
+        self.arrivals.retain(|id, until| !ledger.is_online(id) && (now < *until || connected.has(id)));
+        self.departures.retain(|id, _| ledger.is_online(id) || self.arrivals.contains_key(id));
+        for users in [&mut self.arrivals, &mut self.departures] {
+            users.shrink_to(4 * users.len());
+        }
+    }
+
+    /// Queues all arrivals, and the departures that are due at `due`. Returns the users who had no queued change before.
+    pub(super) fn queue(&mut self, copies: &mut Copies, due: Duration) -> Vec<Key> {
+        let (mut first, mut left_out) = (Vec::new(), 0_usize);
+        let mut queue = |id: &Key, is_online| {
+            let ledger = copies.ledger();
+            if ledger.is_online(id) == is_online || !ledger.has_space_for(id) {
+                left_out += 1;
+                return false;
+            }
+            first.extend(ledger.queued(id).is_empty().then(|| id.clone()));
+            copies.write(Entry::Queued(Record::new(id, is_online)));
+            true
+        };
+        self.arrivals.retain(|id, _| !queue(id, true));
+        self.departures.retain(|id, from| *from > due || !queue(id, false));
+        if left_out > 0 && self.full_log.admit().is_some() {
+            tracing::warn!(
+                left_out,
+                "the queue of online reports is full: only the latest state of a user will follow"
+            );
+        }
+        first
+    }
+}

@@ -1,0 +1,134 @@
+//! The changes that wait to be reported, and the users whose latest change says that they are online. Nodes that apply
+//! the same entries have the same ledger. This file does no IO.
+
+use std::collections::{HashMap, HashSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::change::Record;
+use crate::presence::Key;
+
+/// The memory of all queued changes.
+const MAX_QUEUE_BYTES: usize = 32 << 20;
+
+/// Keeps a user whose reports always fail from filling the queue.
+const MAX_CHANGES_PER_USER: usize = 16;
+
+/// See the [module](self).
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Ledger {
+    online: HashSet<Key>,
+    /// For each user, the oldest first.
+    queued: HashMap<Key, Vec<Record>>,
+    queued_bytes: usize,
+}
+
+/// One step of a ledger.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Entry {
+    Queued(Record),
+    /// The oldest change of this user was reported.
+    Reported(Box<str>),
+    /// This user is online. Only copies of a whole ledger have this entry.
+    Online(Box<str>),
+}
+
+impl Ledger {
+    pub(super) fn is_online(&self, id: &str) -> bool {
+        self.online.contains(id)
+    }
+
+    pub(super) fn online(&self) -> impl Iterator<Item = &Key> {
+        self.online.iter()
+    }
+
+    /// The users with queued changes.
+    pub(super) fn waiting(&self) -> impl ExactSizeIterator<Item = &Key> {
+        self.queued.keys()
+    }
+
+    /// The queued changes of a user, the oldest first.
+    pub(super) fn queued(&self, id: &str) -> &[Record] {
+        self.queued.get(id).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn has_space_for(&self, id: &str) -> bool {
+        self.queued_bytes + change_bytes(id) <= MAX_QUEUE_BYTES && self.queued(id).len() < MAX_CHANGES_PER_USER
+    }
+
+    pub(super) fn apply(&mut self, entry: Entry) {
+        match entry {
+            Entry::Online(id) => _ = self.online.insert(id.into()),
+            Entry::Queued(change) => {
+                let id = Key::from(&*change.id);
+                if change.is_online {
+                    self.online.insert(id.clone());
+                } else {
+                    self.online.remove(&id);
+                }
+                self.queued_bytes += change_bytes(&id);
+                self.queued.entry(id).or_insert_with(|| Vec::with_capacity(1)).push(change);
+            }
+            Entry::Reported(id) => {
+                let Some(changes) = self.queued.get_mut(&*id) else { return };
+                changes.remove(0);
+                self.queued_bytes -= change_bytes(&id);
+                if changes.is_empty() {
+                    self.queued.remove(&*id);
+                }
+                if self.queued.is_empty() {
+                    self.queued.shrink_to_fit();
+                }
+            }
+        }
+    }
+
+    /// The entries that turn an empty ledger into this one.
+    pub(super) fn entries(&self) -> impl Iterator<Item = Entry> {
+        let online = self.online.iter().map(|id| Entry::Online((**id).into()));
+        online.chain(self.queued.values().flatten().cloned().map(Entry::Queued))
+    }
+}
+
+impl Entry {
+    /// The most bytes that its JSON takes. An escape has six bytes.
+    pub(super) fn max_json_bytes(&self) -> usize {
+        match self {
+            Self::Queued(change) => 6 * change.id.len() + 128,
+            Self::Reported(id) | Self::Online(id) => 6 * id.len() + 16,
+        }
+    }
+}
+
+/// The memory of a queued change, with its places in the maps.
+fn change_bytes(id: &str) -> usize {
+    2 * id.len() + 256
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_queue_is_limited_in_bytes_also_in_a_copy() {
+        let (mut ledger, mut copy, id) = (Ledger::default(), Ledger::default(), |user| format!("{user:0896}"));
+        for user in 0..20_000 {
+            if ledger.has_space_for(&id(user)) {
+                ledger.apply(Entry::Queued(Record::new(&id(user), user % 2 == 0)));
+            }
+        }
+        assert_eq!(ledger.waiting().len(), MAX_QUEUE_BYTES / 2_048);
+        ledger.apply(Entry::Reported(id(0).into()));
+        ledger.entries().for_each(|entry| copy.apply(entry));
+        assert!(copy == ledger && copy.has_space_for(&id(0)) && copy.is_online(&id(0)));
+    }
+
+    #[test]
+    fn no_entry_is_longer_than_it_says() {
+        let id = "\0".repeat(100);
+        for entry in [Entry::Queued(Record::new(&id, false)), Entry::Reported((*id).into()), Entry::Online(id.into())] {
+            assert!(serde_json::to_string(&entry).unwrap().len() < entry.max_json_bytes());
+        }
+    }
+}

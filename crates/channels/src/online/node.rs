@@ -1,0 +1,253 @@
+//! The loop of one node. It follows the other nodes, and reports while it has won the election.
+//!
+//! - **A user is offline only if every node that is up has been heard after the user's time was over.** The user may
+//!   have moved to a node whose messages are late.
+//! - **The broker has a change before the reporter gets it.** The next node then repeats it with the same key.
+//! - **Time is counted in ticks.** If this process is paused, the others do not seem silent.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tokio::time::{MissedTickBehavior, interval, timeout};
+use wingbeat_base::warn_throttled;
+use wingbeat_phoenix::Payload;
+use wingbeat_transport::Workers;
+
+use super::calls::{AnyReporter, Calls};
+use super::connected::{Connected, Movement};
+use super::copies::{Copies, Effect};
+use super::differences::Differences;
+use super::election::Election;
+use super::ledger::Entry;
+use super::link::{Link, TICK};
+use super::sockets::Sockets;
+use crate::cluster::LEASE_DURATION;
+use crate::presence::{Key, Replica};
+
+/// How long a new node listens until it has heard all others.
+const LISTEN_FOR: Duration = Duration::from_secs(1);
+
+/// How much longer it listens before it begins with an empty ledger, which would replace that of a node it has missed.
+const LISTEN_WITHOUT_LEDGER: Duration = Duration::from_secs(2);
+
+/// A node that needs longer to reach the broker has started during an outage.
+const START_WITHIN: Duration = Duration::from_secs(5);
+
+/// How long a shutdown waits for calls of the reporter, and then for the broker.
+const LEAVE_PATIENCE: Duration = Duration::from_secs(2);
+
+/// See the [module](self).
+pub(super) struct Node {
+    reporter: Arc<dyn AnyReporter>,
+    sockets: Arc<Sockets>,
+    is_ready: Arc<AtomicBool>,
+    link: Arc<Link>,
+    election: Arc<Election>,
+    connected: Connected,
+    copies: Copies,
+    differences: Differences,
+    role: Role,
+    now: Duration,
+    /// Before this time, other nodes may not have reached the broker. This one claims nothing, and reports nobody offline.
+    settled_from: Duration,
+}
+
+enum Role {
+    Following,
+    /// The node won at this time, and waits for the last messages of the node that has reported before.
+    Elected(Duration),
+    Reporting(Box<Reporting>),
+}
+
+struct Reporting {
+    calls: Calls,
+    /// The users whose next call waits until the broker has the latest entries of the ledger.
+    unconfirmed: Vec<Key>,
+}
+
+impl Node {
+    pub(super) fn new(
+        offline_after: Duration,
+        reporter: Arc<dyn AnyReporter>,
+        sockets: Arc<Sockets>,
+        is_ready: Arc<AtomicBool>,
+        replica: Replica,
+        link: Arc<Link>,
+    ) -> Self {
+        Self {
+            reporter,
+            sockets,
+            is_ready,
+            election: Arc::new(Election::new(link.clone())),
+            connected: Connected::new(replica, link.clone()),
+            copies: Copies::new(link.clone()),
+            differences: Differences::new(offline_after),
+            link,
+            role: Role::Following,
+            now: Duration::ZERO,
+            settled_from: LISTEN_FOR,
+        }
+    }
+
+    /// Runs until a shutdown has closed all connections, and then hands over to the other nodes.
+    pub(super) async fn run(mut self, workers: &Workers) {
+        let election = self.election.clone();
+        tokio::select! {
+            biased;
+            () = workers.closed() => {}
+            never = election.run() => match never {},
+            never = self.serve() => match never {},
+        }
+        let patience = LEAVE_PATIENCE.min(workers.time_left() / 3);
+        self.handle_tick();
+        let _ = timeout(patience, self.finish_calls()).await;
+        self.role = Role::Following;
+        // Another node may have left its ledger meanwhile.
+        self.receive();
+        let users = self.copies.ledger().waiting().len();
+        if users > 0 && self.copies.is_alone() {
+            tracing::warn!(users, "the last node shuts down: the online reports that still wait are lost");
+        }
+        self.copies.say_goodbye();
+        self.connected.say_goodbye();
+        let _ = timeout(patience, election.resign()).await;
+    }
+
+    async fn serve(&mut self) -> std::convert::Infallible {
+        let mut ticks = interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                biased;
+                _ = ticks.tick() => {
+                    self.handle_tick();
+                    self.confirm().await;
+                }
+                () = self.end_call() => {}
+            }
+            self.start_calls();
+        }
+    }
+
+    /// Waits for the calls that run, which the next node would repeat. The last node also starts those that are due.
+    async fn finish_calls(&mut self) {
+        loop {
+            if self.copies.is_alone() {
+                self.confirm().await;
+                self.start_calls();
+            }
+            match &self.role {
+                Role::Reporting(reporting) if !reporting.calls.is_idle() => self.end_call().await,
+                _ => return,
+            }
+        }
+    }
+
+    fn handle_tick(&mut self) {
+        // Before the time advances: the messages may have waited since the last tick.
+        self.receive();
+        self.now += TICK;
+        let movements = self.connected.handle_tick(&self.sockets, self.now);
+        self.note_movements(movements);
+        self.differences.prune(&self.connected, self.copies.ledger(), self.now);
+        let is_available = self.watch_broker();
+        let complete_until = self.connected.complete_until(self.now).filter(|_| is_available);
+        self.update_role(complete_until);
+        if let (Role::Reporting(reporting), Some(complete_until)) = (&mut self.role, complete_until) {
+            let due = if self.now >= self.settled_from { complete_until } else { Duration::ZERO };
+            reporting.unconfirmed.extend(self.differences.queue(&mut self.copies, due));
+        }
+        self.copies.handle_tick(matches!(self.role, Role::Reporting(_)), self.now);
+    }
+
+    fn receive(&mut self) {
+        for envelope in self.link.take_received() {
+            if let Payload::Binary(message) = envelope.payload() {
+                let movements = self.connected.handle_message(message, self.now);
+                self.note_movements(movements);
+                continue;
+            }
+            let node = envelope.origin();
+            match envelope.payload().parse().map(|message| self.copies.handle_message(node, message, self.now)) {
+                Ok(Effect::None) => {}
+                Ok(effect) => {
+                    self.differences.handle_effect(&effect);
+                    self.role = Role::Following;
+                }
+                Err(error) => warn_throttled!(
+                    node,
+                    error = error.to_string(),
+                    "ignoring a malformed message about online reports"
+                ),
+            }
+        }
+    }
+
+    fn note_movements(&mut self, movements: Vec<Movement>) {
+        for movement in movements {
+            self.differences.handle_movement(movement, &self.connected, self.copies.ledger(), self.now);
+        }
+    }
+
+    /// Returns whether the broker is available.
+    fn watch_broker(&mut self) -> bool {
+        let is_available = self.election.is_broker_available();
+        if !is_available {
+            let is_starting = self.now < START_WITHIN && !self.is_ready.load(Ordering::Relaxed);
+            self.settled_from = self.now + if is_starting { LISTEN_FOR } else { LEASE_DURATION };
+        } else if (self.copies.has_begun() || self.now >= self.settled_from) && !self.copies.is_behind() {
+            self.is_ready.store(true, Ordering::Relaxed);
+        }
+        is_available
+    }
+
+    fn update_role(&mut self, complete_until: Option<Duration>) {
+        let wait = if self.copies.has_begun() { Duration::ZERO } else { LISTEN_WITHOUT_LEDGER };
+        self.election.set_candidate(self.now >= self.settled_from + wait && !self.copies.is_another_reporting());
+        let Some(generation) = self.election.won().filter(|_| !self.copies.is_behind()) else {
+            self.role = Role::Following;
+            return;
+        };
+        if matches!(self.role, Role::Following) {
+            self.role = Role::Elected(self.now);
+        }
+        if matches!(self.role, Role::Elected(at) if complete_until >= Some(at)) {
+            tracing::info!("this node now reports who is online");
+            self.copies.begin(generation);
+            self.differences.find_all(&self.connected, self.copies.ledger(), self.now);
+            let unconfirmed = self.copies.ledger().waiting().cloned().collect();
+            self.role = Role::Reporting(Box::new(Reporting { calls: Calls::new(self.reporter.clone()), unconfirmed }));
+        }
+    }
+
+    /// Lets the calls start that wait for the broker. Cancel-safe.
+    async fn confirm(&mut self) {
+        self.copies.flush();
+        if let Role::Reporting(reporting) = &mut self.role
+            && !reporting.unconfirmed.is_empty()
+            && self.link.confirm_sent().await
+        {
+            reporting.calls.add(std::mem::take(&mut reporting.unconfirmed));
+        }
+    }
+
+    fn start_calls(&mut self) {
+        if let Role::Reporting(reporting) = &mut self.role
+            && self.election.won().is_some()
+            && self.election.is_broker_available()
+        {
+            reporting.calls.start(self.copies.ledger());
+        }
+    }
+
+    /// Waits until a call ends, and notes a success in the ledger. Cancel-safe.
+    async fn end_call(&mut self) {
+        let Role::Reporting(reporting) = &mut self.role else { return std::future::pending().await };
+        let Some(id) = reporting.calls.next_end().await else { return };
+        self.copies.write(Entry::Reported((*id).into()));
+        if !self.copies.ledger().queued(&id).is_empty() {
+            reporting.unconfirmed.push(id);
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The online reports of an endpoint, and their start.
+
+use std::cell::OnceCell;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use wingbeat_transport::Workers;
+
+use super::Reporter;
+use super::calls::AnyReporter;
+use super::link::Link;
+use super::node::Node;
+use super::sockets::{OnlineSocket, Sockets};
+use crate::cluster::{Background, Cluster};
+use crate::presence::Replica;
+use crate::worker::post;
+
+/// See the [module](self).
+pub(crate) struct Online {
+    offline_after: Duration,
+    reporter: Arc<dyn AnyReporter>,
+    sockets: Arc<Sockets>,
+    is_ready: Arc<AtomicBool>,
+}
+
+/// Runs the [`Node`] for as long as the first worker exists. It has a thread, so that busy clients delay neither its
+/// lease nor its messages. In the testing kit, it is a task.
+struct Started {
+    _thread: Option<Background>,
+    _task: JoinSet<()>,
+}
+
+impl Online {
+    pub(crate) fn new(offline_after: Duration, reporter: impl Reporter) -> Self {
+        Self { offline_after, reporter: Arc::new(reporter), sockets: Arc::default(), is_ready: Arc::default() }
+    }
+
+    /// Keeps the user `id` online until the result is dropped.
+    pub(crate) fn count_socket(&self, id: &str) -> Option<OnlineSocket> {
+        self.sockets.count(id)
+    }
+
+    /// Whether this node could continue the reports of the others. Stays `true`.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.is_ready.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn start(&self, cluster: Option<&Arc<Cluster>>, replica: Replica, workers: &Workers, has_threads: bool) {
+        self.is_ready.store(cluster.is_none(), Ordering::Relaxed);
+        let (link, worker) = (Arc::new(Link::new(cluster.cloned())), post::first(workers));
+        let run = || {
+            let (reporter, sockets, is_ready) = (self.reporter.clone(), self.sockets.clone(), self.is_ready.clone());
+            let node = Node::new(self.offline_after, reporter, sockets, is_ready, replica.clone(), link.clone());
+            let (guard, workers) = (workers.task_guard(worker), workers.clone());
+            async move {
+                node.run(&workers).await;
+                drop(guard);
+            }
+        };
+        let thread = if has_threads { Background::start("wingbeat-online", run()) } else { None };
+        let task = thread.is_none().then(run);
+        // An error only means that the worker has ended.
+        let _ = post::job(workers, worker, move |turn| {
+            turn.local::<OnceCell<Started>>()
+                .get_or_init(|| Started { _thread: thread, _task: task.into_iter().collect() });
+        });
+    }
+}
+
+impl fmt::Debug for Online {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Online").field("offline_after", &self.offline_after).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,66 @@
+//! Counts the sockets of each user on this node. This is all that workers do for online reports.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use wingbeat_base::warn_throttled;
+
+use crate::presence::Key;
+
+/// The longest id that is reported. Each must fit into a message between nodes.
+const MAX_ID_BYTES: usize = 1_024;
+
+/// See the [module](self).
+#[derive(Default)]
+pub(super) struct Sockets(Mutex<Counts>);
+
+#[derive(Default)]
+struct Counts {
+    open: HashMap<Key, usize>,
+    /// The users whose first socket has opened, or whose last one has closed.
+    changed: HashSet<Key>,
+}
+
+/// A socket that counts until this is dropped. The box keeps it small for the sockets that have none.
+pub(crate) struct OnlineSocket(Box<(Arc<Sockets>, Key)>);
+
+impl Sockets {
+    /// `None` if the id is too long.
+    pub(super) fn count(self: &Arc<Self>, id: &str) -> Option<OnlineSocket> {
+        if id.len() > MAX_ID_BYTES {
+            warn_throttled!(bytes = id.len(), max = MAX_ID_BYTES, "a socket's id is too long for online reports");
+            return None;
+        }
+        let (id, mut counts) = (Key::from(id), self.0.lock());
+        if *counts.open.entry(id.clone()).and_modify(|count| *count += 1).or_insert(1) == 1 {
+            counts.changed.insert(id.clone());
+        }
+        Some(OnlineSocket(Box::new((self.clone(), id))))
+    }
+
+    pub(super) fn take_changed(&self) -> HashSet<Key> {
+        std::mem::take(&mut self.0.lock().changed)
+    }
+
+    pub(super) fn has(&self, id: &str) -> bool {
+        self.0.lock().open.contains_key(id)
+    }
+
+    pub(super) fn note_changed(&self, id: Key) {
+        self.0.lock().changed.insert(id);
+    }
+}
+
+impl Drop for OnlineSocket {
+    fn drop(&mut self) {
+        let (sockets, id) = &*self.0;
+        let mut counts = sockets.0.lock();
+        if let Some(count @ 2..) = counts.open.get_mut(id) {
+            *count -= 1;
+        } else {
+            counts.open.remove(id);
+            counts.changed.insert(id.clone());
+        }
+    }
+}

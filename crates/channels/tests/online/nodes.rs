@@ -1,0 +1,152 @@
+//! Deploys, crashes and outages.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use wingbeat_channels::online::Retry;
+use wingbeat_channels::{Config, Endpoint, Error, hooks};
+
+use super::world::{Caller, OFFLINE_AFTER, World};
+use crate::support::broker::Broker;
+
+/// Node 0 reports and has `ann` and `amy`. Node 1 has `bob` and `ben`.
+async fn two_nodes() -> World {
+    let mut world = World::of(2).await;
+    for (node, id) in [(0, "ann"), (0, "amy"), (1, "bob"), (1, "ben")] {
+        world.connect(node, id).await;
+    }
+    assert_eq!(world.reports_after(1.0).await, "+amy +ann +ben +bob");
+    assert_eq!(world.backend().caller, 0);
+    world.pass(1.0).await;
+    world
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rolling_deploy_reports_only_who_really_comes_or_goes() {
+    for (order, pause) in [([0, 1], 0.0), ([1, 0], 0.0), ([0, 1], 1.0), ([0, 1], 4.0), ([1, 0], 4.0)] {
+        let mut world = two_nodes().await;
+        for old in order {
+            let new = world.start();
+            let ids = world.drain(old).await;
+            world.connect(new, &format!("visitor{old}")).await;
+            world.close(new, &format!("visitor{old}")).await;
+            world.pass(pause).await;
+            world.connect(new, &ids[0]).await;
+        }
+        let expected = "-amy -ben +visitor0 -visitor0 +visitor1 -visitor1";
+        assert_eq!(world.reports_after(10.0).await, expected, "{order:?} {pause}");
+        assert_eq!(world.reports_after(60.0).await, "");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_users_of_a_killed_node_go_offline_unless_they_return() {
+    for (killed, expected) in [(0, "-amy"), (1, "-ben")] {
+        let mut world = two_nodes().await;
+        let ids = world.kill(killed);
+        world.pass(13.0).await;
+        world.connect(1 - killed, &ids[0]).await;
+        assert_eq!([world.reports_after(4.0).await, world.reports_after(60.0).await], [expected, ""]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ready_node_continues_the_queue_of_killed_nodes_with_the_same_keys() {
+    let mut world = two_nodes().await;
+    world.answer(|_| Err(Retry::new()));
+    world.close(1, "bob").await;
+    world.pass(10.0).await;
+    let (_, failed) = world.backend().calls.pop().unwrap();
+    let late = world.start();
+    while !world.nodes[&late].endpoint.handle().is_ready() {
+        world.pass(0.01).await;
+    }
+    world.kill(0);
+    world.kill(1);
+    world.connect(late, "ann").await;
+    world.answer(|_| Ok(()));
+    world.pass(20.0).await;
+    assert!(world.backend().accepted.contains(&failed));
+    assert_eq!(world.reports_after(60.0).await, "-amy -ben -bob");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_of_the_broker_only_delays_reports() {
+    for (seconds, first) in [(1.0, 0), (7.0, 0), (7.0, 1), (40.0, 0), (40.0, 1), (200.0, 0), (40.0, 2)] {
+        let mut world = two_nodes().await;
+        world.start();
+        world.nodes.values().for_each(|node| node.cable.cut());
+        world.close(0, "ann").await;
+        world.connect(1, "ann").await;
+        world.close(1, "ben").await;
+        world.connect(1, "cat").await;
+        assert_eq!(world.reports_after(seconds).await, "");
+        world.nodes[&first].cable.mend();
+        world.pass(8.0).await;
+        world.nodes.iter().filter(|(node, _)| **node != first).for_each(|(_, node)| node.cable.mend());
+        assert_eq!(world.reports_after(60.0).await, "-ben +cat", "{seconds} {first}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_who_moves_to_a_silent_node_stays_online() {
+    let mut world = two_nodes().await;
+    world.nodes[&1].cable.state.is_mute.store(true, Relaxed);
+    world.close(0, "ann").await;
+    world.connect(1, "ann").await;
+    world.pass(8.0).await;
+    world.nodes[&1].cable.state.is_mute.store(false, Relaxed);
+    assert_eq!(world.reports_after(60.0).await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_change_is_reported_that_the_broker_lacks() {
+    let mut world = two_nodes().await;
+    world.nodes[&0].cable.state.is_mute.store(true, Relaxed);
+    world.connect(1, "cat").await;
+    assert_eq!(world.reports_after(3.0).await, "");
+    world.kill(0);
+    assert_eq!(world.reports_after(60.0).await, "-amy -ann +cat");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_users_of_a_node_that_is_cut_off_are_offline_until_it_is_back() {
+    for (node, gone, expected) in [(0, "amy", ["-amy -ann", "+ann"]), (1, "ben", ["-ben -bob", "+bob"])] {
+        let mut world = two_nodes().await;
+        world.nodes[&node].cable.cut();
+        world.close(node, gone).await;
+        let meanwhile = world.reports_after(30.0).await;
+        world.nodes[&node].cable.mend();
+        assert_eq!([meanwhile, world.reports_after(60.0).await], expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reports_continue_after_the_broker_has_lost_its_leases() {
+    let mut world = two_nodes().await;
+    world.hub.lose_leases();
+    world.close(1, "bob").await;
+    assert_eq!(world.reports_after(20.0).await, "-bob");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_of_all_nodes_repeats_online_and_loses_offline() {
+    let mut world = two_nodes().await;
+    world.drain(0).await;
+    world.drain(1).await;
+    let node = world.start();
+    world.connect(node, "ann").await;
+    assert_eq!([world.reports_after(5.0).await, world.reports_after(60.0).await], ["+ann", ""]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rooms_and_reports_ask_the_adapter_for_its_leases_once() {
+    let world = World::of(1).await;
+    assert!(hooks::leases(world.nodes[&0].endpoint.handle()).is_some());
+    assert_eq!(world.nodes[&0].cable.state.calls_for_leases.load(Relaxed), 1);
+}
+
+#[test]
+fn an_adapter_without_leases_is_refused() {
+    let endpoint = Endpoint::new(Config::new()).with_online(OFFLINE_AFTER, Caller::default());
+    assert!(matches!(endpoint.with_adapter(Broker::default()).into_service(), Err(Error::OnlineWithoutLeases)));
+}
