@@ -2,6 +2,8 @@
 //! tests follow from the defaults of `ReplicationOptions`. Each row of `conformance/rows/channels.tsv` needs a test
 //! with its id in the name, such as `ch_t19`.
 
+mod deploys;
+
 use std::collections::{BTreeMap, HashSet};
 use std::future::Future;
 use std::pin::Pin;

@@ -269,7 +269,7 @@ impl<C: Channel> Context<C> {
     /// Ends the presences of a channel that ends. If the client has only lost its connection, they linger first.
     pub(super) fn end_tracked(&mut self, reason: &Reason) {
         let Some(rare) = &mut self.rare else { return };
-        let may_come_back = matches!(reason, Reason::Closed | Reason::Inactive | Reason::Duplicate)
+        let may_come_back = matches!(reason, Reason::Closed | Reason::Inactive | Reason::Duplicate | Reason::Draining)
             && !self.client.is_logged_out()
             && self.client.removal(Some(&self.topic)).is_none();
         for tracked in std::mem::take(&mut rare.tracked) {

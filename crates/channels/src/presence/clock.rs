@@ -31,6 +31,9 @@ impl ReplicaIndex {
     /// Marks the presences of another system. No replica has this index, so replication never finds them.
     pub(super) const FOREIGN: Self = Self(u16::MAX);
 
+    /// Marks the presences that linger here after their node has shut down. No replica has this index, either.
+    pub(super) const INHERITED: Self = Self(u16::MAX - 1);
+
     pub(super) fn slot(self) -> usize {
         usize::from(self.0)
     }

@@ -26,6 +26,10 @@ impl Lingering {
         self.by_key.contains_key(key)
     }
 
+    pub(super) fn count(&self, key: &str) -> usize {
+        self.by_key.get(key).map_or(0, Vec::len)
+    }
+
     /// Keeps the presence that `owner` tracks as `key`. All presences of a topic are kept for the same time, so the
     /// newest ends last.
     pub(super) fn add(&mut self, key: &Key, owner: u64, until: Instant) {

@@ -215,12 +215,15 @@ impl Node {
                     }
                 },
             };
-            let Output { messages, diff, too_long } = output;
+            let Output { messages, mut diff, too_long, is_goodbye } = output;
             if too_long > 0 {
                 tracing::error!(too_long, "presences are too long for the adapter: other nodes do not see them");
             }
             // A shutdown waits for the trackers, so other nodes must not keep them busy.
             if !diff.is_empty() && !service.is_ending.load(Ordering::Relaxed) {
+                if is_goodbye {
+                    shard.inherit(&mut diff.leaves, service.moment());
+                }
                 topics = shard.handle_diff(diff, service.moment());
             }
             messages
@@ -247,6 +250,11 @@ impl Node {
 /// Tells the other nodes that this one leaves, however it ends, so that they need not wait for a timeout.
 impl Drop for Node {
     fn drop(&mut self) {
+        // The others let these presences linger, so they need the latest ones.
+        if let Some(service) = self.service.upgrade().filter(|service| service.rules.has_linger()) {
+            let output = self.replication.flush(&service.lock(self.index).state);
+            output.messages.iter().for_each(|(to, message)| self.send(to, message));
+        }
         if self.says_goodbye {
             self.send(&To::All, &self.goodbye.clone());
         }

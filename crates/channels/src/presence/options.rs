@@ -54,7 +54,8 @@ pub struct PresenceOptions {
     /// How long a presence is kept after its connection was lost. If its key is tracked again in this time, clients get
     /// neither a leave nor a join. This assumes that a key stands for one user: a new presence takes over a lingering
     /// one with the same key. If the user reconnects to another node, clients get a join for the new presence and a
-    /// leave for the old one. Default: zero, it is not kept.
+    /// leave for the old one, and the key stays in the list. When a node shuts down, the other nodes keep its presences
+    /// for this time. Default: zero, it is not kept.
     pub linger: Duration,
     /// The longest meta, in bytes of JSON. Default: 4 KiB. Other nodes do not see a meta larger than
     /// [`Adapter::max_envelope_bytes`](crate::pubsub::Adapter::max_envelope_bytes); the server logs an error.
@@ -263,6 +264,10 @@ impl Rules {
         let declared = self.declared.read();
         let found = declared.rules.iter().find(|(pattern, _)| pattern.matches(topic));
         found.map_or(&self.default, |(_, rule)| rule).clone()
+    }
+
+    pub(super) fn has_linger(&self) -> bool {
+        self.declared.read().rules.iter().any(|(_, rule)| !rule.options.linger.is_zero())
     }
 
     pub(crate) fn has_consumers(&self) -> bool {

@@ -57,6 +57,10 @@ impl Service {
         self.spawn_guarded(0, async move {
             workers.closed().await;
             let Some(service) = service.upgrade() else { return };
+            // Lingering presences end only for the trackers of this node, so the other nodes must not hear of it.
+            if service.rules.has_linger() {
+                service.end_replication().await;
+            }
             service.is_ending.store(true, Ordering::Relaxed);
             for index in 0..service.shard_count() {
                 let topics = service.lock(index).stop_waiting(service.moment());

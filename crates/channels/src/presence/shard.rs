@@ -4,6 +4,8 @@
 //! Changes that nobody on this node would get are not published. The shard checks that under its lock, and a client
 //! subscribes before it asks for a list. So each change is in the client's list, or the shard has seen the client.
 
+mod inherited;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +32,8 @@ pub(super) struct Shard {
     active_topics: HashMap<Topic, ActiveTopic>,
     pub(super) agenda: Agenda,
     has_subscribers: Box<HasSubscribers>,
+    /// How many presences were [`inherited`] so far.
+    inherited_count: u64,
 }
 
 /// Says whether a topic has members or subscriptions on this node.
@@ -55,6 +59,8 @@ struct ActiveTopic {
     listing: Option<Presences>,
     list_pace: ListPace,
     lingering: Lingering,
+    /// See [`inherited`]. Each has its number in place of an owner.
+    inherited: Lingering,
     /// The count that all clients have, if only the count is published.
     last_count: Option<PresenceCount>,
     /// When the topic is due, if it is on the agenda.
@@ -96,6 +102,7 @@ impl Shard {
             active_topics: HashMap::new(),
             agenda: Agenda::default(),
             has_subscribers: Box::new(has_subscribers),
+            inherited_count: 0,
         }
     }
 
@@ -112,6 +119,7 @@ impl Shard {
         if let Some((key, old_owner)) = self.take_lingering(topic, &key, &object) {
             self.state.hand_over(topic, &key, old_owner, owner);
             let phx_ref = self.take_over(topic, &key, owner, &object, refs, moment);
+            self.end_inherited(topic, &key, moment);
             return Ok((key, phx_ref));
         }
         let meta = Meta::new(refs.next(), None, &object);
@@ -119,12 +127,13 @@ impl Shard {
             return Err(TrackError::AlreadyTracked { topic: topic.clone(), key: key.to_string() });
         }
         self.record_change(topic, moment, |window| window.join(&key, &meta));
+        self.end_inherited(topic, &key, moment);
         Ok((key, meta.phx_ref()))
     }
 
     /// Checks that `topic` has space for a presence of `key`. It needs none if it can take over a lingering one.
     pub(super) fn check_space(&self, topic: &Topic, key: &str, rule: &Rule) -> Result<(), TrackError> {
-        if self.active_topics.get(topic).is_some_and(|active| active.lingering.has(key)) {
+        if self.active_topics.get(topic).is_some_and(|active| active.lingering.has(key) || active.inherited.has(key)) {
             return Ok(());
         }
         let max = rule.options.max_metas_per_topic;
@@ -216,6 +225,7 @@ impl Shard {
         for change in joins {
             touch(&change.topic);
             self.record_change(&change.topic, moment, |window| window.join(&change.key, &change.meta));
+            self.end_inherited(&change.topic, &change.key, moment);
             // Only a new presence can be a user that has moved to the other node.
             if !change.is_back && change.meta.phx_ref_prev().is_none() {
                 self.end_lingering(&change.topic, &change.key, moment);
@@ -244,6 +254,9 @@ impl Shard {
             active.quiet_until = moment.now;
             for (key, owner) in std::mem::take(&mut active.lingering).into_all() {
                 self.untrack(topic, owner, &key, false, moment);
+            }
+            for (key, number) in std::mem::take(&mut self.active_topic(topic, moment).inherited).into_all() {
+                self.remove_inherited(topic, &key, number, moment);
             }
         }
         topics
@@ -388,15 +401,13 @@ impl Shard {
         {
             self.untrack(topic, owner, &key, false, moment);
         }
+        self.end_due_inherited(topic, moment);
         let is_scheduled = self.active_topics.get(topic).is_some_and(|active| active.scheduled_on.is_some());
         if !is_scheduled && self.begin_publishing(topic, moment.now) {
             return true;
         }
         let is_over = |active: &ActiveTopic| {
-            !active.is_publishing
-                && !active.has_changes()
-                && active.lingering.is_empty()
-                && active.keep_until <= moment.now
+            !active.is_publishing && !active.has_changes() && !active.has_lingering() && active.keep_until <= moment.now
         };
         if self.active_topics.get(topic).is_some_and(is_over) {
             let at = self.active_topics.remove(topic).and_then(|active| active.due_at);
@@ -413,13 +424,13 @@ impl Shard {
     fn update_agenda(&mut self, topic: &Topic, now: Instant) {
         // If changes are due now, the caller publishes them.
         let Some(active) = self.active_topics.get_mut(topic).filter(|active| !active.is_due(now)) else { return };
-        let lingers = active.lingering.next();
+        let lingers = [active.lingering.next(), active.inherited.next()];
         let rests = match (active.is_publishing, active.has_changes()) {
             (false, true) => Some(active.quiet_until),
-            (false, false) if active.lingering.is_empty() => Some(active.keep_until),
+            (false, false) if !active.has_lingering() => Some(active.keep_until),
             _ => None,
         };
-        let Some(at) = lingers.into_iter().chain(rests).min().map(|at| at.max(now)) else { return };
+        let Some(at) = lingers.into_iter().flatten().chain(rests).min().map(|at| at.max(now)) else { return };
         if active.due_at.is_none_or(|due_at| at < due_at) {
             self.agenda.put(active.due_at.replace(at), at, topic);
         }
@@ -467,6 +478,7 @@ impl Shard {
             listing: None,
             list_pace: ListPace::default(),
             lingering: Lingering::default(),
+            inherited: Lingering::default(),
             last_count: None,
         };
         self.active_topics.entry(topic.clone()).or_insert_with(new)
@@ -476,6 +488,10 @@ impl Shard {
 impl ActiveTopic {
     fn is_due(&self, now: Instant) -> bool {
         !self.is_publishing && self.has_changes() && now >= self.quiet_until
+    }
+
+    fn has_lingering(&self) -> bool {
+        !self.lingering.is_empty() || !self.inherited.is_empty()
     }
 
     fn has_changes(&self) -> bool {

@@ -10,6 +10,7 @@ use std::sync::{Arc, Weak};
 use serde_json::value::RawValue;
 use wingbeat_phoenix::{PayloadError, Topic};
 
+use super::clock::{Dot, ReplicaIndex};
 use super::delta::{Change, Diff, Key, Section, Value};
 use super::error::TrackError;
 use super::meta::{Meta, Object, PhxRef};
@@ -154,12 +155,13 @@ impl Service {
         let mut shard = self.lock(index);
         let mut diff = Diff::default();
         for (id, topic, key, meta) in changes {
+            let dot = Dot::new(ReplicaIndex::FOREIGN, id);
             let (side, meta) = match meta {
                 Some(meta) => {
-                    shard.state.join_foreign(&topic, &key, id, meta.clone());
+                    shard.state.join_unreplicated(&topic, &key, dot, meta.clone());
                     (&mut diff.joins, Some(meta))
                 }
-                None => (&mut diff.leaves, shard.state.leave_foreign(&topic, &key, id)),
+                None => (&mut diff.leaves, shard.state.leave_unreplicated(&topic, &key, dot)),
             };
             side.extend(meta.map(|meta| Change { topic, key, meta, is_back: false }));
         }

@@ -134,15 +134,15 @@ impl<M: Clone> State<M> {
         self.rosters.replace(place, member.dot, Member { owner: new_owner, ..member });
     }
 
-    /// Lists a presence of another system. `id` must be unique among these.
-    pub(super) fn join_foreign(&mut self, topic: &Topic, key: &Key, id: u64, meta: M) {
-        self.insert(topic, key, Member { dot: Dot::new(ReplicaIndex::FOREIGN, id), owner: 0, meta });
+    /// Lists a presence that belongs to no replica. `dot` must be unique.
+    pub(super) fn join_unreplicated(&mut self, topic: &Topic, key: &Key, dot: Dot, meta: M) {
+        self.insert(topic, key, Member { dot, owner: 0, meta });
     }
 
-    /// Removes a presence of another system, and returns its meta.
-    pub(super) fn leave_foreign(&mut self, topic: &str, key: &str, id: u64) -> Option<M> {
+    /// Removes a presence that belongs to no replica, and returns its meta.
+    pub(super) fn leave_unreplicated(&mut self, topic: &str, key: &str, dot: Dot) -> Option<M> {
         let place = self.rosters.place(topic, key)?;
-        self.take(place, Dot::new(ReplicaIndex::FOREIGN, id)).map(|(_, _, member)| member.meta)
+        self.take(place, dot).map(|(_, _, member)| member.meta)
     }
 
     /// Every key of a topic with its members, the oldest first.
@@ -279,7 +279,7 @@ impl<M: Clone> State<M> {
             let known = Some(KnownReplica::new(replica.clone()));
             match self.replicas.iter().position(Option::is_none) {
                 Some(vacant) => self.replicas[vacant] = known,
-                None if self.replicas.len() < ReplicaIndex::FOREIGN.slot() => self.replicas.push(known),
+                None if self.replicas.len() < ReplicaIndex::INHERITED.slot() => self.replicas.push(known),
                 None => {}
             }
             return diff;

@@ -64,6 +64,8 @@ pub(crate) struct Output<M> {
     pub(crate) diff: Diff<M>,
     /// The number of presences that are too long for the adapter. Other nodes do not see them.
     pub(crate) too_long: usize,
+    /// The presences in `diff` leave because their node has shut down.
+    pub(crate) is_goodbye: bool,
 }
 
 /// A message of another node was ignored.
@@ -90,7 +92,7 @@ impl To {
 
 impl<M> Output<M> {
     fn new() -> Self {
-        Self { messages: Vec::new(), diff: Diff::default(), too_long: 0 }
+        Self { messages: Vec::new(), diff: Diff::default(), too_long: 0, is_goodbye: false }
     }
 }
 
@@ -168,6 +170,7 @@ impl<M: WireMeta> Replication<M> {
         }
         let mut output = Output::new();
         if let Body::Permdown = body {
+            output.is_goodbye = true;
             self.peers.permdown(state, &from, now, &mut output.diff);
             return Ok(output);
         }

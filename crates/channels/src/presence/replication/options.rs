@@ -28,7 +28,8 @@ pub struct ReplicationOptions {
     /// many removals gets exactly the changes that it has missed. A node that has missed more gets all presences.
     /// Phoenix instead keeps three generations of changes, of 100, 1,000 and 10,000.
     pub max_delta_size: usize,
-    /// Whether a node that shuts down tells the others, so that its presences leave at once. Default: yes.
+    /// Whether a node that shuts down tells the others, so that its presences leave at once, or after their
+    /// [linger](crate::PresenceOptions::linger). Default: yes.
     pub permdown_on_shutdown: bool,
 }
 
