@@ -64,6 +64,8 @@ pub(crate) struct Output<M> {
     pub(crate) diff: Diff<M>,
     /// The number of presences that are too long for the adapter. Other nodes do not see them.
     pub(crate) too_long: usize,
+    /// The presences in `diff` leave because their node has shut down.
+    pub(crate) is_goodbye: bool,
 }
 
 /// A message of another node was ignored.
@@ -78,9 +80,19 @@ pub(crate) enum IgnoredMessage {
     SameName(Arc<str>),
 }
 
+impl To {
+    /// The name of the receiver; `None` for all nodes.
+    pub(crate) fn node(&self) -> Option<&str> {
+        match self {
+            Self::All => None,
+            Self::Node(name) => Some(name),
+        }
+    }
+}
+
 impl<M> Output<M> {
     fn new() -> Self {
-        Self { messages: Vec::new(), diff: Diff::default(), too_long: 0 }
+        Self { messages: Vec::new(), diff: Diff::default(), too_long: 0, is_goodbye: false }
     }
 }
 
@@ -158,6 +170,7 @@ impl<M: WireMeta> Replication<M> {
         }
         let mut output = Output::new();
         if let Body::Permdown = body {
+            output.is_goodbye = true;
             self.peers.permdown(state, &from, now, &mut output.diff);
             return Ok(output);
         }
@@ -182,6 +195,20 @@ impl<M: WireMeta> Replication<M> {
         }
         self.request_if_greeting(state, &from, now, &mut output);
         Ok(output)
+    }
+
+    /// Sends the changes that wait for the next period now, because this node is about to leave.
+    pub(crate) fn flush(&mut self, state: &State<M>) -> Output<M> {
+        let mut output = Output::new();
+        if state.context(state.replica()) > Some(self.sent) {
+            self.heartbeat(state, &mut output);
+        }
+        output
+    }
+
+    /// The time up to which this node has the changes of all nodes that are up. `None` if it has missed some.
+    pub(crate) fn complete_until(&self, state: &State<M>, now: Duration) -> Option<Duration> {
+        self.peers.complete_until(state, now)
     }
 
     /// The message that tells all other nodes that `replica` leaves. They forget it at once.
