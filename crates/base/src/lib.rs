@@ -26,6 +26,8 @@ pub mod pem;
 mod random;
 mod seeded_random;
 mod sentence;
+#[cfg(feature = "runtime")]
+pub mod text;
 mod unwind_safe;
 
 #[cfg(feature = "runtime")]

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use wingbeat::inspector::format::text;
+use wingbeat_base::text;
 
 /// Maximum size of a file with rules, keys or certificates, in bytes.
 pub(crate) const MAX_TEXT_BYTES: usize = 16 << 20;

@@ -4,7 +4,7 @@
 use std::io::{self, BufRead as _, BufReader, Read};
 
 use tokio::sync::mpsc;
-use wingbeat::inspector::format::text::TextReader;
+use wingbeat_base::text::TextReader;
 
 /// Maximum size of a message, in bytes. A longer one is an error.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
