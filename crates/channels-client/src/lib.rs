@@ -58,6 +58,7 @@ mod param_source;
 mod presence;
 mod push;
 mod queue;
+mod refusal;
 mod retry_after;
 mod session;
 mod socket;

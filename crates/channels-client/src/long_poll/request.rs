@@ -53,7 +53,7 @@ pub(super) struct Answer {
 #[derive(Debug, thiserror::Error)]
 #[error("the server answered {status} and no session")]
 pub(crate) struct NoSession {
-    pub(super) status: u16,
+    pub(crate) status: u16,
     pub(crate) retry_after: Option<Duration>,
 }
 

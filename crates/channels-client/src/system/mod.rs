@@ -23,5 +23,5 @@ use self::native as platform;
 pub(crate) use self::native::Dialer;
 pub(crate) use self::platform::{
     BoxFuture, HttpClient, Instant, MaybeSend, MaybeSync, Sendable, Timer, WebSocket, check_close_code, now,
-    random_seed, retry_after, sleep, spawn, timeout,
+    random_seed, refusal_status, retry_after, sleep, spawn, timeout,
 };

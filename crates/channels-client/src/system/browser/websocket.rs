@@ -148,6 +148,11 @@ impl Drop for WebSocket {
     }
 }
 
+/// A browser hides the status of a refused handshake.
+pub(crate) const fn refusal_status(_: &BoxError) -> Option<u16> {
+    None
+}
+
 /// A browser hides the response to a refused handshake.
 pub(crate) const fn retry_after(_: &BoxError) -> Option<Duration> {
     None

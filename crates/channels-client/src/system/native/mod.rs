@@ -11,4 +11,4 @@ pub(crate) use self::http::HttpClient;
 pub(crate) use self::network::Dialer;
 pub(crate) use self::task::{BoxFuture, MaybeSend, MaybeSync, Sendable, random_seed, spawn};
 pub(crate) use self::time::{Instant, Timer, now, sleep, timeout};
-pub(crate) use self::websocket::{WebSocket, check_close_code, retry_after};
+pub(crate) use self::websocket::{WebSocket, check_close_code, refusal_status, retry_after};

@@ -60,6 +60,11 @@ impl WebSocket {
     }
 }
 
+/// The status of a refused handshake.
+pub(crate) fn refusal_status(error: &BoxError) -> Option<u16> {
+    error.downcast_ref::<ConnectError>()?.status().map(u16::from)
+}
+
 /// The `Retry-After` of a refused handshake.
 pub(crate) fn retry_after(error: &BoxError) -> Option<Duration> {
     error.downcast_ref::<ConnectError>()?.retry_after()

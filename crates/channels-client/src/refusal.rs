@@ -1,0 +1,15 @@
+//! The status with which a server refuses a connection, on both transports.
+
+use crate::error::SocketError;
+use crate::long_poll::NoSession;
+use crate::system;
+
+impl SocketError {
+    /// The HTTP status with which the server refused a WebSocket or a long-poll session, such as 403 for a bad token.
+    /// `None` for other errors, and for a WebSocket in a browser, which hides the status.
+    #[must_use]
+    pub fn status(&self) -> Option<u16> {
+        let Self::Connect(error) = self else { return None };
+        error.downcast_ref::<NoSession>().map_or_else(|| system::refusal_status(error), |refusal| Some(refusal.status))
+    }
+}
