@@ -4,6 +4,7 @@ use std::fmt;
 use std::process::ExitCode;
 
 use wingbeat::client::{CloseCode, ConnectError, EndCause, WebSocketEnd};
+use wingbeat_base::escaped::Escaped;
 
 use crate::console::readable;
 
@@ -21,7 +22,7 @@ pub(crate) const STATUSES: &str = "Exit status:
   130  interrupted by Ctrl-C";
 
 /// An error message with its exit status.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Failure {
     status: u8,
     message: String,
@@ -52,6 +53,11 @@ impl Failure {
     /// The connection was lost, or messages or answers were.
     pub(crate) fn lost(message: impl Into<String>) -> Self {
         Self { status: 5, message: message.into() }
+    }
+
+    /// The server closed the connection with an error.
+    pub(crate) fn closed(code: CloseCode, reason: &str) -> Self {
+        Self { status: 6, message: format!("the server closed with {code}{}", reason_suffix(reason)) }
     }
 
     /// Ctrl-C was pressed. The status follows the convention of shells: 128 plus the number of the signal.
@@ -96,20 +102,23 @@ impl From<ConnectError> for Failure {
 
 /// Checks how a connection ended. `said` is the close code that this side sent.
 pub(crate) fn check_end(closed: &WebSocketEnd, said: Option<CloseCode>) -> Result<(), Failure> {
-    let reason = if closed.reason.is_empty() { String::new() } else { format!(": {}", readable(&closed.reason)) };
     match closed.cause {
         EndCause::Local if closed.code == CloseCode::ABNORMAL => Err(Failure::lost(
             "the server did not answer the Close: what was sent last may not have arrived, and answers may be missing; \
              --linger SECONDS waits longer for them",
         )),
         EndCause::Local | EndCause::Peer if is_good(closed.code) || Some(closed.code) == said => Ok(()),
-        EndCause::Local | EndCause::Peer => {
-            Err(Failure { status: 6, message: format!("the server closed with {}{reason}", closed.code) })
-        }
-        _ => Err(Failure::lost(format!("{closed}{reason}"))),
+        EndCause::Local | EndCause::Peer => Err(Failure::closed(closed.code, &closed.reason)),
+        _ => Err(Failure::lost(format!("{closed}{}", reason_suffix(&closed.reason)))),
     }
 }
 
-fn is_good(code: CloseCode) -> bool {
+/// The reason of a close, for the end of a message.
+pub(crate) fn reason_suffix(reason: &str) -> String {
+    if reason.is_empty() { String::new() } else { format!(": {}", Escaped(reason)) }
+}
+
+/// Whether a close with this code is no error.
+pub(crate) fn is_good(code: CloseCode) -> bool {
     [CloseCode::NORMAL, CloseCode::GOING_AWAY, CloseCode::NO_STATUS].contains(&code)
 }

@@ -1,6 +1,8 @@
 //! `wingbeat join` with the channels of the [`Reference`] app: what it pushes and prints, and the exit status for each
 //! kind of end.
 
+mod scripts;
+
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::time::Duration;
 
@@ -35,7 +37,8 @@ fn lines_are_pushed_and_replies_and_events_are_printed() {
         let join = ["join", &server.url("/socket"), "room:lobby", "--linger", "infinity"];
         let ended = run(&[&join[..], args].concat(), input.as_bytes());
         assert_eq!(sorted(&ended.stdout), said, "{args:?}: {}", ended.stderr);
-        assert_eq!((ended.status, &*ended.stderr), (Some(0), ""), "{args:?}");
+        let refusal = "wingbeat: the server answered fail with error: {\"reason\":\"no\"}\n";
+        assert_eq!((ended.status, &*ended.stderr), (Some(4), refusal), "{args:?}");
     }
     let bytes = run(&["join", &server.url("/socket"), "room:lobby"], b"bin hex:00ff\n");
     assert_eq!(sorted(&bytes.stdout), ["bin ok hex:00ff T", "phx_join ok {} T"], "{}", bytes.stderr);
@@ -97,6 +100,7 @@ fn each_kind_of_failure_has_its_status() {
             4,
             "the server answered 401 Unauthorized\ndenied: because",
         ),
+        (&[&reject, "room:a", "--long-poll"], b"", 4, "answered 403"),
         (&[&closed, "room:a"], b"", 3, "Connection refused"),
         (&["localhost/socket", "room:a"], b"", 2, "is not the URL of a socket"),
         (&[&socket, "room:a", "--params", "{"], b"", 2, "expected JSON"),

@@ -57,6 +57,20 @@ impl Console {
         }
     }
 
+    /// Like [`next`](Self::next), but a caller that wants no lines still gets the end of a pipe, or `None` when lines
+    /// begin to wait.
+    pub(crate) async fn next_or_end(&mut self, wants_lines: bool) -> Result<Option<Input>, Failure> {
+        match self {
+            Self::Pipes(pipes) if !wants_lines => pipes.look_ahead().await,
+            _ => self.next(wants_lines).await.map(Some),
+        }
+    }
+
+    /// Whether lines of a pipe have arrived, and wait for the caller.
+    pub(crate) fn has_waiting_input(&self) -> bool {
+        matches!(self, Self::Pipes(pipes) if pipes.has_waiting_input())
+    }
+
     /// Whether a pipe has input that was not read. A terminal never has.
     pub(crate) async fn has_more(&mut self) -> bool {
         match self {

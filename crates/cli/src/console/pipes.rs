@@ -60,6 +60,21 @@ impl Pipes {
         Ok(self.ready.pop_front().map_or(Input::End, Input::Line))
     }
 
+    /// Reads ahead by one batch, to see the end of the input. `None` if messages came instead. Cancel-safe.
+    pub(super) async fn look_ahead(&mut self) -> Result<Option<Input>, Failure> {
+        match self.next(self.ready.is_empty()).await? {
+            Input::Line(message) => {
+                self.ready.push_front(message);
+                Ok(None)
+            }
+            input => Ok(Some(input)),
+        }
+    }
+
+    pub(super) fn has_waiting_input(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
     /// Whether there is input that was not read. Waits a moment for a program that is still writing.
     pub(super) async fn has_more(&mut self) -> bool {
         if self.ready.is_empty() && !self.has_ended {

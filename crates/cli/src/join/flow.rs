@@ -60,8 +60,15 @@ impl FlowControl {
     /// Whether to ask the server now if it has read everything. True once per question.
     pub(super) fn take_question(&mut self) -> bool {
         let asks = self.unread_bytes >= MAX_UNREAD_BYTES && !self.is_asked;
-        self.is_asked |= asks;
+        if asks {
+            (self.is_asked, self.since) = (true, Instant::now());
+        }
         asks
+    }
+
+    /// The time until which the server must answer that question, or an event before it.
+    pub(super) fn read_deadline(&self) -> Option<Instant> {
+        self.is_asked.then(|| self.since + self.timeout)
     }
 
     /// The server has read everything, or the connection is lost.

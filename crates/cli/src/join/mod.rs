@@ -2,6 +2,7 @@
 
 mod flow;
 mod line;
+mod outcome;
 mod presences;
 mod session;
 mod status;
@@ -43,6 +44,7 @@ With --last or --since, it then prints the missed messages, if the server keeps
 a history of the topic. The output also has the lines
   phx_history {\"at\":POSITION}      last line; --since POSITION continues here
   phx_history {\"state\":\"gap\",..}   some missed messages are no longer kept
+In a pipe, a reply whose STATUS is not ok makes the exit status 4.
 
 Examples:
   wingbeat join ws://localhost:4000/socket chat:lobby --param name=ada
@@ -82,6 +84,10 @@ pub(crate) struct Join {
     /// How long to wait for the reply to a push
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = timeout_seconds)]
     timeout: Duration,
+    /// Gives up if a lost channel cannot be joined again within this time [default: in a pipe, --timeout while input
+    /// waits or the server refuses; otherwise infinity]
+    #[arg(long, value_name = "SECONDS|infinity", value_parser = seconds_or_infinity)]
+    rejoin_timeout: Option<Duration>,
     /// Waits this long for events after the end of the input
     #[arg(long, value_name = "SECONDS|infinity", default_value = "0", value_parser = seconds_or_infinity)]
     linger: Duration,

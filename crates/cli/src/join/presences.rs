@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value, json};
 use wingbeat::channels_client::{Meta, Presences};
+use wingbeat_base::escaped::Escaped;
 
 use crate::console::readable;
 
@@ -18,7 +19,7 @@ pub(super) fn list(present: &Presences) -> Vec<String> {
     let known = |meta: &Meta| meta.fields.iter().filter(|(name, _)| *name != "phx_ref_prev").map(own).collect();
     let lines = present.iter().map(|(key, entry)| {
         let metas: Vec<Map<String, Value>> = entry.metas.iter().map(known).collect();
-        format!("{key} {}", json!(metas))
+        Escaped(format_args!("{key} {}", json!(metas))).to_string()
     });
     lines.collect()
 }

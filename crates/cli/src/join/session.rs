@@ -2,6 +2,7 @@
 //! the client reconnects.
 
 mod catching_up;
+mod ending;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,14 +14,16 @@ use tokio::time::Instant;
 use wingbeat::channels_client::{
     Channel, ChannelState, EventError, Events, Payload, Presence, Presences, PushError, RawEvent, Socket,
 };
+use wingbeat_base::escaped::Escaped;
 use wingbeat_base::grace::Grace;
 
 use super::Join;
 use super::flow::FlowControl;
 use super::line::{HELP, Line};
+use super::outcome::Outcome;
 use super::presences;
-use super::status::{StatusChange, refusal, subscribe};
-use super::transcript::{Entry, Transcript};
+use super::status::{StatusChange, join_failure, subscribe};
+use super::transcript::{Entry, Transcript, text};
 use crate::console::{Console, Input};
 use crate::exit::Failure;
 
@@ -31,6 +34,10 @@ pub(super) struct Session {
     linger: Duration,
     /// Timeout for a reply.
     timeout: Duration,
+    /// The value of `--rejoin-timeout`, and the end of the current wait for a new join.
+    rejoin_timeout: Option<Duration>,
+    rejoin_deadline: Option<Instant>,
+    is_long_poll: bool,
     is_verbose: bool,
     /// Whether `--last` or `--since` asks for the topic's history.
     has_history: bool,
@@ -43,8 +50,9 @@ pub(super) struct Session {
     pending: JoinSet<RequestResult>,
     flow: FlowControl,
     lines: u64,
-    /// The first reason why the server may not have received all events.
-    lost: Option<String>,
+    /// A pipe has ended without `--linger`. The leave waits like a push, so that it follows all buffered pushes.
+    wants_to_leave: bool,
+    outcome: Outcome,
 }
 
 /// The result of a request, and its round-trip time.
@@ -77,6 +85,9 @@ impl Session {
             transcript,
             linger: join.linger,
             timeout: join.timeout,
+            rejoin_timeout: join.rejoin_timeout,
+            rejoin_deadline: None,
+            is_long_poll: join.long_poll,
             is_verbose: join.verbose,
             has_history: join.last.is_some() || join.since.is_some(),
             missed: Arc::default(),
@@ -85,7 +96,8 @@ impl Session {
             pending: JoinSet::new(),
             flow: FlowControl::new(join.timeout),
             lines: 0,
-            lost: None,
+            wants_to_leave: false,
+            outcome: Outcome::default(),
         }
     }
 
@@ -94,7 +106,7 @@ impl Session {
         // Subscribe before joining, or the first events would be missed.
         let presence = Presence::new(channel);
         let mut events = channel.events::<RawEvent>();
-        let mut status = subscribe(socket, channel);
+        let mut status = subscribe(socket, channel, self.is_long_poll);
         let missed = self.missed.clone();
         channel.on_history(move |state| _ = missed.fetch_add(state.missed(), Ordering::Relaxed));
         if !self.join(channel, &mut status).await? {
@@ -117,20 +129,32 @@ impl Session {
         status: &mut Receiver<StatusChange>,
     ) -> Result<(), Failure> {
         let mut leaving_at = None;
-        let (mut silence, mut linger) = (Grace::default(), Grace::default());
+        let (mut silence, mut linger, mut patience) = (Grace::default(), Grace::default(), Grace::default());
         loop {
             self.console.flush()?;
+            let is_joined = channel.state() == ChannelState::Joined;
             // Pushes while the channel is lost would expire, so input waits until it is joined again.
-            let has_space = self.flow.has_space(self.pending.len()) && channel.state() == ChannelState::Joined;
+            let has_space = self.flow.has_space(self.pending.len()) && is_joined;
+            if self.wants_to_leave && has_space || !self.console.has_reader() {
+                break;
+            }
+            let deadline = self.update_deadline(is_joined);
             let next = tokio::select! {
                 event = events.recv() => match event {
                     Some(event) => self.handle_event(event, events, presence)?,
                     // The server has closed the channel.
                     None => Next::Leave,
                 },
-                Some(status) = status.recv() => self.handle_status(status)?,
+                Some(status) = status.recv() => self.handle_status(status),
                 Some(answered) = self.pending.join_next() => self.handle_answer(answered.ok())?,
-                input = self.console.next(has_space) => self.handle_input(input?, socket, channel)?,
+                input = self.console.next_or_end(has_space) => match input? {
+                    Some(input) => self.handle_input(input, socket, channel)?,
+                    None => Next::Stay,
+                },
+                () = patience.until(deadline) => {
+                    self.show_arrived(events, presence).await?;
+                    return Err(self.give_up());
+                }
                 () = silence.until(self.flow.silent_at()) => {
                     self.flow.handle_silence();
                     Next::Stay
@@ -138,17 +162,17 @@ impl Session {
                 () = linger.until(leaving_at) => Next::Leave,
             };
             match next {
-                Next::Stay if self.console.has_reader() => {}
-                Next::Leave | Next::Stay => {
-                    if self.has_history && !self.console.is_terminal() {
-                        self.catch_up(socket, events, presence).await?;
-                    }
-                    self.leave(channel, status).await?;
-                    return self.check_input().await;
-                }
+                Next::Stay => {}
+                Next::Leave => break,
                 Next::Linger => leaving_at = Instant::now().checked_add(self.linger),
             }
         }
+        self.show_arrived(events, presence).await?;
+        if self.has_history && !self.console.is_terminal() {
+            self.catch_up(socket, events, presence).await?;
+        }
+        self.leave(channel, status).await?;
+        self.check_end().await
     }
 
     /// Joins for the first time. Returns `false` if the input ended before the reply.
@@ -157,17 +181,20 @@ impl Session {
         let mut joining = channel.join_within(self.timeout);
         loop {
             let answer = tokio::select! {
+                // A close just after the reply is no failure of the join.
+                biased;
                 answer = &mut joining => answer,
                 Some(status) = status.recv() => {
                     match status {
-                        StatusChange::ConnectFailed(failure) => return Err(failure),
+                        StatusChange::ConnectFailed { failure, .. } => return Err(self.outcome.take_failure().unwrap_or(failure)),
+                        StatusChange::ErrorClose(failure) => return Err(failure),
                         StatusChange::Closed => return Err(Failure::refused("the server closed the connection during join")),
                         // `joining` also returns this error.
-                        StatusChange::JoinFailed(_) => continue,
+                        StatusChange::JoinFailed { .. } => continue,
                         StatusChange::Open => since = Instant::now(),
-                        StatusChange::Joined | StatusChange::Lost(_) | StatusChange::Crashed => {}
+                        StatusChange::Joined | StatusChange::Lost(_) | StatusChange::Crashed | StatusChange::Remark(_) => {}
                     }
-                    self.handle_status(status)?;
+                    self.handle_status(status);
                     continue;
                 }
                 input = self.console.next(false) => match input? {
@@ -179,65 +206,10 @@ impl Session {
                     Input::Interrupted => return Err(Failure::interrupted()),
                 },
             };
-            let payload = answer.map_err(|error| Failure::refused(refusal(&error)))?;
+            let payload = answer.map_err(|error| join_failure(&error))?;
             self.show(Entry::Reply("phx_join", "ok", &payload, since.elapsed()))?;
             return Ok(true);
         }
-    }
-
-    /// Leaves the channel, and prints the replies that come before the reply to the leave: the server answers in order.
-    async fn leave(&mut self, channel: &Channel, status: &mut Receiver<StatusChange>) -> Result<(), Failure> {
-        let mut leaving = channel.leave();
-        let (mut has_left, mut is_unanswered, mut heard) = (false, false, Instant::now());
-        let mut silence = Grace::default();
-        while !has_left || !self.pending.is_empty() {
-            tokio::select! {
-                biased;
-                Some(answered) = self.pending.join_next() => {
-                    is_unanswered |= answered.as_ref().is_ok_and(|answered| answered.result.is_err());
-                    self.handle_answer(answered.ok())?;
-                    self.console.flush()?;
-                    heard = Instant::now();
-                }
-                _ = &mut leaving, if !has_left => has_left = true,
-                input = self.console.next(false) => if input? == Input::Interrupted {
-                    return Err(Failure::interrupted());
-                },
-                () = silence.until(heard.checked_add(self.timeout)) => return Err(Failure::lost(format!(
-                    "the server has answered nothing for {:?}, and answers may be missing; --timeout SECONDS waits longer",
-                    self.timeout
-                ))),
-            }
-        }
-        // A lost connection also completes the leave. So check whether it explains missing replies.
-        while is_unanswered && let Ok(status) = status.try_recv() {
-            match status {
-                StatusChange::Crashed => self.note_lost("the channel crashed"),
-                StatusChange::Lost(why) => self.note_lost(&why),
-                StatusChange::ConnectFailed(failure) => return Err(failure),
-                StatusChange::Open | StatusChange::Joined | StatusChange::JoinFailed(_) | StatusChange::Closed => {}
-            }
-        }
-        self.console.flush()
-    }
-
-    /// Checks that the server has received the whole input of a pipe.
-    async fn check_input(&mut self) -> Result<(), Failure> {
-        if self.console.is_terminal() || !self.console.has_reader() {
-            return Ok(());
-        }
-        if let Some(why) = &self.lost {
-            return Err(Failure::lost(format!("some events may be lost: {why}")));
-        }
-        if self.console.has_more().await {
-            return Err(Failure::lost("the server has ended the channel before all of the input was sent"));
-        }
-        Ok(())
-    }
-
-    /// Records that events may be lost. The first reason stays.
-    fn note_lost(&mut self, why: &str) {
-        self.lost.get_or_insert_with(|| why.to_owned());
     }
 
     fn handle_event(
@@ -273,19 +245,24 @@ impl Session {
         self.console.set_prompt(&presences::prompt(&present))
     }
 
-    fn handle_status(&mut self, status: StatusChange) -> Result<Next, Failure> {
+    fn handle_status(&mut self, status: StatusChange) -> Next {
+        self.outcome.handle_status(&status);
         match status {
             StatusChange::Open | StatusChange::Joined if !self.is_verbose => {}
             StatusChange::Open => self.remark("* connected"),
             StatusChange::Joined => self.remark("* joined"),
-            // `Lost` is reported as well.
+            // A remark follows.
             StatusChange::Crashed => {}
-            StatusChange::Lost(why) => self.remark(&why),
-            StatusChange::JoinFailed(why) => self.remark(&format!("{why}; trying again")),
-            StatusChange::ConnectFailed(failure) => self.remark(&format!("{failure}; trying again")),
-            StatusChange::Closed => return Ok(Next::Leave),
+            StatusChange::Remark(remark) => self.remark(&remark),
+            StatusChange::Lost(failure) | StatusChange::ErrorClose(failure) => {
+                self.remark(&format!("{failure}; reconnecting"))
+            }
+            StatusChange::JoinFailed { failure, .. } | StatusChange::ConnectFailed { failure, .. } => {
+                self.remark(&format!("{failure}; trying again"));
+            }
+            StatusChange::Closed => return Next::Leave,
         }
-        Ok(Next::Stay)
+        Next::Stay
     }
 
     fn handle_answer(&mut self, answered: Option<RequestResult>) -> Result<Next, Failure> {
@@ -300,6 +277,8 @@ impl Session {
             (Request::Push(event, _), Ok(payload)) => self.show(Entry::Reply(&event, "ok", &payload, rtt))?,
             (Request::Push(event, _), Err(PushError::Refused { status, response })) => {
                 self.show(Entry::Reply(&event, &status, &response, rtt))?;
+                let why = format!("the server answered {event} with {}: {}", Escaped(&status), text(&response));
+                self.outcome.handle_error_reply(Failure::refused(why));
             }
             // Many events have no reply by design.
             (Request::Push(..), Err(PushError::Timeout | PushError::Closed)) if !self.is_verbose => {}
@@ -307,7 +286,7 @@ impl Session {
                 let why = format!("{event}: {error}");
                 self.remark(&why);
                 if !matches!(error, PushError::Timeout | PushError::Closed) {
-                    self.note_lost(&why);
+                    self.outcome.handle_lost_push(&why);
                 }
             }
         }
@@ -318,7 +297,11 @@ impl Session {
         let line = match input {
             Input::Line(line) => line,
             Input::Interrupted => return Err(Failure::interrupted()),
-            Input::End if self.linger.is_zero() || self.console.is_terminal() => return Ok(Next::Leave),
+            Input::End if self.console.is_terminal() => return Ok(Next::Leave),
+            Input::End if self.linger.is_zero() => {
+                self.wants_to_leave = true;
+                return Ok(Next::Stay);
+            }
             Input::End => return Ok(Next::Linger),
         };
         self.lines += 1;

@@ -2,15 +2,19 @@
 //! they must never wait for space in the queue.
 
 use tokio::sync::mpsc;
-use wingbeat::channels_client::{Channel, ChannelError, CloseCode, PushError, Socket, SocketError};
+use wingbeat::channels_client::{Channel, ChannelError, CloseCode, ConnectionEnd, PushError, Socket, SocketError};
+use wingbeat::client::ConnectError;
 use wingbeat::phoenix::events;
+use wingbeat_base::escaped::Escaped;
 
 use super::transcript::text;
-use crate::console::readable;
-use crate::exit::Failure;
+use crate::exit::{Failure, is_good, reason_suffix};
 
-/// Capacity of the queue. If it is full, new changes are dropped.
+/// Capacity of the queue. If it is full, new changes are dropped. Remarks may fill only half of it.
 const MAX_STATUS_CHANGES: usize = 64;
+
+/// The close codes of a server that restarts or is busy. The last two stand for the HTTP statuses 429 and 503.
+const COME_BACK_CODES: [u16; 4] = [1012, 1013, 4429, 4503];
 
 #[derive(Debug)]
 pub(super) enum StatusChange {
@@ -18,42 +22,40 @@ pub(super) enum StatusChange {
     Open,
     /// The channel is joined.
     Joined,
-    /// The channel has crashed on the server. Unlike `Lost`, this also comes between `phx_leave` and its reply, when the
+    /// The channel has crashed on the server. Unlike its `Remark`, this also comes between `phx_leave` and its reply, when the
     /// channel's `on_error` is no longer called.
     Crashed,
-    /// The connection or the channel is lost. The client restores it.
-    Lost(String),
+    /// The connection is lost, or the server has asked the client to come back. The client reconnects.
+    Lost(Failure),
+    /// The server closed the connection with an error. The client reconnects.
+    ErrorClose(Failure),
     /// A join failed. The client tries again.
-    JoinFailed(String),
-    /// An attempt to connect failed.
-    ConnectFailed(Failure),
+    JoinFailed { failure: Failure, is_refusal: bool },
+    /// An attempt to connect failed. A server that is only busy or down has not refused it.
+    ConnectFailed { failure: Failure, is_refusal: bool },
+    /// Information for the user, which does not change the exit status.
+    Remark(String),
     /// The server closed the connection with 1000. The command ends.
     Closed,
 }
 
 /// Registers the callbacks. Their changes arrive at the returned receiver.
-pub(super) fn subscribe(socket: &Socket, channel: &Channel) -> mpsc::Receiver<StatusChange> {
+pub(super) fn subscribe(socket: &Socket, channel: &Channel, is_long_poll: bool) -> mpsc::Receiver<StatusChange> {
     let (sender, status) = mpsc::channel(MAX_STATUS_CHANGES);
     let new_sender = || {
         let sender = sender.clone();
-        move |status| _ = sender.try_send(status)
+        move |status| {
+            if !matches!(status, StatusChange::Remark(_)) || sender.capacity() > MAX_STATUS_CHANGES / 2 {
+                let _ = sender.try_send(status);
+            }
+        }
     };
     let send = new_sender();
     socket.on_open(move || send(StatusChange::Open));
     let send = new_sender();
-    socket.on_close(move |closed| {
-        send(match closed.code {
-            CloseCode::NORMAL => StatusChange::Closed,
-            code => StatusChange::Lost(format!("the connection was closed with {code}; reconnecting")),
-        });
-    });
+    socket.on_close(move |end| send(of_close(end, is_long_poll)));
     let send = new_sender();
-    socket.on_error(move |error| {
-        send(match error {
-            SocketError::Connect(error) => StatusChange::ConnectFailed(Failure::unconnected(&**error)),
-            error => StatusChange::Lost(error.to_string()),
-        });
-    });
+    socket.on_error(move |error| send(of_error(error)));
     let (send, topic) = (new_sender(), channel.topic().to_owned());
     socket.on_message(move |message| {
         if message.event == events::ERROR && message.topic == topic {
@@ -64,23 +66,47 @@ pub(super) fn subscribe(socket: &Socket, channel: &Channel) -> mpsc::Receiver<St
     channel.on_join(move |answer| {
         send(match answer {
             Ok(_) => StatusChange::Joined,
-            Err(error) => StatusChange::JoinFailed(refusal(error)),
+            Err(error) => {
+                StatusChange::JoinFailed { failure: join_failure(error), is_refusal: error.response().is_some() }
+            }
         });
     });
     let send = new_sender();
     channel.on_error(move |error| {
-        send(StatusChange::Lost(match error {
-            ChannelError::Server(why) => format!("the channel crashed: {}; joining it again", readable(&text(why))),
+        send(StatusChange::Remark(match error {
+            ChannelError::Server(why) => format!("the channel crashed: {}; joining it again", text(why)),
             error => format!("{error}; joining the channel again"),
         }));
     });
     status
 }
 
+fn of_error(error: &SocketError) -> StatusChange {
+    let SocketError::Connect(cause) = error else { return StatusChange::Remark(Escaped(error).to_string()) };
+    let is_refused_poll = error.status().is_some() && !cause.is::<ConnectError>();
+    let failure = if is_refused_poll { Failure::refused(cause.to_string()) } else { Failure::unconnected(&**cause) };
+    // A proxy sends other statuses, such as 404 and 502, while the server is being deployed.
+    StatusChange::ConnectFailed { failure, is_refusal: matches!(error.status(), Some(401 | 403)) }
+}
+
+fn of_close(end: &ConnectionEnd, is_long_poll: bool) -> StatusChange {
+    let ConnectionEnd { code, reason } = end;
+    // Long polling has no Close frames. The client chooses a code, also if it has only lost the server.
+    let is_lost = *code == CloseCode::ABNORMAL || is_long_poll && *code != CloseCode::TOO_BIG;
+    match *code {
+        CloseCode::NORMAL => StatusChange::Closed,
+        code if is_lost || is_good(code) => {
+            StatusChange::Lost(Failure::lost(format!("the connection was closed with {code}{}", reason_suffix(reason))))
+        }
+        code if COME_BACK_CODES.contains(&code.value()) => StatusChange::Lost(Failure::closed(code, reason)),
+        code => StatusChange::ErrorClose(Failure::closed(code, reason)),
+    }
+}
+
 /// The reason why a join failed.
-pub(super) fn refusal(error: &PushError) -> String {
+pub(super) fn join_failure(error: &PushError) -> Failure {
     match error.response() {
-        Some(response) => format!("the server refused the join: {}", readable(&text(response))),
-        None => format!("cannot join the channel: {error}"),
+        Some(response) => Failure::refused(format!("the server refused the join: {}", text(response))),
+        None => Failure::lost(format!("cannot join the channel: {error}")),
     }
 }

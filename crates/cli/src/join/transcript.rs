@@ -1,4 +1,5 @@
-//! Formats the events of a channel for a terminal, for a pipe or as JSON.
+//! Formats the events of a channel for a terminal, for a pipe or as JSON. Each entry is one line, whatever the
+//! server has sent.
 
 use std::borrow::Cow;
 use std::time::{Duration, SystemTime};
@@ -6,8 +7,9 @@ use std::time::{Duration, SystemTime};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use wingbeat::channels_client::Payload;
+use wingbeat_base::escaped::{Escaped, controls_display};
 
-use crate::console::{Tone, readable};
+use crate::console::Tone;
 use crate::form::Form;
 use crate::notation::Notation;
 use crate::record::{Direction, unix_seconds};
@@ -82,11 +84,11 @@ impl Transcript {
                     Entry::Reply(..) => ("=", Tone::Bad),
                     // These lines already begin with `+` or `-`.
                     Entry::PresenceJoined(_) | Entry::PresenceLeft(_) => {
-                        return Some(palette.paint(Tone::Faint, &readable(&line)));
+                        return Some(palette.paint(Tone::Faint, &line));
                     }
                     _ => ("<", Tone::Incoming),
                 };
-                Some(format!("{} {}", palette.paint(tone, mark), readable(&line)))
+                Some(format!("{} {line}", palette.paint(tone, mark)))
             }
         }
     }
@@ -96,21 +98,21 @@ fn plain(entry: Entry<'_>) -> Option<String> {
     Some(match entry {
         // The user knows what they have sent.
         Entry::Push(..) => return None,
-        Entry::Event(event, payload, _) => format!("{event} {}", text(payload)),
+        Entry::Event(event, payload, _) => format!("{} {}", Escaped(event), text(payload)),
         Entry::Position(at) => format!("phx_history {}", to_json(&HistoryRecord { state: None, at })),
         Entry::Gap(at) => format!("phx_history {}", to_json(&HistoryRecord { state: Some("gap"), at })),
         Entry::Reply(event, status, payload, rtt) => {
-            format!("{event} {status} {} {:.3} ms", text(payload), rtt.as_secs_f64() * 1e3)
+            format!("{} {} {} {:.3} ms", Escaped(event), Escaped(status), text(payload), rtt.as_secs_f64() * 1e3)
         }
-        Entry::PresenceJoined(key) => format!("+ {key}"),
-        Entry::PresenceLeft(key) => format!("- {key}"),
+        Entry::PresenceJoined(key) => format!("+ {}", Escaped(key)),
+        Entry::PresenceLeft(key) => format!("- {}", Escaped(key)),
     })
 }
 
-/// Formats a payload: JSON unchanged, bytes as `hex:..`.
+/// Formats a payload: JSON on one line, bytes as `hex:..`.
 pub(super) fn text(payload: &Payload) -> Cow<'_, str> {
     match payload {
-        Payload::Json(json) => Cow::Borrowed(json.get()),
+        Payload::Json(json) => json_line(json.get().into()),
         Payload::Binary(bytes) => Cow::Owned(Notation::Hex.write(bytes)),
     }
 }
@@ -152,7 +154,25 @@ fn json(entry: Entry<'_>) -> String {
 }
 
 fn to_json(value: &impl Serialize) -> String {
-    serde_json::to_string(value).expect("text, numbers and JSON have a form in JSON")
+    let json = serde_json::to_string(value).expect("text, numbers and JSON have a form in JSON");
+    json_line(json.into()).into_owned()
+}
+
+/// Puts JSON on one line without parsing it, which could round numbers and reorder keys. Line breaks and tabs can only
+/// stand between tokens. Other characters that end a line for some readers, such as U+2028, can only stand in strings.
+fn json_line(json: Cow<'_, str>) -> Cow<'_, str> {
+    if !json.contains(controls_display) {
+        return json;
+    }
+    let mut line = String::with_capacity(json.len());
+    for letter in json.split(['\n', '\r', '\t']).flat_map(|part| part.trim_ascii().chars()) {
+        if controls_display(letter) {
+            line.push_str(&format!("\\u{:04x}", u32::from(letter)));
+        } else {
+            line.push(letter);
+        }
+    }
+    Cow::Owned(line)
 }
 
 #[cfg(test)]
@@ -160,6 +180,29 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+
+    #[test]
+    fn no_text_of_the_server_starts_a_new_line() {
+        let json = "{\r\n  \"b\": \" \u{2028}\u{85}\\n \",\n\t\"a\": 1.10\n}";
+        let expected = r#"{"b": " \u2028\u0085\n ","a": 1.10}"#;
+        let payload = Payload::Json(serde_json::from_str(json).expect("JSON"));
+        let name = "a\n+ b\r\u{2029}";
+        for (entry, has_payload) in [
+            (Entry::Event(name, &payload, Some(name)), true),
+            (Entry::Reply(name, name, &payload, Duration::ZERO), true),
+            (Entry::Position(name), false),
+            (Entry::Gap(name), false),
+            (Entry::PresenceJoined(name), false),
+            (Entry::PresenceLeft(name), false),
+        ] {
+            let lines = [Form::Plain, Form::Json].map(|form| Transcript { form }.line(entry).expect("a line"));
+            for line in &lines {
+                assert!(!line.contains(controls_display) && line.contains(r"a\n+ b\r"), "{line:?}");
+                assert_eq!(line.contains(expected), has_payload, "{line}");
+            }
+            serde_json::from_str::<Value>(&lines[1]).expect("JSON");
+        }
+    }
 
     #[test]
     fn entries_as_text_and_as_json() {

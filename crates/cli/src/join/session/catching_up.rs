@@ -4,7 +4,9 @@
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 
+use tokio::time::Instant;
 use wingbeat::channels_client::{Events, Presence, Socket};
+use wingbeat_base::grace::Grace;
 
 use super::Session;
 use crate::console::Input;
@@ -24,6 +26,7 @@ impl Session {
         while has_heard {
             has_heard = false;
             let mut pending = pin!(socket.ping());
+            let (mut silence, mut heard) = (Grace::default(), Instant::now());
             loop {
                 // Events that came before the reply are handled first.
                 tokio::select! {
@@ -39,9 +42,13 @@ impl Session {
                     input = self.console.next(false) => if input? == Input::Interrupted {
                         return Err(Failure::interrupted());
                     },
+                    () = silence.until(heard.checked_add(self.timeout)) => return Err(self.silence()),
                 }
                 // An event has arrived. Ping again if some are still missing.
                 has_heard = self.shown < self.missed.load(Ordering::Relaxed);
+                if has_heard {
+                    heard = Instant::now();
+                }
             }
         }
         self.console.flush()

@@ -1,0 +1,113 @@
+//! The end of a session: when to give up on a server, how to leave the channel, and the exit status.
+
+use std::future::ready;
+
+use tokio::sync::mpsc::Receiver;
+use tokio::task::coop::unconstrained;
+use tokio::time::Instant;
+use wingbeat::channels_client::{Channel, Events, Presence};
+use wingbeat_base::grace::{Grace, deadline_after};
+
+use super::Session;
+use crate::console::Input;
+use crate::exit::Failure;
+use crate::join::status::StatusChange;
+
+impl Session {
+    /// Starts or stops the wait for a new join, and returns the time at which to give up on the server. By default, a
+    /// session that only listens outlasts any outage, but no refusal.
+    pub(super) fn update_deadline(&mut self, is_joined: bool) -> Option<Instant> {
+        let is_waiting = self.wants_to_leave || self.console.has_waiting_input();
+        if is_joined {
+            self.rejoin_deadline = None;
+            return self.flow.read_deadline().filter(|_| is_waiting);
+        }
+        let is_stuck = is_waiting || self.outcome.is_refused() && !self.console.is_terminal();
+        let limit = self.rejoin_timeout.or(is_stuck.then_some(self.timeout));
+        self.rejoin_deadline =
+            limit.map(|limit| self.rejoin_deadline.unwrap_or_else(|| deadline_after(Instant::now(), limit)));
+        self.rejoin_deadline
+    }
+
+    /// The failure when the time of [`update_deadline`](Self::update_deadline) has come.
+    pub(super) fn give_up(&mut self) -> Failure {
+        if self.rejoin_deadline.is_none() {
+            return self.silence();
+        }
+        let limit = self.rejoin_timeout.unwrap_or(self.timeout);
+        self.remark(&format!("cannot join the channel again within {limit:?}; --rejoin-timeout SECONDS tries longer"));
+        self.outcome.take_failure().unwrap_or_else(|| Failure::lost("the channel was lost"))
+    }
+
+    pub(super) fn silence(&self) -> Failure {
+        Failure::lost(format!(
+            "the server has answered nothing for {:?}, and answers may be missing; --timeout SECONDS waits longer",
+            self.timeout
+        ))
+    }
+
+    /// Prints the events that have already arrived, such as those just before the server's close.
+    pub(super) async fn show_arrived(&mut self, events: &mut Events, presence: &Presence) -> Result<(), Failure> {
+        loop {
+            tokio::select! {
+                biased;
+                Some(event) = unconstrained(events.recv()) => {
+                    self.handle_event(event, events, presence)?;
+                }
+                () = ready(()) => return self.console.flush(),
+            }
+        }
+    }
+
+    /// Leaves the channel, and prints the replies that come before the reply to the leave: the server answers in order.
+    pub(super) async fn leave(
+        &mut self,
+        channel: &Channel,
+        status: &mut Receiver<StatusChange>,
+    ) -> Result<(), Failure> {
+        while let Ok(status) = status.try_recv() {
+            self.handle_status(status);
+        }
+        let mut leaving = channel.leave();
+        let (mut has_left, mut is_unanswered, mut heard) = (false, false, Instant::now());
+        let mut silence = Grace::default();
+        while !has_left || !self.pending.is_empty() {
+            tokio::select! {
+                biased;
+                Some(answered) = self.pending.join_next() => {
+                    let error = answered.as_ref().ok().and_then(|answered| answered.result.as_ref().err());
+                    is_unanswered |= error.is_some_and(|error| error.response().is_none());
+                    self.handle_answer(answered.ok())?;
+                    self.console.flush()?;
+                    heard = Instant::now();
+                }
+                _ = &mut leaving, if !has_left => has_left = true,
+                input = self.console.next(false) => if input? == Input::Interrupted {
+                    return Err(Failure::interrupted());
+                },
+                () = silence.until(heard.checked_add(self.timeout)) => return Err(self.silence()),
+            }
+        }
+        // A lost connection also completes the leave. That is a failure only if it explains missing replies.
+        while let Ok(status) = status.try_recv() {
+            if is_unanswered || matches!(status, StatusChange::ErrorClose(_)) {
+                self.outcome.handle_status(&status);
+            }
+        }
+        self.console.flush()
+    }
+
+    /// Checks that the server has accepted the whole input of a pipe, and that the channel lasted until the end.
+    pub(super) async fn check_end(&mut self) -> Result<(), Failure> {
+        if self.console.is_terminal() || !self.console.has_reader() {
+            return Ok(());
+        }
+        if let Some(failure) = self.outcome.take_failure() {
+            return Err(failure);
+        }
+        if self.console.has_more().await {
+            return Err(Failure::lost("the server has ended the channel before all of the input was sent"));
+        }
+        self.outcome.take_error_reply().map_or(Ok(()), Err)
+    }
+}
