@@ -19,7 +19,7 @@ async fn main() -> ExitCode {
         Err(error) => (Err(error.into()), ExitCode::from(2)),
     };
     let Err(error) = outcome else { return ExitCode::SUCCESS };
-    eprintln!("wingbeat-chat: {error}");
+    let _ = writeln!(io::stderr(), "wingbeat-chat: {error}");
     failure
 }
 

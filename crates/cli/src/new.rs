@@ -13,8 +13,8 @@ use clap::Args;
 use source::Source;
 use templates::Kind;
 
-use crate::client;
 use crate::secret::random_secret;
+use crate::{client, output};
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -145,8 +145,7 @@ impl New {
                  Then start the page in a second terminal, in the same folder:\n\n    npm run dev"
             }
         };
-        println!("Created {name}. {}", steps.replace("{name}", name));
-        Ok(())
+        Ok(output::print(format_args!("Created {name}. {}", steps.replace("{name}", name)))?)
     }
 }
 

@@ -14,6 +14,7 @@ mod listen;
 mod metrics;
 mod new;
 mod nodes;
+mod output;
 mod rolling;
 mod secrets;
 mod serve;

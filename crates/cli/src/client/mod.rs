@@ -14,7 +14,7 @@ use clap::Args;
 use serde::Deserialize;
 use wingbeat::channels::hooks::CLIENT_MODULES;
 
-use crate::files;
+use crate::{files, output};
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -36,14 +36,14 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Writes or updates the package. After an error, the folder is as it was.
+    /// Writes or updates the package. If that fails, the folder is as it was.
     pub(crate) fn run(self) -> Result<(), Failure> {
         let folder = self.out.display();
         own_files(&self.out)
             .and_then(|own| Ok(update::apply(&self.out, &own, &package())?))
             .map_err(|error| format!("cannot write the package to {folder}: {error}"))?;
-        println!("Wrote the package to {folder}. To install it:\n\n    npm install {}", npm_argument(&self.out));
-        Ok(())
+        let argument = npm_argument(&self.out);
+        Ok(output::print(format_args!("Wrote the package to {folder}. To install it:\n\n    npm install {argument}"))?)
     }
 }
 
