@@ -133,7 +133,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("projects", Computes, projects::check,
         "new projects outside the checkout, and the tutorial: build, tests, browser")
         .needs(&[PAGES, &[program("curl")]]),
-    Step::new("features", Computes, |workspace| cargo(workspace, "check --workspace --no-default-features --locked"),
+    Step::new("features", Computes, features,
         "builds without default features"),
     Step::new("fuzz", Computes, fuzz::check,
         "the fuzz targets with their seeds, whole and damaged (--all: a minute of fuzzing each)"),
@@ -211,6 +211,12 @@ pub(crate) const STEPS: &[Step] = &[
 /// Runs a command of cargo, which counts as one test.
 fn cargo(workspace: &Workspace, arguments: &str) -> Result<Tally, Failure> {
     workspace.run(&mut workspace.cargo(arguments.split(' '))).map(|_| Tally::PASSED)
+}
+
+fn features(workspace: &Workspace) -> Result<Tally, Failure> {
+    cargo(workspace, "check --workspace --exclude wingbeat-cli --no-default-features --locked")?;
+    // Alone, because other packages enable the brokers and the inspector in the crate `wingbeat`.
+    cargo(workspace, "check --package wingbeat-cli --no-default-features --locked")
 }
 
 fn clippy(workspace: &Workspace) -> Result<Tally, Failure> {

@@ -132,3 +132,27 @@ fn the_list_of_examples_has_the_command_of_each_example() {
     let listed: BTreeSet<String> = commands.map(|code| code.split(" -- ").next().unwrap().to_owned()).collect();
     assert_eq!(listed, expected, "{EXAMPLES}");
 }
+
+/// Each crate in a build of the program with only these features, as a line with its name, version and features.
+fn crates_of_program(features: &str) -> String {
+    let tree = "tree --locked --package wingbeat-cli --edges normal --prefix none --no-default-features".split(' ');
+    let output = Command::new(env!("CARGO")).args(tree).args(["--format", "{p} {f}", "--features", features]).output();
+    let output = output.unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn brokers_and_the_inspector_can_be_left_out_of_the_program() {
+    let (all, least) = (crates_of_program("default"), crates_of_program(""));
+    for name in ["wingbeat-nats", "wingbeat-redis", "wingbeat-postgres", "wingbeat-inspector", "ratatui"] {
+        let line = format!("\n{name} v");
+        assert!(all.contains(&line) && !least.contains(&line), "{name}");
+    }
+}
+
+/// The manifest of `wingbeat-nats` says why NATS is the exception.
+#[test]
+fn only_nats_brings_the_test_clock_of_tokio_into_the_program() {
+    assert!(!crates_of_program("dev-cert,inspector,postgres,redis").contains("test-util"));
+}

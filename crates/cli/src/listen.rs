@@ -108,7 +108,7 @@ fn dev_cert() -> Result<TlsConfig, Failure> {
 
 #[cfg(not(feature = "dev-cert"))]
 fn dev_cert() -> Result<TlsConfig, Failure> {
-    Err("--dev-cert is not available: this program was built without the feature dev-cert".into())
+    Err(crate::features::missing("--dev-cert", "dev-cert").into())
 }
 
 /// The addresses on which the server listens, such as `http://127.0.0.1:4000` or `unix:/run/wingbeat`.

@@ -1,5 +1,8 @@
 //! The program `wingbeat`. Each command has a file or folder; `serve` is the default command.
 
+// `println!` panics if its pipe is closed. Print with the module `output`.
+#![warn(clippy::print_stdout, clippy::print_stderr)]
+
 mod bench;
 mod client;
 mod completions;
@@ -7,8 +10,13 @@ mod connect;
 mod connection_args;
 mod console;
 mod exit;
+mod features;
 mod files;
 mod form;
+#[cfg(feature = "inspector")]
+mod inspect;
+#[cfg(not(feature = "inspector"))]
+#[path = "inspect/left_out.rs"]
 mod inspect;
 mod join;
 mod listen;

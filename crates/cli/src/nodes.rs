@@ -3,12 +3,18 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
-use wingbeat::nats::{Nats, Routing};
-use wingbeat::postgres::Postgres;
+#[cfg(feature = "nats")]
+use wingbeat::nats::Routing;
 use wingbeat::prelude::*;
-use wingbeat::redis::Redis;
+#[cfg(all(feature = "redis", not(feature = "nats")))]
+use wingbeat::redis::Routing;
 
+use crate::exit::Failure;
 use crate::secret::Secret;
+
+/// `--routing` requires a broker that this build lacks, so its value is never used.
+#[cfg(not(any(feature = "nats", feature = "redis")))]
+type Routing = String;
 
 /// How to reach the other nodes.
 #[derive(Args, Debug)]
@@ -34,7 +40,6 @@ pub(crate) struct Nodes {
     #[arg(long, value_name = "FILE", env = "WINGBEAT_BROKER_CA", hide_env_values = true, requires = "broker")]
     broker_ca: Option<PathBuf>,
     /// Logs in to NATS with this credentials file
-    #[cfg(feature = "nats-credentials")]
     #[arg(long, value_name = "FILE", env = "WINGBEAT_NATS_CREDENTIALS", hide_env_values = true)]
     #[arg(requires = "nats", conflicts_with_all = ["redis", "postgres"])]
     nats_credentials: Option<PathBuf>,
@@ -45,36 +50,62 @@ pub(crate) struct Nodes {
 }
 
 impl Nodes {
-    /// Connects `endpoint`, if there are other nodes.
-    pub(crate) fn connect(self, endpoint: Endpoint) -> Endpoint {
+    /// Connects `endpoint`, if there are other nodes. Fails if this build lacks the feature for their broker.
+    pub(crate) fn connect(self, endpoint: Endpoint) -> Result<Endpoint, Failure> {
         self.warn_of_empty_variables();
-        let cluster = self.cluster.unwrap_or_else(|| "default".to_owned());
-        let routing = self.routing.unwrap_or_default();
-        match (self.nats, self.redis, self.postgres) {
-            (Some(Secret(servers)), ..) => {
-                let mut nats = Nats::connect(servers).with_cluster(cluster).with_routing(routing);
-                if let Some(path) = self.broker_ca {
-                    nats = nats.with_root_certificates(path);
-                }
-                #[cfg(feature = "nats-credentials")]
-                if let Some(path) = self.nats_credentials {
-                    nats = nats.with_credentials_file(path);
-                }
-                if let Some(replicas) = self.nats_replicas {
-                    nats = nats.with_log_replicas(replicas.into());
-                }
-                endpoint.with_adapter(nats)
+        match (&self.nats, &self.redis, &self.postgres) {
+            #[cfg(feature = "nats")]
+            (Some(Secret(servers)), ..) => Ok(endpoint.with_adapter(self.nats(servers)?)),
+            #[cfg(not(feature = "nats"))]
+            (Some(_), ..) => Err(crate::features::missing("--nats or WINGBEAT_NATS", "nats")),
+            #[cfg(feature = "redis")]
+            (None, Some(Secret(servers)), _) => Ok(endpoint.with_adapter(self.redis(servers))),
+            #[cfg(not(feature = "redis"))]
+            (None, Some(_), _) => Err(crate::features::missing("--redis or WINGBEAT_REDIS", "redis")),
+            #[cfg(feature = "postgres")]
+            (None, None, Some(Secret(url))) => {
+                Ok(endpoint.with_adapter(wingbeat::postgres::Postgres::connect(url).with_cluster(self.cluster())))
             }
-            (None, Some(Secret(servers)), _) => {
-                let mut redis = Redis::connect(servers).with_cluster(cluster).with_routing(routing);
-                if let Some(path) = self.broker_ca {
-                    redis = redis.with_root_certificates(path);
-                }
-                endpoint.with_adapter(redis)
-            }
-            (None, None, Some(Secret(url))) => endpoint.with_adapter(Postgres::connect(url).with_cluster(cluster)),
-            (None, None, None) => endpoint,
+            #[cfg(not(feature = "postgres"))]
+            (None, None, Some(_)) => Err(crate::features::missing("--postgres or WINGBEAT_POSTGRES", "postgres")),
+            (None, None, None) => Ok(endpoint),
         }
+    }
+
+    #[cfg(feature = "nats")]
+    fn nats(&self, servers: &str) -> Result<wingbeat::nats::Nats, Failure> {
+        let routing = self.routing.unwrap_or_default();
+        let mut nats = wingbeat::nats::Nats::connect(servers).with_cluster(self.cluster()).with_routing(routing);
+        if let Some(path) = &self.broker_ca {
+            nats = nats.with_root_certificates(path);
+        }
+        if let Some(replicas) = self.nats_replicas {
+            nats = nats.with_log_replicas(replicas.into());
+        }
+        match &self.nats_credentials {
+            #[cfg(feature = "nats-credentials")]
+            Some(path) => Ok(nats.with_credentials_file(path)),
+            #[cfg(not(feature = "nats-credentials"))]
+            Some(_) => {
+                Err(crate::features::missing("--nats-credentials or WINGBEAT_NATS_CREDENTIALS", "nats-credentials"))
+            }
+            None => Ok(nats),
+        }
+    }
+
+    #[cfg(feature = "redis")]
+    fn redis(&self, servers: &str) -> wingbeat::redis::Redis {
+        let routing = self.routing.unwrap_or_default();
+        let redis = wingbeat::redis::Redis::connect(servers).with_cluster(self.cluster()).with_routing(routing);
+        match &self.broker_ca {
+            Some(path) => redis.with_root_certificates(path),
+            None => redis,
+        }
+    }
+
+    #[cfg(any(feature = "nats", feature = "redis", feature = "postgres"))]
+    fn cluster(&self) -> &str {
+        self.cluster.as_deref().unwrap_or("default")
     }
 
     /// A template that has lost one of these values would split or merge clusters without a sign.

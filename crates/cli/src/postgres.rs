@@ -2,8 +2,6 @@
 
 use clap::Subcommand;
 
-use crate::output;
-
 #[derive(Debug, Subcommand)]
 pub(crate) enum Postgres {
     /// Prints the SQL that creates or upgrades the schema, for your own migrations.
@@ -15,9 +13,15 @@ pub(crate) enum Postgres {
 }
 
 impl Postgres {
+    #[cfg(feature = "postgres")]
     pub(crate) fn run(self) -> Result<(), Box<dyn std::error::Error>> {
         let Self::Schema { cluster } = self;
         let sql = wingbeat::postgres::Postgres::connect("").with_cluster(cluster).schema()?;
-        Ok(output::print(format_args!("{}", sql.trim_end()))?)
+        Ok(crate::output::print(format_args!("{}", sql.trim_end()))?)
+    }
+
+    #[cfg(not(feature = "postgres"))]
+    pub(crate) fn run(self) -> Result<(), Box<dyn std::error::Error>> {
+        Err(crate::features::missing("the command postgres", "postgres").into())
     }
 }

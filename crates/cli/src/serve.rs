@@ -5,12 +5,11 @@ use std::net::SocketAddr;
 
 use axum::Router;
 use clap::Args;
-use wingbeat::inspector::{Access, Inspector, RecorderOptions};
 use wingbeat::prelude::*;
 use wingbeat::transport::{Signal, Signals};
 use wingbeat_chat::Server;
 
-use crate::inspect;
+use crate::inspect::{self, Access};
 use crate::listen::{self, Listen};
 use crate::metrics;
 use crate::nodes::Nodes;
@@ -86,16 +85,13 @@ async fn serve(
     let mut reload = Signals::new([Signal::Hangup])?;
     let figures = metrics.map(|address| metrics::record().map(|figures| (address, figures))).transpose()?;
     let transport = config.transport.clone();
-    let endpoint = nodes.connect(if has_chat { wingbeat_chat::endpoint(config) } else { Endpoint::new(config) });
+    let endpoint = nodes.connect(if has_chat { wingbeat_chat::endpoint(config) } else { Endpoint::new(config) })?;
     let (endpoint, client_example, jwks) = match realtime {
         Some(realtime) => realtime.mount(endpoint),
         None => (endpoint, None, None),
     };
     let endpoint = match &inspect {
-        Some(access) => Inspector::of_server(RecorderOptions::default())
-            .with_access(access.clone())
-            .with_title(if has_chat { "the chat" } else { "the server" })
-            .mount(endpoint),
+        Some(access) => inspect::mount(endpoint, access, if has_chat { "the chat" } else { "the server" }),
         None => endpoint,
     };
     let readiness = wingbeat_chat::readiness(endpoint.handle());

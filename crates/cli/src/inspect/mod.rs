@@ -19,7 +19,7 @@ use wingbeat::inspector::record::Entry;
 use wingbeat::inspector::replay::Variable;
 use wingbeat::inspector::{Inspector, Recorder, RecorderOptions, format};
 
-pub(crate) use self::access::{access, address};
+pub(crate) use self::access::{Access, access, address, mount};
 use self::lines::Printer;
 use crate::connection_args::ConnectionArgs;
 use crate::exit::Failure;

@@ -1,0 +1,40 @@
+//! Replaces the module `inspect` in a build without the feature `inspector`.
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use clap::Args;
+use wingbeat::Endpoint;
+
+use crate::exit::Failure;
+use crate::features;
+
+/// Accepts all arguments, so that the error is about the feature.
+#[derive(Args, Debug)]
+#[command(disable_help_flag = true)]
+pub(crate) struct Inspect {
+    #[arg(hide = true, allow_hyphen_values = true)]
+    arguments: Vec<OsString>,
+}
+
+impl Inspect {
+    pub(crate) fn run(self) -> Result<ExitCode, Box<dyn std::error::Error>> {
+        Err(features::missing("the command inspect", "inspector").into())
+    }
+}
+
+/// Has no values, because [`access`] always fails.
+#[derive(Clone, Debug)]
+pub(crate) enum Access {}
+
+pub(crate) fn access(_token: &str) -> Result<Access, Failure> {
+    Err(features::missing("--inspect", "inspector"))
+}
+
+pub(crate) fn mount(_: Endpoint, access: &Access, _title: &str) -> Endpoint {
+    match *access {}
+}
+
+pub(crate) fn address(_place: &str, access: &Access) -> String {
+    match *access {}
+}
