@@ -8,6 +8,7 @@ mod citations;
 mod client_types;
 mod conformance;
 mod dependencies;
+mod dist;
 mod documents;
 mod fuzz;
 mod guard;
@@ -106,6 +107,8 @@ enum Command {
         #[arg(long, value_name = "URL")]
         source_url: Option<String>,
     },
+    /// Builds the program, packs the archive of a release, and prints its path.
+    Dist(dist::Dist),
     /// Packs the browser client for npm, and prints the path of the package.
     Pack,
     /// Renews the types of the npm package from the JSDoc of the browser client.
@@ -158,6 +161,10 @@ fn run(command: Command) -> Result<bool, Failure> {
             book::build(&workspace.verbose(), source_url.as_deref())?;
             println!("{}", book::folder(&workspace).display());
             if build { Ok(true) } else { book::serve(&workspace, port).map(|()| true) }
+        }
+        Command::Dist(dist) => {
+            println!("{}", dist.run(&workspace)?.display());
+            Ok(true)
         }
         Command::Pack => {
             println!("{}", pack::run(&workspace)?.display());

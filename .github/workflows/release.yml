@@ -1,0 +1,131 @@
+# Builds the archives and the image. For a tag, it also drafts a release and pushes the image. See
+# docs/internals/releases.md.
+name: release
+
+on:
+  push:
+    tags: ["v[0-9]*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  archive:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          # The oldest glibc that Rust supports.
+          - { target: x86_64-unknown-linux-gnu, os: ubuntu-24.04, glibc: "2.17" }
+          - { target: aarch64-unknown-linux-gnu, os: ubuntu-24.04-arm, glibc: "2.17" }
+          - { target: x86_64-apple-darwin, os: macos-15-intel }
+          - { target: aarch64-apple-darwin, os: macos-latest }
+          - { target: x86_64-pc-windows-msvc, os: windows-latest }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    env:
+      TARGET: ${{ matrix.target }}
+      GLIBC: ${{ matrix.glibc }}
+      # Otherwise users would have to install the runtime of Visual C++.
+      CARGO_TARGET_X86_64_PC_WINDOWS_MSVC_RUSTFLAGS: -C target-feature=+crt-static
+    steps:
+      - uses: actions/checkout@v5
+      - uses: dtolnay/rust-toolchain@stable
+      - name: Install cargo-zigbuild, which links for an older glibc
+        if: matrix.glibc
+        run: |
+          python3 -m venv "$RUNNER_TEMP/zig"
+          "$RUNNER_TEMP/zig/bin/pip" install cargo-zigbuild==0.24.0 ziglang==0.17.1
+          echo "$RUNNER_TEMP/zig/bin" >>"$GITHUB_PATH"
+      - run: cargo xtask dist --target "$TARGET" ${GLIBC:+--glibc "$GLIBC"}
+      - name: Run the program from the archive, and compare its version with the tag
+        run: |
+          mkdir unpacked
+          tar -xzf target/dist/*.tar.gz -C unpacked --strip-components 1
+          version=$(unpacked/wingbeat --version)
+          if [[ $GITHUB_REF_TYPE == tag && $version != "wingbeat ${GITHUB_REF_NAME#v}" ]]; then
+            echo "expected the version of the tag $GITHUB_REF_NAME, but the program is $version"
+            exit 1
+          fi
+      - uses: actions/upload-artifact@v4
+        with:
+          name: archive-${{ matrix.target }}
+          path: target/dist/*.tar.gz*
+          if-no-files-found: error
+
+  image:
+    needs: archive
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    permissions:
+      contents: read
+      packages: write
+    env:
+      PUSH: ${{ github.ref_type == 'tag' && vars.IMAGE_REGISTRY != '' }}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v5
+        with:
+          pattern: archive-*-linux-gnu
+          merge-multiple: true
+      - name: Unpack the archives
+        run: |
+          mkdir -p release/amd64 release/arm64
+          tar -xzf wingbeat-*-x86_64-unknown-linux-gnu.tar.gz -C release/amd64 --strip-components 1
+          tar -xzf wingbeat-*-aarch64-unknown-linux-gnu.tar.gz -C release/arm64 --strip-components 1
+      - uses: docker/setup-qemu-action@v3
+      - uses: docker/setup-buildx-action@v3
+      - name: Check that the image needs a key, gets ready with one, and stops at SIGTERM
+        run: |
+          docker buildx build --build-context release=release --load --tag wingbeat .
+          test "$(timeout 60 docker wait "$(docker run --detach wingbeat)")" -gt 0
+          docker run --detach --name server --publish 127.0.0.1:4000:4000 --env "WINGBEAT_JWT_SECRET=$(openssl rand -hex 32)" wingbeat
+          curl --fail --retry 30 --retry-delay 1 --retry-all-errors http://127.0.0.1:4000/ready
+          docker stop server
+          test "$(docker wait server)" -eq 0
+      - if: env.PUSH == 'true'
+        uses: docker/login-action@v3
+        with:
+          registry: ${{ vars.IMAGE_REGISTRY }}
+          username: ${{ vars.IMAGE_USER || github.actor }}
+          # A registry with a user of its own must never get the token of this workflow.
+          password: ${{ vars.IMAGE_USER == '' && github.token || secrets.IMAGE_PASSWORD }}
+      - if: env.PUSH == 'true'
+        id: names
+        uses: docker/metadata-action@v5
+        with:
+          images: ${{ vars.IMAGE_REGISTRY }}/${{ vars.IMAGE_NAME || github.repository }}
+          tags: |
+            type=semver,pattern={{version}}
+            type=semver,pattern={{major}}.{{minor}}
+      - uses: docker/build-push-action@v6
+        with:
+          context: .
+          build-contexts: release=release
+          platforms: linux/amd64,linux/arm64
+          push: ${{ env.PUSH }}
+          tags: ${{ steps.names.outputs.tags }}
+          labels: ${{ steps.names.outputs.labels }}
+
+  draft:
+    if: github.ref_type == 'tag'
+    needs: archive
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          pattern: archive-*
+          merge-multiple: true
+      - run: sha256sum --check wingbeat-*.sha256
+      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "$GITHUB_REF_NAME" --notes "" wingbeat-*
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
