@@ -82,7 +82,7 @@ paths:
               required: [id]
               additionalProperties: false
               properties:
-                id: { $ref: "#/components/schemas/Name" }
+                id: { $ref: "#/components/schemas/Id" }
             example: { id: "users:7" }
       responses:
         "200": { $ref: "#/components/responses/Done" }
@@ -93,6 +93,32 @@ paths:
         "415": { $ref: "#/components/responses/Compressed" }
         "429": { $ref: "#/components/responses/RateLimited" }
         "503": { $ref: "#/components/responses/Unavailable" }
+  /api/revoke:
+    post:
+      operationId: revoke
+      summary: Closes all connections with this Socket::id, and refuses its earlier tokens
+      description: Only the standalone server has this route, and servers that call ApiOptions::with_revocations.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [id]
+              additionalProperties: false
+              properties:
+                id: { $ref: "#/components/schemas/Id" }
+            example: { id: "users:7" }
+      responses:
+        "200": { $ref: "#/components/responses/Done" }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "408": { $ref: "#/components/responses/Timeout" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/Compressed" }
+        "429": { $ref: "#/components/responses/RateLimited" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/Unconfirmed" }
   /api/kick:
     post:
       operationId: kick
@@ -106,7 +132,7 @@ paths:
               required: [id, topic]
               additionalProperties: false
               properties:
-                id: { $ref: "#/components/schemas/Name" }
+                id: { $ref: "#/components/schemas/Id" }
                 topic: { $ref: "#/components/schemas/Name" }
             example: { id: "users:7", topic: "chat:lobby" }
       responses:
@@ -162,6 +188,11 @@ components:
       type: string
       minLength: 1
       maxLength: 1024
+    Id:
+      description: A number counts as its digits.
+      anyOf:
+        - $ref: "#/components/schemas/Name"
+        - { type: integer, minimum: 0 }
     Message:
       type: object
       required: [topic, event, payload]

@@ -19,6 +19,7 @@ mod pem;
 mod phoenix;
 mod postgres;
 mod proxies;
+mod rights;
 mod rooms;
 mod roundtrip;
 mod serializer;
@@ -73,6 +74,16 @@ mod engine_packet;
 #[path = "../../crates/postgres/src/dial/syntax.rs"]
 mod connection_string;
 
+// The same for the claims and rules of the standalone server.
+#[rustfmt::skip]
+#[allow(dead_code)]
+#[path = "../../crates/standalone/src/claims.rs"]
+mod claims;
+#[rustfmt::skip]
+#[allow(dead_code)]
+#[path = "../../crates/standalone/src/rules.rs"]
+mod rules;
+
 pub use api::api;
 pub use decoder::decoder;
 pub use differential::differential;
@@ -88,6 +99,7 @@ pub use pem::pem;
 pub use phoenix::phoenix;
 pub use postgres::postgres;
 pub use proxies::proxies;
+pub use rights::rights;
 pub use rooms::rooms;
 pub use roundtrip::roundtrip;
 pub use serializer::serializer;
@@ -113,6 +125,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("phoenix", phoenix),
     ("postgres", postgres),
     ("proxies", proxies),
+    ("rights", rights),
     ("rooms", rooms),
     ("roundtrip", roundtrip),
     ("serializer", serializer),

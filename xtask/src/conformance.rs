@@ -27,6 +27,8 @@ pub(crate) enum Suite {
     Phoenix,
     /// Checks the guide's promises with each transport, client and broker, and tests several nodes.
     Nodes,
+    /// Tests the standalone server: its options, tokens and webhook, on one node and on several.
+    Standalone,
     /// Tests our Supabase server with npm's realtime-js, the latest and one from two years ago.
     Supabase,
     /// Fuzzes the HTTP API from its OpenAPI file, and runs the examples of its guide.
@@ -79,6 +81,7 @@ impl Suite {
             Self::Transcripts { .. } => &["transcripts"],
             Self::Phoenix => &["npm-phoenix", "phoenix"],
             Self::Nodes => &["nodes"],
+            Self::Standalone => &["standalone"],
             Self::Supabase => &["supabase"],
             Self::Api => &["api"],
             Self::Autobahn(_) => &["autobahn"],
@@ -131,7 +134,7 @@ pub(crate) fn transcripts(workspace: &Workspace, url: Option<&str>, names: &[Str
 pub(crate) fn node_test(workspace: &Workspace, suite: &str) -> Command {
     // After a failure, the timers of clients could keep Node.js running.
     let options: &[&str] = match suite {
-        "nodes" | "promises" | "wasm" => &["--test-force-exit", "--test-concurrency=1"],
+        "nodes" | "promises" | "standalone" | "wasm" => &["--test-force-exit", "--test-concurrency=1"],
         "phoenix" | "supabase" => &["--test-force-exit", "--test-concurrency=2"],
         "peers" | "proxies" => &["--test-force-exit"],
         _ => &[],
@@ -208,6 +211,14 @@ pub(crate) fn nodes(workspace: &Workspace) -> Result<Tally, Failure> {
         outcomes.push(workspace.try_run(command("promises").envs(by_topic))?);
     }
     together(outcomes)
+}
+
+/// Tests `wingbeat serve` with the options of the standalone server. `--all` runs the crowd on every broker.
+pub(crate) fn standalone(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut node = node_test(workspace, "standalone");
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?)
+        .envs((!workspace.is_thorough).then_some(("FEW_BROKERS", "1")));
+    workspace.run(&mut node)
 }
 
 /// Runs the clients of Supabase in Node, Chromium and Python.

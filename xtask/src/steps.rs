@@ -176,6 +176,9 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("nodes", MeasuresTime, conformance::nodes,
         "the promises on each transport, client and broker; several nodes (--all: large crowds)")
         .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM]),
+    Step::new("standalone", MeasuresTime, conformance::standalone,
+        "the standalone server: options, tokens, rights and the webhook; a deploy and a crash with 1,000 users")
+        .needs(&[BROKERS, POSTGRES, NPM]),
     Step::new("supabase", MeasuresTime, conformance::supabase,
         "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")
         .needs(&[CHROMIUM, NPM, POSTGRES, &[Tool::Python("conformance/supabase")]]),

@@ -111,7 +111,12 @@ const CRATE_RULES: &[CrateRules] = &[
         never: &["clap"],
     },
     CrateRules { name: "wingbeat-chat", imports: &["wingbeat"], never: &["clap"] },
-    CrateRules { name: "wingbeat-cli", imports: &["wingbeat-base", "wingbeat", "wingbeat-chat"], never: &[] },
+    CrateRules { name: "wingbeat-standalone", imports: &["wingbeat"], never: &[] },
+    CrateRules {
+        name: "wingbeat-cli",
+        imports: &["wingbeat-base", "wingbeat", "wingbeat-chat", "wingbeat-standalone"],
+        never: &[],
+    },
 ];
 
 /// Crates without IO. They import no runtime, and are `no_std`, so that code with clocks, threads or sockets does not

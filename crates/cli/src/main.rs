@@ -53,7 +53,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Runs the chat server until Ctrl-C or SIGTERM (the default command).
+    /// Runs a server for your backend, or the chat (the default command).
     Serve(serve::Serve),
     /// Connects to a WebSocket server and sends messages from the terminal or a pipe.
     Connect(connect::Connect),

@@ -1,5 +1,5 @@
-//! `wingbeat serve`: runs the chat server until a signal stops it. Options add metrics, the inspector, other nodes, the
-//! HTTP API and a server for Supabase's clients.
+//! `wingbeat serve`: runs the chat or the standalone server until a signal stops it. Options add metrics, the inspector,
+//! other nodes, the HTTP API and a server for Supabase's clients.
 
 use std::net::SocketAddr;
 
@@ -8,6 +8,7 @@ use clap::Args;
 use wingbeat::prelude::*;
 use wingbeat::transport::{Signal, Signals};
 use wingbeat_chat::Server;
+use wingbeat_standalone::Options as Standalone;
 
 use crate::inspect::{self, Access};
 use crate::listen::{self, Listen};
@@ -17,7 +18,7 @@ use crate::output;
 use crate::secret::Secret;
 use crate::supabase::{JwksFile, Realtime, Supabase};
 
-/// Serves the chat.
+/// Serves the chat or the standalone server.
 #[derive(Args, Debug)]
 #[command(after_help = "Environment:
   PORT              port to listen on at 127.0.0.1, unless --listen is given
@@ -57,6 +58,16 @@ pub(crate) struct Serve {
     nodes: Nodes,
     #[command(flatten)]
     supabase: Supabase,
+    // Last, because its heading in the help also applies to later options.
+    #[command(flatten)]
+    standalone: Box<Standalone>,
+}
+
+/// The application at `/socket`.
+enum Application {
+    Chat,
+    Standalone(Box<Standalone>),
+    None,
 }
 
 impl Serve {
@@ -68,14 +79,19 @@ impl Serve {
         let inspect = self.inspect.as_ref().map(|Secret(token)| inspect::access(token)).transpose()?;
         let api_keys: Vec<&str> = self.api_key.iter().map(|Secret(key)| key.as_str()).collect();
         let config = self.listen.apply(Config::from_env()?)?;
+        let (config, application) = match self.standalone {
+            options if options.are_given() => (options.configure(config)?, Application::Standalone(options)),
+            _ if self.no_chat => (config, Application::None),
+            _ => (config, Application::Chat),
+        };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(serve(config, !self.no_chat, self.nodes, &api_keys, metrics, realtime, inspect))
+        runtime.block_on(serve(config, application, self.nodes, &api_keys, metrics, realtime, inspect))
     }
 }
 
 async fn serve(
     config: Config,
-    has_chat: bool,
+    application: Application,
     nodes: Nodes,
     api_keys: &[&str],
     metrics: Option<SocketAddr>,
@@ -84,7 +100,7 @@ async fn serve(
 ) -> Result<(), Box<dyn std::error::Error>> {
     let mut reload = Signals::new([Signal::Hangup])?;
     let figures = metrics.map(|address| metrics::record().map(|figures| (address, figures))).transpose()?;
-    let transport = config.transport.clone();
+    let (transport, has_chat) = (config.transport.clone(), matches!(application, Application::Chat));
     let endpoint = nodes.connect(if has_chat { wingbeat_chat::endpoint(config) } else { Endpoint::new(config) })?;
     let (endpoint, client_example, jwks) = match realtime {
         Some(realtime) => realtime.mount(endpoint),
@@ -95,10 +111,12 @@ async fn serve(
         None => endpoint,
     };
     let readiness = wingbeat_chat::readiness(endpoint.handle());
-    let started = if has_chat {
-        Server::start(endpoint, api_keys)
-    } else {
-        Server::start_with(Router::new(), endpoint, api_keys)
+    let started = match application {
+        Application::Chat => Server::start(endpoint, api_keys),
+        Application::Standalone(options) => {
+            Server::start_with(wingbeat_standalone::router(), options.mount(endpoint, api_keys)?, &[])
+        }
+        Application::None => Server::start_with(Router::new(), endpoint, api_keys),
     };
     let mut server = started.map_err(|error| match error {
         Error::Secret(error) => format!("WINGBEAT_SECRET: {error}"),

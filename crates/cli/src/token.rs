@@ -1,4 +1,6 @@
-//! `wingbeat token`: creates and verifies tokens in the format of Phoenix.Token.
+//! `wingbeat token`: creates and verifies tokens in the format of Phoenix.Token, and signs JWTs for the standalone server.
+
+mod jwt;
 
 use std::fs;
 use std::io;
@@ -14,6 +16,7 @@ use wingbeat::token::{Dated, MAX_TOKEN_BYTES, MaxAge, SignOptions, TokenError, T
 use crate::seconds::seconds;
 use crate::secret::Secret;
 use crate::{files, output};
+use jwt::Jwt;
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -23,7 +26,7 @@ const ENCRYPTED: [&str; 2] = ["XCP.", "QTEyOEdDTQ."];
 /// Maximum size of a secret, a token or data, in bytes. No valid token is longer.
 const MAX_INPUT_BYTES: usize = 4 * MAX_TOKEN_BYTES;
 
-/// Signs, encrypts, verifies and decrypts tokens of Phoenix.Token.
+/// Signs, encrypts, verifies and decrypts tokens of Phoenix.Token, and signs JWTs.
 #[derive(Args, Debug)]
 pub(crate) struct Token {
     #[command(subcommand)]
@@ -44,6 +47,8 @@ enum Command {
   4  the token has expired
   5  no token was given")]
     Verify(Verify),
+    /// Signs a JWT for `wingbeat serve --jwt-secret`, and prints it
+    Jwt(Jwt),
 }
 
 /// Options for the secret and the salt.
@@ -106,6 +111,7 @@ impl Token {
         match self.command {
             Command::Sign(sign) => sign.run(),
             Command::Verify(verify) => verify.run(),
+            Command::Jwt(jwt) => jwt.run(),
         }
     }
 }

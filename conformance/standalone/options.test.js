@@ -1,0 +1,108 @@
+// Tests the flags and variables of the standalone server.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { connect } from "node:http2";
+import { test } from "node:test";
+
+import { holdAddress } from "../kit/port.js";
+import { variable } from "../kit/program.js";
+import { limit } from "../kit/wait.js";
+import { api, call, launch, SECRET, serve, sign, WEBHOOK_SECRET } from "./server.js";
+import { User } from "./user.js";
+
+const NO_KEY = { WINGBEAT_JWT_SECRET: undefined };
+const SIGNED = { WINGBEAT_WEBHOOK_SECRET: WEBHOOK_SECRET };
+
+test("a wrong flag or variable stops the start, and the message shows the right form", limit, async (t) => {
+  for (const [flags, variables, message] of [
+    ["--allow inbox:{sub}", NO_KEY, /set WINGBEAT_JWT_SECRET/],
+    ["--allow a --public b", NO_KEY, /set WINGBEAT_JWT_SECRET/],
+    ["--history a:*", NO_KEY, /set WINGBEAT_JWT_SECRET/],
+    ["", { ...NO_KEY, WINGBEAT_STANDALONE: "true" }, /set WINGBEAT_JWT_SECRET/],
+    ["", { WINGBEAT_JWT_SECRET: "" }, /set WINGBEAT_JWT_SECRET/],
+    ["--jwt-secret=", {}, /expected SECRET or OLD,NEW/],
+    ["", { WINGBEAT_JWT_SECRET: `${SECRET},short` }, /WINGBEAT_JWT_SECRET: .*at least 32 bytes, found 5/],
+    ["", { WINGBEAT_JWT_SECRET: `${SECRET}\n` }, /line break/],
+    ["--jwt-key key.pem", {}, /expected one of --jwt-secret/],
+    ["", { ...NO_KEY, WINGBEAT_JWT_KEY: SECRET }, /WINGBEAT_JWT_KEY: expected the name of a PEM file/],
+    ["--jwks http://127.0.0.1:1 --issuer us", NO_KEY, /--audience AUDIENCE/],
+    ["--audience-claim azp", {}, /--audience AUDIENCE/],
+    ["--allow inbox:{sub}*", {}, /whole segment between colons, such as inbox:\{sub\}/],
+    ["--allow {sub}", {}, /such as inbox:\{sub\}/],
+    ["--allow inbox:{user}", {}, /as in inbox:\{sub\}/],
+    ["--allow doc:*:a", {}, /such as doc:\*/],
+    ["--allow doc:*=write", {}, /found "write".*doc:\*=presence,send/],
+    ["", { WINGBEAT_ALLOW: "'inbox:{sub}'" }, /WINGBEAT_ALLOW: .*without quotes/],
+    ["", { WINGBEAT_PUBLIC: "news,prices" }, /WINGBEAT_PUBLIC: expected spaces/],
+    ["--public news:*=send", {}, /without rights/],
+    ["--history inbox:{sub}", {}, /without \{sub\}/],
+    ["--history doc:*=500", {}, /doc:\*=500\/10m/],
+    ["--history doc:*=500/10", {}, /doc:\*=500\/10m/],
+    ["--history doc:*=500/10m/64MB", {}, /128MiB/],
+    ["--origin example.com", {}, /https:\/\/example.com/],
+    ["--origin=", {}, /https:\/\/example.com/],
+    ["--api-listen 4001", {}, /127.0.0.1:4001/],
+    ["--api-listen 127.0.0.1:0", { WINGBEAT_API_KEY: "" }, /a key in WINGBEAT_API_KEY/],
+    ["--revoke-for 1w", {}, /2h or 1d/],
+    ["--offline-after 10", {}, /such as 10s/],
+    ["--webhook http://127.0.0.1:1", {}, /WINGBEAT_WEBHOOK_SECRET: expected whsec_/],
+    ["--webhook http://127.0.0.1:1", { WINGBEAT_WEBHOOK_SECRET: SECRET }, /openssl rand -base64 32/],
+    ["--webhook 127.0.0.1:1", SIGNED, /such as https:/],
+    ["--webhook http://127.0.0.1:99999", SIGNED, /such as https:/],
+    ["", { WINGBEAT_ALOW: "a" }, /did you mean WINGBEAT_ALLOW/],
+  ]) {
+    const server = launch(t, flags, variables);
+    await server.untilPrints(message);
+    assert.equal((await server.exited)[0], 1, server.output);
+    assert.ok(!server.output.includes(SECRET), server.output);
+  }
+});
+
+test("the manual has each option, and each has a variable that the server knows", limit, async (t) => {
+  const help = `${execFileSync(variable("WINGBEAT_BINARY"), ["serve", "--help"], { env: {} })}`;
+  const flags = help.split("Standalone server")[1].match(/(?<=^ {6})--[a-z-]+/gm);
+  const manual = readFileSync(new URL("../../docs/guide/server.md", import.meta.url), "utf8");
+  const cells = manual.match(/^\| `--[^|]+/gm).join();
+  assert.deepEqual(cells.match(/--[a-z-]+/g).toSorted(), flags.toSorted());
+  const names = flags.map((flag) => `WINGBEAT${flag.slice(1).replaceAll("-", "_").toUpperCase()}`);
+  for (const name of names) assert.match(help, new RegExp(`env:\\s+${name}\\b`));
+  // Unknown names are refused before any value.
+  await launch(t, "", Object.fromEntries(names.map((name) => [name, "true"]))).untilPrints(/found "true"/);
+});
+
+test("public topics need no key, and come without the chat and without a warning", limit, async (t) => {
+  const server = await serve(t, "", { WINGBEAT_JWT_SECRET: "", WINGBEAT_PUBLIC: "news:*\n prices:*\n" });
+  assert.equal((await (await User.connect(server)).join("prices:eur")).status, "ok");
+  await assert.rejects(User.connect(server, sign({ sub: "7" }, "")), /403.*no key/);
+  for (const path of ["/", "/login"]) assert.equal((await fetch(server.url + path)).status, 404);
+  assert.doesNotMatch(server.output, /secret/);
+  assert.ok((await fetch((await serve(t, "", { ...NO_KEY, WINGBEAT_STANDALONE: "false" })).url)).ok);
+});
+
+test("all pages may connect, unless --origin lists some", limit, async (t) => {
+  const [open, closed] = [await serve(t, "--public a"), await serve(t, "--public a --origin https://app.example")];
+  const [own, foreign] = [{ origin: "https://app.example" }, { origin: "https://other.example" }];
+  await Promise.all([User.connect(open, "", foreign), User.connect(closed, "", own)]);
+  await assert.rejects(User.connect(closed, "", foreign), /403/);
+  const polled = await fetch(`${closed.url}/socket/longpoll?vsn=2.0.0`, { headers: foreign });
+  assert.equal((await polled.json()).status, 403);
+});
+
+test("--api-listen takes the API off the public port, in both versions of HTTP", limit, async (t) => {
+  const address = await holdAddress();
+  const [server, inside] = [await serve(t, `--public a --api-listen ${address}`), { url: `http://${address}` }];
+  const user = await User.connect(server);
+  await user.join("a");
+  const message = (n) => ({ topic: "a", event: "note", payload: { n } });
+  assert.equal((await call(server, "broadcast", message(1))).status, 404);
+  await api(inside, "broadcast", message(2));
+  assert.deepEqual(await user.first("a", "note"), { n: 2 });
+  for (const [{ url }, status] of [[server, 404], [inside, 401]]) {
+    const session = connect(url);
+    assert.equal((await once(session.request({ ":path": "/api/presence" }), "response"))[0][":status"], status);
+    session.destroy();
+  }
+});

@@ -1,0 +1,184 @@
+// Tests which tokens the standalone server accepts, and how it revokes them.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { generateKeyPairSync, sign as signWithKey } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { tmpdir } from "node:os";
+import { test } from "node:test";
+import { WebSocket } from "ws";
+
+import { Broker, brokersFor, optionOf } from "../kit/brokers.js";
+import { join, next } from "../kit/channel.js";
+import { client } from "../kit/clients.js";
+import { variable } from "../kit/program.js";
+import { FaultyProxy } from "../kit/proxy.js";
+import { eventually, limit } from "../kit/wait.js";
+import { api, call, launch, now, SECRET, serve, sign } from "./server.js";
+import { User } from "./user.js";
+
+const patterns = (count) => Object.fromEntries(Array.from({ length: count }, (_, n) => [`doc:${n}`, ["join"]]));
+const info = (bytes) => ({ n: "x".repeat(bytes - '{"n":""}'.length) });
+
+test("a bad token gets 403, also beside public topics, and the log says why", limit, async (t) => {
+  const server = await serve(t, "--public news:* --issuer us");
+  const token = (claims, secret) => sign({ sub: "7", iss: "us", ...claims }, secret);
+  for (const [bad, why] of [
+    ["undefined", /expected 3 parts/],
+    [token({}, `another-${SECRET}`), /signature is wrong/],
+    [token({ iss: "them" }), /wrong issuer/],
+    [token({ aud: "shop" }), /expected no aud.*--audience/],
+    [token({ exp: now() - 1 }), /expired/],
+    [token({ exp: undefined }), /a token must expire/],
+    [token({ sub: undefined }), /sub is invalid.*found none/],
+    [token({ sub: 7.5 }), /sub is invalid.*found 7.5/],
+    [token({ sub: "x".repeat(256) }), /at most 255 bytes, found 256/],
+    [token({ iat: Date.now() }), /iat is invalid.*in the future/],
+    [token({ iat: "today" }), /iat is invalid.*today/],
+    [token({ info: "Ann" }), /info is invalid: expected an object/],
+    [token({ info: info(4_097) }), /at most 4096 bytes, found 4097/],
+    [token({ topics: ["doc:1"] }), /topics is invalid: expected an object/],
+    [token({ topics: { "doc:1": "join" } }), /expected a list/],
+    [token({ topics: { "doc:1": ["publish"] } }), /join, presence or send, found \\"publish/],
+    [token({ topics: { "*:1": ["join"] } }), /star at its end/],
+    [token({ topics: { "inbox:{sub}*": ["join"] } }), /whole segment/],
+    [token({ topics: patterns(101) }), /at most 100 patterns, found 101/],
+  ]) {
+    await assert.rejects(User.connect(server, bad), /^Error: 403 \{"reason"/, `${why}`);
+    await server.untilPrints(why);
+  }
+});
+
+test("each client sends a large token in both ways, over both transports", limit, async (t) => {
+  const server = await serve(t, "--allow inbox:{sub}=presence");
+  const sub = "x".repeat(255);
+  const [token, authToken] = [2_000, 4_096].map((bytes) => sign({ sub, info: info(bytes), topics: patterns(100) }));
+  await assert.rejects(User.connect(server, authToken), /414/);
+  await assert.rejects(User.connect(server), /403.*token is missing/);
+  for (const { Socket, LongPoll } of [await client("phoenix"), await client("wingbeat")]) {
+    for (const transport of [WebSocket, LongPoll]) {
+      for (const login of [{ authToken }, { params: { token } }]) {
+        const socket = new Socket(`ws://${server.address}/socket`, { transport, ...login });
+        socket.connect();
+        const heard = next(await join(socket, `inbox:${sub}`), "note");
+        await api(server, "broadcast", { topic: `inbox:${sub}`, event: "note", payload: { n: 1 } });
+        assert.deepEqual(await heard, { n: 1 });
+        socket.disconnect();
+      }
+    }
+  }
+});
+
+test("a number as sub keeps its digits, and the API takes it as it is", limit, async (t) => {
+  const server = await serve(t, "--allow inbox:{sub}");
+  const large = await User.connect(server, sign(`{"sub": 123456789012345678901234, "exp": ${now() + 600}}`));
+  assert.equal((await large.join("inbox:123456789012345678901234")).status, "ok");
+  const token = sign({ sub: 7 });
+  for (const id of [7, "7"]) {
+    const user = await User.connect(server, token);
+    await user.join("inbox:7");
+    await api(server, "disconnect", { id });
+    assert.equal(await user.closed, 1001);
+  }
+});
+
+test("both secrets of a rotation are valid, and `wingbeat token jwt` signs with the new one", limit, async (t) => {
+  const env = { WINGBEAT_JWT_SECRET: `old-${SECRET},${SECRET}` };
+  const [during, after] = [await serve(t, "", env), await serve(t, "")];
+  const token = `${execFileSync(variable("WINGBEAT_BINARY"), ["token", "jwt", '{"sub": "7"}'], { env })}`.trim();
+  const old = sign({ sub: "7" }, `old-${SECRET}`);
+  await Promise.all([User.connect(during, old), User.connect(during, token), User.connect(after, token)]);
+  await assert.rejects(User.connect(after, old), /403/);
+});
+
+test("a key in a file or at a provider comes with its issuer and audience", limit, async (t) => {
+  const { publicKey, privateKey } = generateKeyPairSync("ed25519");
+  const folder = mkdtempSync(`${tmpdir()}/wingbeat-`);
+  writeFileSync(`${folder}/key.pem`, publicKey.export({ type: "spki", format: "pem" }));
+  const keys = JSON.stringify({ keys: [{ ...publicKey.export({ format: "jwk" }), kid: "1" }] });
+  const provider = createServer((_, response) => response.end(keys));
+  await once(provider.listen(0, "127.0.0.1"), "listening");
+  t.after(() => provider.close(() => rmSync(folder, { recursive: true })));
+  const token = (claims) => {
+    const parts = [{ alg: "EdDSA", kid: "1" }, { sub: "7", exp: now() + 600, iss: "us", client_id: "shop", ...claims }];
+    const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
+    return `${signed}.${signWithKey(null, Buffer.from(signed), privateKey).toString("base64url")}`;
+  };
+  for (const key of [`--jwt-key ${folder}/key.pem`, `--jwks http://127.0.0.1:${provider.address().port}/keys`]) {
+    const flags = `${key} --issuer us --audience shop --audience-claim client_id`;
+    const server = await serve(t, flags, { WINGBEAT_JWT_SECRET: "" });
+    await User.connect(server, token({}));
+    await assert.rejects(User.connect(server, token({ iss: "them" })), /403/);
+    await assert.rejects(User.connect(server, token({ client_id: "blog" })), /403/);
+  }
+});
+
+test("a revocation refuses earlier tokens in a connect, a join and a renewal", limit, async (t) => {
+  const server = await serve(t, "--allow * --history *=1/1ms");
+  const [old, other] = [sign({ sub: "7" }), sign({ sub: "70" })];
+  const user = await User.connect(server, old);
+  await api(server, "revoke", { id: 7 });
+  const returned = await User.connect(server, sign({ sub: "7" }));
+  assert.equal(await user.closed, 1001);
+  for (const token of [old, sign({ sub: "7", iat: undefined })]) {
+    await assert.rejects(User.connect(server, token), /403.*token is revoked/);
+    assert.equal((await (await fetch(`${server.url}/socket/longpoll?vsn=2.0.0&token=${token}`)).json()).status, 403);
+    assert.equal((await returned.join("doc:1", { token })).reason, "token is revoked");
+    assert.equal((await returned.renew(token)).reason, "token is revoked");
+  }
+  await User.connect(server, other);
+});
+
+test("--revoke-for sets how long a revocation lasts", limit, async (t) => {
+  const [server, token] = [await serve(t, "--revoke-for 1s"), sign({ sub: "7" })];
+  await api(server, "revoke", { id: "7" });
+  await eventually("the token is valid again", () => User.connect(server, token));
+  assert.equal((await call(await serve(t, "--revoke-for off"), "revoke", { id: "7" })).status, 404);
+});
+
+test("too many revocations are refused, and push out no earlier one", limit, async (t) => {
+  const [server, token] = [await serve(t, "", { WINGBEAT_API_RATE: "off" }), sign({ sub: "7" })];
+  await api(server, "revoke", { id: "7" });
+  let [count, refusal] = [0, undefined];
+  const flood = async () => {
+    while (!refusal) {
+      const response = await call(server, "revoke", { id: `${count++}${"😀".repeat(1_000)}` });
+      const { message } = await response.json();
+      if (!response.ok) refusal = `${response.status} ${message}`;
+    }
+  };
+  await Promise.all(Array.from({ length: 900 }, flood));
+  assert.match(refusal, /^503 .*limit of 24 MiB/);
+  await assert.rejects(User.connect(server, token), /token is revoked/);
+});
+
+for (const { name, skip } of brokersFor(["nats", "redis", "postgres"])) {
+  test(`a revocation reaches a node that is cut off, and one that starts later: ${name}`, { ...limit, skip }, async (t) => {
+    const broker = await Broker.start(t, name);
+    const relay = await FaultyProxy.start(broker.url, t);
+    const behindRelay = [t, `${optionOf(name)} ${relay.reroute(broker.url)}`, { WINGBEAT_API_KEY: "" }];
+    const [first, second] = [await serve(t, `${optionOf(name)} ${broker.url}`), await serve(...behindRelay)];
+    const token = sign({ sub: "7" });
+    relay.refuse();
+    await api(first, "revoke", { id: "7" });
+    const user = await User.connect(second, token);
+    // No node is left that could repeat the logout.
+    await first.stop();
+    relay.restore();
+    assert.equal(await user.closed, 1001);
+    // The logout may overtake the shared log. The node then accepts the token once more, and closes that connection, too.
+    await assert.rejects(async () => {
+      for (const _ of ["accepted", "refused"]) await (await User.connect(second, token)).closed;
+    }, /token is revoked/);
+
+    await second.stop();
+    relay.refuse();
+    const late = await launch(...behindRelay).untilListening();
+    await assert.rejects(User.connect(late, token), /503.*not ready/);
+    relay.restore();
+    await eventually("the node accepts a new token", () => User.connect(late, sign({ sub: "7" })));
+    await assert.rejects(User.connect(late, token), /token is revoked/);
+  });
+}

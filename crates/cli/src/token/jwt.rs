@@ -1,0 +1,43 @@
+//! `wingbeat token jwt`: signs a token as a backend of the standalone server would.
+
+use std::process::ExitCode;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use clap::Args;
+use serde_json::Value;
+
+use super::{Failure, parse, read};
+use crate::output;
+use crate::seconds::timeout_seconds;
+use crate::secret::Secret;
+
+#[derive(Args, Debug)]
+pub(super) struct Jwt {
+    /// The secret of the server; of OLD,NEW the command takes the new one
+    #[arg(long, value_name = "SECRET", env = "WINGBEAT_JWT_SECRET", hide_env_values = true)]
+    jwt_secret: Option<Secret>,
+    /// How long the token is valid, unless the claims have an `exp`
+    #[arg(long, value_name = "SECONDS", default_value = "3600", value_parser = timeout_seconds)]
+    max_age: Duration,
+    /// The claims as JSON, such as '{"sub": "7"}'; the command adds `iat` and `exp`; `-` reads them from standard input
+    claims: String,
+}
+
+impl Jwt {
+    pub(super) fn run(self) -> Result<ExitCode, Failure> {
+        let secret = self.jwt_secret.as_ref().and_then(|Secret(all)| all.rsplit(',').find(|secret| !secret.is_empty()));
+        let secret = secret.ok_or("there is no secret: please set WINGBEAT_JWT_SECRET, or give --jwt-secret")?;
+        let text = if self.claims == "-" { read("-".as_ref())? } else { self.claims };
+        let mut claims = match parse(&text)? {
+            Value::Object(claims) if claims.contains_key("sub") => claims,
+            other => {
+                return Err(format!(r#"expected claims with a sub, such as '{{"sub": "7"}}', found {other}"#).into());
+            }
+        };
+        let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
+        claims.entry("iat").or_insert(now.as_secs().into());
+        claims.entry("exp").or_insert((now + self.max_age).as_secs().into());
+        output::print(wingbeat::supabase::sign(secret, &claims)?)?;
+        Ok(ExitCode::SUCCESS)
+    }
+}

@@ -1,0 +1,75 @@
+//! The socket: one connection, with the claims of its newest token.
+
+use std::time::SystemTime;
+
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderValue, Response};
+use parking_lot::Mutex;
+use tracing::Level;
+use wingbeat::LongPollOptions;
+use wingbeat::client::Bytes;
+use wingbeat::prelude::*;
+
+use crate::claims::Claims;
+use crate::gate::Gate;
+use crate::member::{MAX_PUSH_BYTES, Member};
+
+/// How often a client may push to one topic.
+const PUSHES: Rate = Rate::per_second(20).with_burst(100);
+
+/// See the [module](self).
+pub(crate) struct Client {
+    /// `None` if the client has no token.
+    pub(crate) claims: Mutex<Option<Claims>>,
+}
+
+impl Client {
+    pub(crate) fn mount_options(origins: CheckOrigin) -> MountOptions {
+        MountOptions::new()
+            .with_check_origin(origins)
+            .with_auth_token(true)
+            .with_longpoll(LongPollOptions::new())
+            // Above the limit of a push, so that one that is a little too large gets an error, and ends no connection.
+            .with_max_frame_size(4 * MAX_PUSH_BYTES)
+            .with_log(Some(Level::DEBUG))
+            .with_error_handler(explain)
+    }
+}
+
+impl Socket for Client {
+    type State = Gate;
+
+    fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<Member>("*").with_rate_limit(PUSHES);
+    }
+
+    async fn connect(params: &Params, cx: &ConnectInfo<Gate>) -> Result<Self, Refusal> {
+        let claims = match cx.auth_token().into_iter().chain(params.get("token")).find(|token| !token.is_empty()) {
+            None if !cx.state().public.is_empty() => None,
+            token => Some(cx.state().verify(token, cx.endpoint()).await?),
+        };
+        Ok(Self { claims: claims.into() })
+    }
+
+    fn id(&self) -> Option<String> {
+        self.claims.lock().as_ref().map(|claims| claims.sub.to_string()).filter(|sub| !sub.is_empty())
+    }
+
+    fn expires_at(&self) -> Option<SystemTime> {
+        self.claims.lock().as_ref().map(|claims| claims.expires_at)
+    }
+
+    /// The channels then check their rights, in [`Member::handle_socket_renewal`].
+    fn reauth(&self, renewed: Self) -> Result<(), Refusal> {
+        *self.claims.lock() = renewed.claims.into_inner();
+        Ok(())
+    }
+}
+
+/// Puts the reason of a refusal into the body of its response.
+fn explain(refusal: &Refusal) -> Response<Bytes> {
+    let mut response = Response::new(json!({ "reason": refusal.to_string() }).to_string().into());
+    *response.status_mut() = refusal.status();
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    response
+}

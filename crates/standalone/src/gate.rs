@@ -1,0 +1,84 @@
+//! Decides who may connect, and which rights a client has in a topic.
+
+use wingbeat::jwt::Verifier;
+use wingbeat::phoenix::events;
+use wingbeat::prelude::*;
+
+use crate::claims::Claims;
+use crate::rules::{Rights, Rule};
+
+/// No rule opens the topics with these prefixes: those of the nodes, and the private ones of Supabase's clients.
+const RESERVED_PREFIXES: [&str; 2] = ["phx_", "private/realtime:"];
+
+/// The keys and the rules of the server.
+pub(crate) struct Gate {
+    /// `None` if all topics are public.
+    pub(crate) verifier: Option<Verifier>,
+    pub(crate) has_revocations: bool,
+    /// The rules for everybody.
+    pub(crate) public: Vec<Rule>,
+    /// The rules for each valid token.
+    pub(crate) allowed: Vec<Rule>,
+}
+
+impl Gate {
+    /// Checks the token of a socket or of a join. The log gets the cause of each refusal.
+    pub(crate) async fn verify(&self, token: Option<&str>, endpoint: &EndpointHandle) -> Result<Claims, Refusal> {
+        let no_key = || logged(Refusal::reason("this server has no key for tokens; connect without one"));
+        let verified = self.verifier.as_ref().ok_or_else(no_key)?.verify(token).await?;
+        let claims = Claims::read(verified.claims, verified.expires_at).map_err(Refusal::reason).map_err(logged)?;
+        if self.has_revocations {
+            endpoint.check_revocation(&claims.sub, claims.issued_at).await.map_err(logged)?;
+        }
+        Ok(claims)
+    }
+
+    /// The rights in `topic` of a client whose socket has the token `of_socket`, and whose join has `of_join`.
+    pub(crate) fn rights(&self, topic: &str, of_socket: Option<&Claims>, of_join: Option<&Claims>) -> Rights {
+        if is_reserved(topic) {
+            return Rights::default();
+        }
+        let sub = sub_of(of_socket);
+        self.rules(of_socket, of_join).fold(Rights::default(), |rights, rule| rights | rule.rights_in(topic, sub))
+    }
+
+    /// Tells a client why it may not join `topic`.
+    pub(crate) fn refuse_join(&self, topic: &str, of_socket: Option<&Claims>, of_join: Option<&Claims>) -> Refusal {
+        let rules = || self.rules(of_socket, of_join).filter(|rule| rule.has_rights());
+        let why = match rules().find_map(|rule| rule.obstacle(topic, sub_of(of_socket))) {
+            _ if is_reserved(topic) => "the server reserves this topic",
+            Some(obstacle) => obstacle,
+            None if of_socket.is_none() => "the topic is not public, and the client has no token",
+            None => "none of the client's patterns matches",
+        };
+        Refusal::with(json!({
+            "reason": format!("missing the right join in {topic}: {why}"),
+            "topic": topic,
+            "right": "join",
+            "patterns": Vec::from_iter(rules().map(Rule::pattern)),
+        }))
+    }
+
+    fn rules<'a>(
+        &'a self,
+        of_socket: Option<&'a Claims>,
+        of_join: Option<&'a Claims>,
+    ) -> impl Iterator<Item = &'a Rule> {
+        let allowed = if of_socket.is_some() { &self.allowed[..] } else { &[] };
+        let of_tokens = of_socket.into_iter().chain(of_join).flat_map(|claims| &claims.rules);
+        self.public.iter().chain(allowed).chain(of_tokens)
+    }
+}
+
+fn sub_of(claims: Option<&Claims>) -> &str {
+    claims.map_or("", |claims| &claims.sub)
+}
+
+fn is_reserved(topic: &str) -> bool {
+    topic == events::PHOENIX || RESERVED_PREFIXES.iter().any(|prefix| topic.starts_with(prefix))
+}
+
+fn logged(refusal: Refusal) -> Refusal {
+    tracing::info!(why = refusal.to_string(), "refused a JWT");
+    refusal
+}

@@ -1,0 +1,28 @@
+//! The server that `wingbeat serve` runs for backends in any language. The backend signs a token with the rights of a
+//! client, so a connect or a join never waits for the backend.
+//!
+//! A program adds the [`Options`] to its command line, lets them [configure](Options::configure) an endpoint and
+//! [mount](Options::mount) their socket, and starts the endpoint with the [`router`].
+
+mod claims;
+mod client;
+mod gate;
+mod member;
+mod options;
+mod rules;
+mod webhook;
+
+use axum::http::StatusCode;
+use axum::{Json, Router};
+use serde_json::json;
+
+pub use options::Options;
+
+/// Answers the requests that the endpoint does not serve, with a 404 that names the right paths.
+pub fn router() -> Router {
+    let message = "path: expected /socket/websocket, /socket/longpoll, /wingbeat.js, /ready, or /api/ and one of \
+                   broadcast, batch, disconnect, revoke, kick and presence. The API needs WINGBEAT_API_KEY, and with \
+                   --api-listen it is served only at that address";
+    let body = json!({ "error": "not_found", "field": "path", "message": message });
+    Router::new().fallback((StatusCode::NOT_FOUND, Json(body)))
+}

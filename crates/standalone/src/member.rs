@@ -1,0 +1,159 @@
+//! The channel: one client in one topic.
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use tracing::Level;
+use wingbeat::phoenix::{events, shorten};
+use wingbeat::prelude::*;
+use wingbeat::presence::{PRESENCE_DIFF, PRESENCE_STATE};
+use wingbeat::token::TokenError;
+
+use crate::claims::Claims;
+use crate::client::Client;
+use crate::rules::Rights;
+
+/// The one event that carries the pushes of clients, so that no client can forge an event of the backend.
+pub(crate) const CLIENT_EVENT: &str = "client";
+
+/// The limit for the event and the payload of a push together.
+pub(crate) const MAX_PUSH_BYTES: usize = 64 << 10;
+
+/// A logout is a broadcast to the topic that has the name of the user's id. Members of such a topic must not see it.
+const HIDDEN: &[&str] = &[events::DISCONNECT];
+const HIDDEN_WITHOUT_PRESENCE: &[&str] = &[events::DISCONNECT, PRESENCE_STATE, PRESENCE_DIFF];
+
+/// See the [module](self).
+pub(crate) struct Member {
+    /// The claims of the token in the join, if it had one.
+    claims: Option<Box<Claims>>,
+    /// The meta with which the user is listed; `None` without the right `presence`.
+    meta: Option<Box<RawValue>>,
+}
+
+/// The payload of a join, and of a channel's `reauth`.
+#[derive(Deserialize)]
+struct Credentials {
+    token: Option<String>,
+}
+
+/// The payload of [`CLIENT_EVENT`].
+#[derive(Serialize)]
+struct Relayed<'a> {
+    from: &'a str,
+    event: &'a str,
+    payload: &'a RawValue,
+}
+
+impl Channel for Member {
+    type Socket = Client;
+    type In = RawEvent;
+
+    const LOG_JOIN: Option<Level> = Some(Level::DEBUG);
+
+    async fn join(topic: &Topic, payload: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        let mut member = Self { claims: None, meta: None };
+        if let Some(token) = token_in(&payload)? {
+            match Box::pin(member.accept(&token, cx)).await {
+                // Clients send the same token with each rejoin. After its expiry, the rights of the socket remain.
+                Err(refusal) if is_expiry(&refusal) && member.rights(cx).join => {}
+                accepted => accepted?,
+            }
+        }
+        if !member.rights(cx).join {
+            return Err(cx.state().refuse_join(topic, cx.socket().claims.lock().as_ref(), member.claims.as_deref()));
+        }
+        member.meta = member.due_meta(cx);
+        let Some(meta) = &member.meta else { return Ok(Joined::from(member).deaf_to(HIDDEN_WITHOUT_PRESENCE)) };
+        cx.join_presence(sub(cx).to_owned(), meta).await?;
+        Ok(Joined::from(member).deaf_to(HIDDEN))
+    }
+
+    async fn handle_in(&mut self, RawEvent { event, payload }: RawEvent, cx: &mut Context<Self>) -> Outcome {
+        if !self.rights(cx).send {
+            let topic = cx.topic().as_str();
+            let reason = format!("missing the right send in {topic}");
+            return Outcome::error(json!({ "reason": reason, "topic": topic, "right": "send" }));
+        }
+        relay(&event, &payload, cx).map_or_else(Outcome::reason, |()| Outcome::ok(json!({})))
+    }
+
+    async fn reauth(&mut self, payload: Payload, cx: &mut Context<Self>) -> Result<(), Refusal> {
+        self.accept(&token_in(&payload)?.ok_or(TokenError::Missing)?, cx).await?;
+        if !self.follow_claims(cx) {
+            cx.expire_in(std::time::Duration::ZERO);
+        }
+        Ok(())
+    }
+
+    async fn handle_socket_renewal(&mut self, cx: &mut Context<Self>) -> Outcome {
+        if self.follow_claims(cx) { Outcome::NoReply } else { Outcome::stop(Reason::Expired) }
+    }
+}
+
+impl Member {
+    /// Adds the rights of `token` to this channel, and ends the channel when the token expires.
+    async fn accept(&mut self, token: &str, cx: &mut Context<Self>) -> Result<(), Refusal> {
+        let claims = cx.state().verify(Some(token), cx.endpoint()).await?;
+        if cx.socket_id() != Some(&claims.sub) {
+            return Err(Refusal::reason("the token of a join needs the same sub as the token of its socket"));
+        }
+        cx.expire_at(claims.expires_at);
+        self.claims = Some(Box::new(claims));
+        Ok(())
+    }
+
+    fn rights(&self, cx: &Context<Self>) -> Rights {
+        cx.state().rights(cx.topic(), cx.socket().claims.lock().as_ref(), self.claims.as_deref())
+    }
+
+    /// The meta with which the current tokens list the user. The `info` of the join's token comes first.
+    fn due_meta(&self, cx: &Context<Self>) -> Option<Box<RawValue>> {
+        self.rights(cx).presence.then(|| {
+            let of_socket = cx.socket().claims.lock();
+            let info = self.claims.as_deref().into_iter().chain(&*of_socket).find_map(|claims| claims.info.clone());
+            info.unwrap_or_else(|| RawValue::from_string("{}".into()).expect("an empty object"))
+        })
+    }
+
+    /// Applies a new token. Returns `false` if the client has to join again: it has lost the topic, or its right
+    /// `presence` has changed. Only a join can choose the broadcasts that a member gets.
+    fn follow_claims(&mut self, cx: &mut Context<Self>) -> bool {
+        match (&self.meta, self.due_meta(cx)) {
+            (None, None) => self.rights(cx).join,
+            (Some(old), Some(new)) if old.get() == new.get() => true,
+            (Some(_), Some(new)) => cx.update(sub(cx).to_owned(), &*self.meta.insert(new)).is_ok(),
+            _ => false,
+        }
+    }
+}
+
+/// Sends a push to the other members.
+fn relay(event: &str, payload: &Payload, cx: &Context<Member>) -> Result<(), String> {
+    // The payload of a `reauth` has a token.
+    if events::is_reserved(event) {
+        return Err(format!("the event {:?} is reserved by the protocol", shorten(event)));
+    }
+    let Payload::Json(payload) = payload else { return Err("expected JSON as the payload, found bytes".into()) };
+    let bytes = event.len() + payload.get().len();
+    if bytes > MAX_PUSH_BYTES {
+        return Err(format!("expected at most {MAX_PUSH_BYTES} bytes in event and payload, found {bytes}"));
+    }
+    // The log has the cause, which may tell how the server is set up.
+    let sent = cx.try_broadcast_from(CLIENT_EVENT, Relayed { from: sub(cx), event, payload });
+    sent.map_err(|_| "the push has not reached all members".into())
+}
+
+fn token_in(payload: &Payload) -> Result<Option<String>, Refusal> {
+    let credentials = payload.parse::<Option<Credentials>>();
+    let credentials =
+        credentials.map_err(|_| Refusal::reason("expected an object, with a string or nothing as token"))?;
+    Ok(credentials.and_then(|credentials| credentials.token).filter(|token| !token.is_empty()))
+}
+
+fn is_expiry(refusal: &Refusal) -> bool {
+    refusal.as_reason() == Some(TokenError::Expired.to_string())
+}
+
+fn sub(cx: &Context<Member>) -> &str {
+    cx.socket_id().unwrap_or_default()
+}

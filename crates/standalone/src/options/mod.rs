@@ -1,0 +1,167 @@
+//! The command line of the server, and the endpoint that follows from it. clap takes each value as text, because its
+//! own errors would not name the variable that the value may come from.
+
+mod keys;
+mod values;
+
+use std::error::Error;
+use std::fmt;
+use std::time::Duration;
+
+use clap::Args;
+use wingbeat::ApiOptions;
+use wingbeat::prelude::*;
+use wingbeat::transport::Listener;
+
+use crate::client::Client;
+use crate::gate::Gate;
+use crate::member::CLIENT_EVENT;
+use crate::webhook::{self, Webhook};
+use keys::Keys;
+
+/// How long a user stays in a list of presences after the connection has ended, so that a reload does not show.
+const LINGER: Duration = Duration::from_secs(5);
+
+/// The options of the standalone server, for `#[command(flatten)]`.
+#[derive(Args, Default, PartialEq)]
+#[command(next_help_heading = "Standalone server (any of these options replaces the chat)")]
+pub struct Options {
+    /// Never serves the chat, so that a missing key stops the start
+    #[arg(long, env = "WINGBEAT_STANDALONE")]
+    standalone: bool,
+    #[command(flatten)]
+    keys: Keys,
+    /// Gives rights to each valid token, such as 'inbox:{sub}' or 'doc:*=presence,send'; the default right is join
+    #[arg(long, value_name = "PATTERN[=RIGHTS]", env = "WINGBEAT_ALLOW")]
+    allow: Vec<String>,
+    /// Lets everybody join these topics and listen, also without a token
+    #[arg(long, value_name = "PATTERN", env = "WINGBEAT_PUBLIC")]
+    public: Vec<String>,
+    /// Keeps the broadcasts of these topics for clients that reconnect, such as 'doc:*=500/10m'; the default limits are
+    /// 100/5m/64MiB
+    #[arg(long, value_name = "PATTERN[=MESSAGES/AGE[/BYTES]]", env = "WINGBEAT_HISTORY")]
+    history: Vec<String>,
+    /// Lets only the pages of this origin connect, such as `https://example.com` [default: all]
+    #[arg(long, value_name = "URL", env = "WINGBEAT_ORIGIN")]
+    origin: Vec<String>,
+    /// Serves /api only at this address, without TLS
+    #[arg(long, value_name = "ADDR", env = "WINGBEAT_API_LISTEN")]
+    api_listen: Option<String>,
+    /// How long /api/revoke refuses the earlier tokens of a user; off removes that route [default: 1d]
+    #[arg(long, value_name = "TIME", env = "WINGBEAT_REVOKE_FOR")]
+    revoke_for: Option<String>,
+    /// Posts to this URL when a user comes online or goes offline
+    #[arg(long, value_name = "URL", env = "WINGBEAT_WEBHOOK", hide_env_values = true)]
+    webhook: Option<String>,
+    /// Signs the requests of the webhook: whsec_ and base64; OLD,NEW signs with two secrets
+    #[arg(long, value_name = "SECRET", env = "WINGBEAT_WEBHOOK_SECRET", hide_env_values = true)]
+    webhook_secret: Option<String>,
+    /// How long a user must have no connection before the webhook reports it [default: 10s]
+    #[arg(long, value_name = "TIME", env = "WINGBEAT_OFFLINE_AFTER")]
+    offline_after: Option<String>,
+}
+
+impl Options {
+    /// Whether the user asks for this server. An empty variable for a key counts, too: a deployment that has lost its
+    /// secret must not fall back to a chat that is open to everybody.
+    #[must_use]
+    pub fn are_given(&self) -> bool {
+        *self != Self::default() || keys::VARIABLES.iter().any(|name| std::env::var_os(name).is_some())
+    }
+
+    /// Prepares the configuration of the endpoint. The listener of `--api-listen` follows those of `config`.
+    ///
+    /// # Errors
+    /// As [`mount`](Self::mount).
+    pub fn configure(&self, config: Config) -> Result<Config, Box<dyn Error>> {
+        let mut config = config.without_secret_warning();
+        let Some(address) = &self.api_listen else { return Ok(config) };
+        let address = values::address(address).map_err(named("api-listen"))?;
+        // The first listener would otherwise replace the default one.
+        if config.transport.listeners.is_empty() {
+            config.transport.listeners.push(config.transport.listen.into());
+        }
+        Ok(config.with_listener(Listener::tcp(address).with_exclusive_path("/api")))
+    }
+
+    /// Adds the socket at `/socket`, and the HTTP API if one of `api_keys` is not empty. Mount other sockets first,
+    /// because this one sets the options of presence for all remaining topics.
+    ///
+    /// # Errors
+    /// An option is missing or invalid. The error names it, and shows the right form.
+    pub fn mount(&self, endpoint: Endpoint, api_keys: &[&str]) -> Result<Endpoint, Box<dyn Error>> {
+        if self.api_listen.is_some() && api_keys.iter().all(|key| key.trim().is_empty()) {
+            return Err(named("api-listen")("expected a key in WINGBEAT_API_KEY beside it, found none".into()).into());
+        }
+        let revoke_for = Some(self.revoke_for.as_deref().unwrap_or("1d")).filter(|text| *text != "off");
+        let revoke_for = revoke_for.map(values::duration).transpose().map_err(named("revoke-for"))?;
+        let gate = self.gate(revoke_for.is_some())?;
+        let api = api_keys.iter().fold(ApiOptions::new(), ApiOptions::with_key);
+        let api = revoke_for.into_iter().filter(|_| gate.has_revocations).fold(api, ApiOptions::with_revocations);
+        let (origins, webhook) = (self.origins()?, self.webhook()?);
+        let histories = each(&self.history, values::history).map_err(named("history"))?;
+
+        let mut endpoint = endpoint
+            .with_state(gate)
+            .socket_with::<Client>("/socket", Client::mount_options(origins))
+            .with_presence("*", PresenceOptions::new().with_linger(LINGER))
+            .with_api(api);
+        for (rule, history) in histories {
+            endpoint = endpoint.with_history(rule.pattern(), history.without_events(&[CLIENT_EVENT]));
+        }
+        if let Some((webhook, offline_after)) = webhook {
+            endpoint = endpoint.with_online(offline_after, webhook);
+        }
+        Ok(endpoint.with_state(()))
+    }
+
+    fn gate(&self, wants_revocations: bool) -> Result<Gate, String> {
+        let allowed = each(&self.allow, values::allowed).map_err(named("allow"))?;
+        let public = each(&self.public, values::shared).map_err(named("public"))?;
+        let has_users =
+            public.is_empty() || !allowed.is_empty() || self.webhook.is_some() || self.keys != Keys::default();
+        let verifier = has_users.then(|| self.keys.verifier()).transpose()?;
+        Ok(Gate { verifier, has_revocations: has_users && wants_revocations, public, allowed })
+    }
+
+    /// All pages may connect by default, because no cookie logs a client in.
+    fn origins(&self) -> Result<CheckOrigin, String> {
+        let parse = |text: &str| {
+            let origin = text.parse().ok().filter(|_| !text.contains(','));
+            origin.ok_or_else(|| {
+                format!("expected origins such as https://example.com with spaces between them, found {text:?}")
+            })
+        };
+        let origins = each(&self.origin, parse).map_err(named("origin"))?;
+        Ok(if origins.is_empty() { CheckOrigin::Any } else { CheckOrigin::List(origins) })
+    }
+
+    fn webhook(&self) -> Result<Option<(Webhook, Duration)>, String> {
+        let offline_after =
+            values::duration(self.offline_after.as_deref().unwrap_or("10s")).map_err(named("offline-after"))?;
+        let Some(url) = &self.webhook else { return Ok(None) };
+        let secrets = self.webhook_secret.as_deref().map_or(Ok(vec![""]), values::secrets);
+        let keys = secrets.and_then(|secrets| secrets.into_iter().map(webhook::Key::parse).collect());
+        let webhook = Webhook::new(url, keys.map_err(named("webhook-secret"))?).map_err(named("webhook"))?;
+        Ok(Some((webhook, offline_after)))
+    }
+}
+
+/// Shows nothing that could be a secret.
+impl fmt::Debug for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Options").field("allow", &self.allow).field("public", &self.public).finish_non_exhaustive()
+    }
+}
+
+/// Parses the values of an option that may be repeated. A variable has white space between its values.
+fn each<T>(given: &[String], parse: impl Fn(&str) -> Result<T, String>) -> Result<Vec<T>, String> {
+    // An empty value is parsed, too, so that `--origin "$UNSET"` is an error, and does not allow all origins.
+    let empty = given.iter().map(|text| text.trim()).filter(|text| text.is_empty());
+    given.iter().flat_map(|text| text.split_whitespace()).chain(empty).map(parse).collect()
+}
+
+/// Puts the flag and its variable before an error.
+fn named(flag: &str) -> impl Fn(String) -> String {
+    move |why| format!("--{flag} or WINGBEAT_{}: {why}", flag.to_uppercase().replace('-', "_"))
+}

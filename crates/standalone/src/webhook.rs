@@ -1,0 +1,132 @@
+//! Tells the backend who comes and goes, in the format of Standard Webhooks (standardwebhooks.com). The library keeps
+//! the order of the events, queues them, and decides when to try again.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
+use axum::http::{Request, Response, StatusCode, Uri};
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use parking_lot::Mutex;
+use ring::hmac;
+use serde_json::json;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+use wingbeat::client::Bytes;
+use wingbeat::client::connection::{self, Connection, ConnectionOptions};
+use wingbeat::online::{Change, Reporter, Retry};
+
+/// How long the backend may take, and the shortest key. The specification recommends both.
+const TIMEOUT: Duration = Duration::from_secs(15);
+const MIN_KEY_BYTES: usize = 24;
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+/// See the [module](self).
+pub(crate) struct Webhook {
+    origin: String,
+    /// The path and the query.
+    target: String,
+    keys: Vec<Key>,
+    /// The connections that no request uses at the moment.
+    idle: Mutex<Vec<Connection>>,
+}
+
+/// Signs events.
+pub(crate) struct Key(hmac::Key);
+
+impl Key {
+    /// Reads `whsec_` and base64, as the libraries of the specification do. The error does not show the secret.
+    pub(crate) fn parse(secret: &str) -> Result<Self, String> {
+        let found = match STANDARD_NO_PAD.decode(secret.strip_prefix("whsec_").unwrap_or(secret).trim_end_matches('='))
+        {
+            Ok(bytes) if bytes.len() >= MIN_KEY_BYTES => return Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, &bytes))),
+            Ok(bytes) => format!("{} bytes", bytes.len()),
+            Err(_) => "other text".into(),
+        };
+        Err(format!(
+            "expected whsec_ and at least {MIN_KEY_BYTES} bytes in base64, found {found}; \
+             `echo whsec_$(openssl rand -base64 32)` makes a secret"
+        ))
+    }
+
+    fn sign(&self, content: &str) -> String {
+        format!("v1,{}", STANDARD.encode(hmac::sign(&self.0, content.as_bytes())))
+    }
+}
+
+impl Webhook {
+    /// The error does not show `url`, which may hold a password.
+    pub(crate) fn new(url: &str, keys: Vec<Key>) -> Result<Self, String> {
+        let invalid = |found: &str| format!("expected a URL such as https://example.com/hooks/wingbeat, found {found}");
+        let uri: Uri = url.parse().map_err(|_| invalid("other text"))?;
+        let (Some(scheme @ ("http" | "https")), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
+            return Err(invalid("one without http:// or https://"));
+        };
+        if authority.host().is_empty() || authority.port().is_none() && !authority.as_str().ends_with(authority.host())
+        {
+            return Err(invalid("an invalid host or port"));
+        }
+        let target = uri.query().map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path()));
+        Ok(Self { origin: format!("{scheme}://{authority}"), target, keys, idle: Mutex::default() })
+    }
+
+    fn request(&self, change: &Change) -> Result<Request<Bytes>, Failure> {
+        let body = json!({
+            "type": if change.is_online() { "user.online" } else { "user.offline" },
+            "timestamp": OffsetDateTime::from(change.time()).format(&Rfc3339)?,
+            "data": { "id": change.id() },
+        });
+        let (id, now) = (change.key(), SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs());
+        let signatures = Vec::from_iter(self.keys.iter().map(|key| key.sign(&format!("{id}.{now}.{body}"))));
+        let request = Request::post(&self.target)
+            .header(CONTENT_TYPE, "application/json")
+            .header(USER_AGENT, concat!("wingbeat/", env!("CARGO_PKG_VERSION")))
+            .header("webhook-id", id)
+            .header("webhook-timestamp", now)
+            .header("webhook-signature", signatures.join(" "));
+        Ok(request.body(body.to_string().into())?)
+    }
+
+    async fn post(&self, change: &Change) -> Result<Response<Bytes>, Failure> {
+        let idle = self.idle.lock().pop();
+        // The backend may have closed an idle connection. That is no reason to wait before the next attempt.
+        if let Some(connection) = idle
+            && let Ok(response) = self.post_on(connection, change).await
+        {
+            return Ok(response);
+        }
+        let options = ConnectionOptions::default().with_retry(connection::Retry::never());
+        self.post_on(Connection::open(&self.origin, options)?.0, change).await
+    }
+
+    async fn post_on(&self, connection: Connection, change: &Change) -> Result<Response<Bytes>, Failure> {
+        let response = connection.request(self.request(change)?).await?.response().await?;
+        self.idle.lock().push(connection);
+        Ok(response)
+    }
+}
+
+impl Reporter for Webhook {
+    async fn report(&self, change: &Change) -> Result<(), Retry> {
+        let (why, retry) = match tokio::time::timeout(TIMEOUT, self.post(change)).await {
+            Ok(Ok(response)) if response.status().is_success() => return Ok(()),
+            Ok(Ok(response)) if response.status() == StatusCode::GONE => {
+                tracing::debug!(id = change.id(), "dropping an event: the webhook has answered 410");
+                return Ok(());
+            }
+            Ok(Ok(response)) => {
+                (format!("expected a status from 200 to 299, found {}", response.status()), retry(&response))
+            }
+            Ok(Err(error)) => (format!("{error:?}"), Retry::new()),
+            Err(_) => (format!("no answer within {TIMEOUT:?}"), Retry::new()),
+        };
+        tracing::warn!(id = change.id(), why, "the webhook has failed; the server will try again");
+        Err(retry)
+    }
+}
+
+fn retry(response: &Response<Bytes>) -> Retry {
+    let seconds = response.headers().get(RETRY_AFTER).and_then(|field| field.to_str().ok()?.parse::<u32>().ok());
+    seconds.map_or_else(Retry::new, |seconds| Retry::after(Duration::from_secs(seconds.into())))
+}
