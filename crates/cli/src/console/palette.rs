@@ -40,6 +40,7 @@ impl Palette {
         Self { is_colourful: is_wanted && anstyle_query::windows::enable_ansi_colors().unwrap_or(true) }
     }
 
+    #[cfg(feature = "inspector")]
     pub(crate) const fn is_colourful(self) -> bool {
         self.is_colourful
     }
