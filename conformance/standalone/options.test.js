@@ -7,7 +7,6 @@ import { readFileSync } from "node:fs";
 import { connect } from "node:http2";
 import { test } from "node:test";
 
-import { holdAddress } from "../kit/port.js";
 import { variable } from "../kit/program.js";
 import { limit } from "../kit/wait.js";
 import { api, call, launch, SECRET, serve, sign, WEBHOOK_SECRET } from "./server.js";
@@ -23,6 +22,12 @@ test("a wrong flag or variable stops the start, and the message shows the right 
     ["--history a:*", NO_KEY, /set WINGBEAT_JWT_SECRET/],
     ["", { ...NO_KEY, WINGBEAT_STANDALONE: "true" }, /set WINGBEAT_JWT_SECRET/],
     ["", { WINGBEAT_JWT_SECRET: "" }, /set WINGBEAT_JWT_SECRET/],
+    ["", { ...NO_KEY, WINGBEAT_ALLOW: "" }, /set WINGBEAT_JWT_SECRET/],
+    ["--issuer=", {}, /expected the issuer/],
+    ["--allow realtime:*", {}, /does not reserve/],
+    ["--history * --history doc:*", {}, /narrower pattern first/],
+    ["--listen 127.0.0.1:1 --api-listen 127.0.0.1:1", {}, /another port/],
+    ["", { WINGBEAT_STANDALONE: "1" }, /WINGBEAT_STANDALONE=true/],
     ["--jwt-secret=", {}, /expected SECRET or OLD,NEW/],
     ["", { WINGBEAT_JWT_SECRET: `${SECRET},short` }, /WINGBEAT_JWT_SECRET: .*at least 32 bytes, found 5/],
     ["", { WINGBEAT_JWT_SECRET: `${SECRET}\n` }, /line break/],
@@ -56,7 +61,7 @@ test("a wrong flag or variable stops the start, and the message shows the right 
   ]) {
     const server = launch(t, flags, variables);
     await server.untilPrints(message);
-    assert.equal((await server.exited)[0], 1, server.output);
+    assert.ok([1, 2].includes((await server.exited)[0]), server.output);
     assert.ok(!server.output.includes(SECRET), server.output);
   }
 });
@@ -83,7 +88,8 @@ test("public topics need no key, and come without the chat and without a warning
 });
 
 test("all pages may connect, unless --origin lists some", limit, async (t) => {
-  const [open, closed] = [await serve(t, "--public a"), await serve(t, "--public a --origin https://app.example")];
+  const [open, closed] = [await serve(t, "--public a", { WINGBEAT_ORIGIN: "" }), await serve(t, "--public a --origin https://app.example")];
+  await open.untilPrints(/WINGBEAT_ORIGIN is empty/);
   const [own, foreign] = [{ origin: "https://app.example" }, { origin: "https://other.example" }];
   await Promise.all([User.connect(open, "", foreign), User.connect(closed, "", own)]);
   await assert.rejects(User.connect(closed, "", foreign), /403/);
@@ -92,8 +98,8 @@ test("all pages may connect, unless --origin lists some", limit, async (t) => {
 });
 
 test("--api-listen takes the API off the public port, in both versions of HTTP", limit, async (t) => {
-  const address = await holdAddress();
-  const [server, inside] = [await serve(t, `--public a --api-listen ${address}`), { url: `http://${address}` }];
+  const server = await serve(t, "--public a --api-listen 127.0.0.1:0");
+  const inside = { url: await server.untilPrints(/^API at (.*)\/api$/) };
   const user = await User.connect(server);
   await user.join("a");
   const message = (n) => ({ topic: "a", event: "note", payload: { n } });

@@ -50,6 +50,7 @@ test("who may join which topic", limit, async (t) => {
     [all, "doc:1", /^ok/],
     [all, "7", /only topics with a colon/],
     [all, "private/realtime:a", /reserves/],
+    [all, "realtime:a", /reserves/],
     [all, "phx_node:1", /reserves/],
     [all, "phx_revoked:7", /unmatched topic/],
   ]) {
@@ -105,6 +106,24 @@ test("bytes, floods and huge messages are refused", limit, async (t) => {
   assert.ok(passed >= 100 && passed <= 101 + (performance.now() - start) / 50, `${passed}`);
   user.push("doc:2", "x", "x".repeat(256 * 1024));
   assert.equal(await user.closed, 1009);
+});
+
+test("a slow member misses the pushes of others, but no event of the backend", limit, async (t) => {
+  const server = await serve(t, "--allow doc:*=send --history doc:*");
+  const slow = await User.connect(server, sign({ sub: "slow" }));
+  await slow.join("doc:1", { phx_history: {} });
+  slow.socket.pause();
+  const numbers = [1, 2, 3, 4, 5, 6];
+  for (const n of numbers) {
+    const sender = await member(server, "sender", "doc:1", []);
+    for (let count = 0; count < 100; count++) await sender.push("doc:1", "x", "x".repeat(65_000));
+    sender.socket.close();
+    await api(server, "broadcast", { topic: "doc:1", event: "note", payload: { n } });
+  }
+  slow.socket.resume();
+  await slow.first("doc:1", "wingbeat_dropped");
+  await slow.first("doc:1", "note", ({ n }) => n === 6);
+  assert.deepEqual(slow.all("doc:1", "note").map(({ n }) => n), numbers);
 });
 
 test("a topic with the name of an id shares nothing with that user", limit, async (t) => {
@@ -184,7 +203,7 @@ test("the token of a join adds rights to this channel, until it expires", limit,
   await user.push("doc:narrowed", "reauth", ticket({ topics: {} }));
   await user.first("doc:narrowed", "phx_error");
 
-  const short = ticket({ exp: now() + 5 });
+  const short = ticket({ exp: now() + 8 });
   for (const topic of ["doc:renewed", "doc:3", "doc:open"]) assert.equal((await user.join(topic, short)).status, "ok");
   await user.push("doc:renewed", "reauth", ticket());
   for (const topic of ["doc:3", "doc:open"]) await user.first(topic, "phx_error");

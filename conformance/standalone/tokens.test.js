@@ -32,6 +32,7 @@ test("a bad token gets 403, also beside public topics, and the log says why", li
     [token({ aud: "shop" }), /expected no aud.*--audience/],
     [token({ exp: now() - 1 }), /expired/],
     [token({ exp: undefined }), /a token must expire/],
+    [token({ exp: Date.now() }), /exp is invalid.*milliseconds/],
     [token({ sub: undefined }), /sub is invalid.*found none/],
     [token({ sub: 7.5 }), /sub is invalid.*found 7.5/],
     [token({ sub: "x".repeat(256) }), /at most 255 bytes, found 256/],
@@ -132,9 +133,12 @@ test("a revocation refuses earlier tokens in a connect, a join and a renewal", l
 });
 
 test("--revoke-for sets how long a revocation lasts", limit, async (t) => {
-  const [server, token] = [await serve(t, "--revoke-for 1s"), sign({ sub: "7" })];
+  const [server, token] = [await serve(t, "--revoke-for 3s"), sign({ sub: "7" })];
+  const start = performance.now();
   await api(server, "revoke", { id: "7" });
   await eventually("the token is valid again", () => User.connect(server, token));
+  assert.ok(performance.now() - start > 2_900);
+  await server.untilPrints(/would outlast its revocation/);
   assert.equal((await call(await serve(t, "--revoke-for off"), "revoke", { id: "7" })).status, 404);
 });
 

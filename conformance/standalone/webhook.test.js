@@ -22,7 +22,9 @@ test("events are signed with each secret, keep their order, and keep their id in
     times.push(performance.now());
     if (count === 1) response.writeHead(302, { location: "/other" }).end();
     else if (count === 2) response.writeHead(429, { "retry-after": "4", connection: "close" }).end();
-    else response.writeHead(count === 3 ? 410 : 204).end();
+    // The body of this response never comes.
+    else if (count === 3) response.writeHead(410, { "content-length": 9 }).flushHeaders();
+    else response.writeHead(204).end();
   });
   const secrets = [`whsec_${btoa("an older secret of the webhook")}`, WEBHOOK_SECRET];
   const server = await serve(t, "--offline-after 1s", { ...backend.variables, WINGBEAT_WEBHOOK_SECRET: secrets.join() });

@@ -69,6 +69,7 @@ impl Listen {
             None => self.unix.is_none().then_some(config.transport.listen),
         };
         if let Some(address) = address {
+            config.transport.listen = address;
             let listener = believing(Listener::tcp(address));
             let listener = match self.tls()? {
                 Some(tls) => listener.with_tls(tls),

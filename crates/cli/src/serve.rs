@@ -111,6 +111,7 @@ async fn serve(
         None => endpoint,
     };
     let readiness = wingbeat_chat::readiness(endpoint.handle());
+    let has_api_listener = matches!(&application, Application::Standalone(options) if options.has_api_listener());
     let started = match application {
         Application::Chat => Server::start(endpoint, api_keys),
         Application::Standalone(options) => {
@@ -123,8 +124,10 @@ async fn serve(
         Error::ApiKey(why) => format!("--api-key or WINGBEAT_API_KEY: {why}"),
         error => error.to_string(),
     })?;
-    let places = listen::places(server.running(), &transport);
+    let mut places = listen::places(server.running(), &transport);
+    let api_place = places.pop_if(|_| has_api_listener);
     let mut lines = Vec::from_iter(places.iter().map(|place| format!("listening on {place}")));
+    lines.extend(api_place.map(|place| format!("API at {place}/api")));
     if let Some(example) = client_example {
         lines.extend(places.iter().filter(|place| place.starts_with("http")).flat_map(|place| example.lines(place)));
     }

@@ -15,7 +15,10 @@ const MAX_SUB_BYTES: usize = 255;
 const MAX_INFO_BYTES: usize = 4 << 10;
 
 /// How far the signer's clock may be ahead. No revocation would apply to a token with a much later `iat`.
-const MAX_AHEAD: Duration = Duration::from_secs(60);
+pub(crate) const MAX_AHEAD: Duration = Duration::from_secs(60);
+
+/// A later `exp` is in milliseconds by mistake, and its token would never expire.
+const LATEST_EXPIRY: Duration = Duration::from_secs(100_000_000_000);
 
 /// The claims as the token has them. `null` counts as missing.
 #[derive(Deserialize)]
@@ -38,7 +41,10 @@ pub(crate) struct Claims {
 
 impl Claims {
     pub(crate) fn read(raw: RawClaims, expires_at: SystemTime) -> Result<Self, String> {
-        let named = |claim: &'static str| move |why| format!("the token's claim {claim} is invalid: {why}");
+        let named = |claim: &'static str| move |why: String| format!("the token's claim {claim} is invalid: {why}");
+        if expires_at > UNIX_EPOCH + LATEST_EXPIRY {
+            return Err(named("exp")("expected seconds since 1970, found milliseconds".into()));
+        }
         Ok(Self {
             sub: sub(raw.sub.as_deref().map_or("", RawValue::get)).map_err(named("sub"))?,
             issued_at: raw.iat.map(|iat| issued_at(iat.get())).transpose().map_err(named("iat"))?,

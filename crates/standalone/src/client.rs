@@ -12,9 +12,9 @@ use wingbeat::prelude::*;
 
 use crate::claims::Claims;
 use crate::gate::Gate;
-use crate::member::{MAX_PUSH_BYTES, Member};
+use crate::member::{CLIENT_EVENT, MAX_PUSH_BYTES, Member};
 
-/// How often a client may push to one topic.
+/// How often a connection may push to one topic.
 const PUSHES: Rate = Rate::per_second(20).with_burst(100);
 
 /// See the [module](self).
@@ -40,7 +40,9 @@ impl Socket for Client {
     type State = Gate;
 
     fn channels(routes: &mut Routes<Self>) {
-        routes.channel::<Member>("*").with_rate_limit(PUSHES);
+        let route = routes.channel::<Member>("*").with_rate_limit(PUSHES);
+        // Otherwise one sender could make the server close the connections of all members with a slow network.
+        route.with_when_slow(WhenSlow::DropOldest).with_only_dropped([CLIENT_EVENT]);
     }
 
     async fn connect(params: &Params, cx: &ConnectInfo<Gate>) -> Result<Self, Refusal> {

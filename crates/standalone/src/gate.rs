@@ -1,20 +1,24 @@
 //! Decides who may connect, and which rights a client has in a topic.
 
+use std::sync::Once;
+use std::time::{Duration, SystemTime};
+
 use wingbeat::jwt::Verifier;
 use wingbeat::phoenix::events;
 use wingbeat::prelude::*;
 
-use crate::claims::Claims;
+use crate::claims::{Claims, MAX_AHEAD};
 use crate::rules::{Rights, Rule};
 
-/// No rule opens the topics with these prefixes: those of the nodes, and the private ones of Supabase's clients.
-const RESERVED_PREFIXES: [&str; 2] = ["phx_", "private/realtime:"];
+/// No rule opens the topics with these prefixes: those of the nodes, and those of Supabase's clients.
+const RESERVED_PREFIXES: [&str; 3] = ["phx_", "realtime:", "private/realtime:"];
 
 /// The keys and the rules of the server.
 pub(crate) struct Gate {
     /// `None` if all topics are public.
     pub(crate) verifier: Option<Verifier>,
-    pub(crate) has_revocations: bool,
+    /// How long a revocation lasts; `None` if there are none.
+    pub(crate) revoke_for: Option<Duration>,
     /// The rules for everybody.
     pub(crate) public: Vec<Rule>,
     /// The rules for each valid token.
@@ -27,8 +31,8 @@ impl Gate {
         let no_key = || logged(Refusal::reason("this server has no key for tokens; connect without one"));
         let verified = self.verifier.as_ref().ok_or_else(no_key)?.verify(token).await?;
         let claims = Claims::read(verified.claims, verified.expires_at).map_err(Refusal::reason).map_err(logged)?;
-        if self.has_revocations {
-            endpoint.check_revocation(&claims.sub, claims.issued_at).await.map_err(logged)?;
+        if let Some(revoke_for) = self.revoke_for {
+            check_revocation(&claims, revoke_for, endpoint).await?;
         }
         Ok(claims)
     }
@@ -70,11 +74,28 @@ impl Gate {
     }
 }
 
+async fn check_revocation(claims: &Claims, revoke_for: Duration, endpoint: &EndpointHandle) -> Result<(), Refusal> {
+    static WARNING: Once = Once::new();
+    let sub = &*claims.sub;
+    if claims.expires_at > SystemTime::now() + revoke_for + MAX_AHEAD {
+        let text = "a token would outlast its revocation: let tokens expire sooner, or raise --revoke-for";
+        WARNING.call_once(|| tracing::warn!(sub, ?revoke_for, "{text}"));
+    }
+    endpoint.check_revocation(sub, claims.issued_at).await.inspect_err(|refusal| match refusal.retry_after() {
+        None => tracing::info!(sub, "refused a JWT: the token is revoked"),
+        Some(_) => tracing::info!(
+            sub,
+            "refused a JWT: this node has not yet read the revocations from the broker; if the broker cannot keep a \
+             shared log, use --revoke-for off"
+        ),
+    })
+}
+
 fn sub_of(claims: Option<&Claims>) -> &str {
     claims.map_or("", |claims| &claims.sub)
 }
 
-fn is_reserved(topic: &str) -> bool {
+pub(crate) fn is_reserved(topic: &str) -> bool {
     topic == events::PHOENIX || RESERVED_PREFIXES.iter().any(|prefix| topic.starts_with(prefix))
 }
 

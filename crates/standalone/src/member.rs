@@ -69,6 +69,12 @@ impl Channel for Member {
     }
 
     async fn handle_in(&mut self, RawEvent { event, payload }: RawEvent, cx: &mut Context<Self>) -> Outcome {
+        // Only a channel with an expiry gets this event in `reauth`. Its payload has a token, which nobody else may see.
+        if event == events::REAUTH {
+            return Outcome::reason(
+                "reauth is reserved for a channel with a token of its own; join again with the token",
+            );
+        }
         if !self.rights(cx).send {
             let topic = cx.topic().as_str();
             let reason = format!("missing the right send in {topic}");
@@ -129,7 +135,6 @@ impl Member {
 
 /// Sends a push to the other members.
 fn relay(event: &str, payload: &Payload, cx: &Context<Member>) -> Result<(), String> {
-    // The payload of a `reauth` has a token.
     if events::is_reserved(event) {
         return Err(format!("the event {:?} is reserved by the protocol", shorten(event)));
     }

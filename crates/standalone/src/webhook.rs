@@ -12,13 +12,18 @@ use ring::hmac;
 use serde_json::json;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
+use tokio::time::timeout;
 use wingbeat::client::Bytes;
-use wingbeat::client::connection::{self, Connection, ConnectionOptions};
+use wingbeat::client::connection::{self, Connection, ConnectionOptions, Part};
 use wingbeat::online::{Change, Reporter, Retry};
 
 /// How long the backend may take, and the shortest key. The specification recommends both.
 const TIMEOUT: Duration = Duration::from_secs(15);
 const MIN_KEY_BYTES: usize = 24;
+
+/// The limits for the body of a response. Beyond them, the connection is not used again.
+const BODY_TIMEOUT: Duration = Duration::from_secs(1);
+const MAX_BODY_BYTES: usize = 64 << 10;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
@@ -88,7 +93,8 @@ impl Webhook {
         Ok(request.body(body.to_string().into())?)
     }
 
-    async fn post(&self, change: &Change) -> Result<Response<Bytes>, Failure> {
+    /// Returns the head of the response.
+    async fn post(&self, change: &Change) -> Result<Response<()>, Failure> {
         let idle = self.idle.lock().pop();
         // The backend may have closed an idle connection. That is no reason to wait before the next attempt.
         if let Some(connection) = idle
@@ -96,20 +102,28 @@ impl Webhook {
         {
             return Ok(response);
         }
-        let options = ConnectionOptions::default().with_retry(connection::Retry::never());
+        let mut options = ConnectionOptions::default().with_retry(connection::Retry::never());
+        options.max_body_bytes = MAX_BODY_BYTES;
         self.post_on(Connection::open(&self.origin, options)?.0, change).await
     }
 
-    async fn post_on(&self, connection: Connection, change: &Change) -> Result<Response<Bytes>, Failure> {
-        let response = connection.request(self.request(change)?).await?.response().await?;
-        self.idle.lock().push(connection);
-        Ok(response)
+    async fn post_on(&self, connection: Connection, change: &Change) -> Result<Response<()>, Failure> {
+        let mut exchange = connection.request(self.request(change)?).await?;
+        while let Some(part) = exchange.recv().await? {
+            let Part::Head(head) = part else { continue };
+            // Only the status counts. The body is read so that the connection can carry the next request.
+            if let Ok(Ok(_)) = timeout(BODY_TIMEOUT, exchange.response()).await {
+                self.idle.lock().push(connection);
+            }
+            return Ok(head);
+        }
+        Err("the response has no head".into())
     }
 }
 
 impl Reporter for Webhook {
     async fn report(&self, change: &Change) -> Result<(), Retry> {
-        let (why, retry) = match tokio::time::timeout(TIMEOUT, self.post(change)).await {
+        let (why, retry) = match timeout(TIMEOUT, self.post(change)).await {
             Ok(Ok(response)) if response.status().is_success() => return Ok(()),
             Ok(Ok(response)) if response.status() == StatusCode::GONE => {
                 tracing::debug!(id = change.id(), "dropping an event: the webhook has answered 410");
@@ -126,7 +140,7 @@ impl Reporter for Webhook {
     }
 }
 
-fn retry(response: &Response<Bytes>) -> Retry {
+fn retry(response: &Response<()>) -> Retry {
     let seconds = response.headers().get(RETRY_AFTER).and_then(|field| field.to_str().ok()?.parse::<u32>().ok());
     seconds.map_or_else(Retry::new, |seconds| Retry::after(Duration::from_secs(seconds.into())))
 }

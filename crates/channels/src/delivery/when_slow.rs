@@ -140,6 +140,8 @@ pub(crate) struct SlowPolicy {
     pub(crate) max_bytes: usize,
     /// Events that the application has excluded.
     pub(crate) never_dropped: Vec<Box<str>>,
+    /// If this is set, the application has excluded all other events.
+    pub(crate) only_dropped: Option<Vec<Box<str>>>,
     /// Whether clients get [`DROPPED`].
     pub(crate) reports_drops: bool,
 }
@@ -151,6 +153,7 @@ impl Default for SlowPolicy {
             max_messages: DEFAULT_MAX_MESSAGES,
             max_bytes: DEFAULT_MAX_BYTES,
             never_dropped: Vec::new(),
+            only_dropped: None,
             reports_drops: true,
         }
     }
@@ -164,7 +167,10 @@ impl SlowPolicy {
     /// Whether a broadcast of `event` may be dropped.
     pub(crate) fn may_drop(&self, event: &str) -> bool {
         let is_needed = event.starts_with(PROTOCOL) || PRESENCE.contains(&event);
-        self.drops() && !is_needed && !self.never_dropped.iter().any(|never| **never == *event)
+        self.drops()
+            && !is_needed
+            && !self.never_dropped.iter().any(|never| **never == *event)
+            && self.only_dropped.as_ref().is_none_or(|events| events.iter().any(|only| **only == *event))
     }
 
     /// How the transport may drop `broadcast`.

@@ -99,7 +99,7 @@ pub(crate) enum ReadStep {
 pub(crate) enum Loss {
     #[error(
         "the shared log has lost messages: clients are told of a gap. If nobody has emptied the broker, check \
-         that it keeps its data on disk and evicts nothing"
+         that it keeps its data on disk and evicts nothing. Revocations of tokens may be lost, too"
     )]
     OtherLog,
     #[error(

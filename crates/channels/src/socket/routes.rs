@@ -92,6 +92,12 @@ impl RouteOptions {
         self
     }
 
+    /// Drops only the broadcasts of these events, and treats all others as [never dropped](Self::with_never_dropped).
+    pub fn with_only_dropped(&mut self, events: impl IntoIterator<Item = impl Into<Box<str>>>) -> &mut Self {
+        self.slow.only_dropped.get_or_insert_default().extend(events.into_iter().map(Into::into));
+        self
+    }
+
     /// Sets whether a client that reads again gets the event [`DROPPED`](crate::DROPPED) with the number of broadcasts
     /// that it has missed. Clients that do not know the event ignore it. Default: yes.
     pub fn with_drop_reports(&mut self, reports_drops: bool) -> &mut Self {

@@ -8,9 +8,6 @@ use wingbeat::jwt::{Jwks, Verifier};
 
 use super::{named, values};
 
-/// The variables that hold a key.
-pub(super) const VARIABLES: [&str; 3] = ["WINGBEAT_JWT_SECRET", "WINGBEAT_JWT_KEY", "WINGBEAT_JWKS"];
-
 /// The limit for the file of `--jwt-key`, in bytes.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
@@ -27,7 +24,7 @@ pub(super) struct Keys {
     jwks: Option<String>,
     /// Accepts only tokens with this `iss`
     #[arg(long, value_name = "ISSUER", env = "WINGBEAT_ISSUER")]
-    issuer: Option<String>,
+    pub(super) issuer: Option<String>,
     /// Accepts only tokens with this `aud` [default: only tokens without one]
     #[arg(long, value_name = "AUDIENCE", env = "WINGBEAT_AUDIENCE")]
     audience: Option<String>,
@@ -40,6 +37,11 @@ impl Keys {
     pub(super) fn verifier(&self) -> Result<Verifier, String> {
         if self.audience_claim.is_some() && self.audience.is_none() {
             return Err(named("audience-claim")("expected --audience AUDIENCE beside it, found none".into()));
+        }
+        for (flag, value) in [("issuer", &self.issuer), ("audience", &self.audience)] {
+            if value.as_deref() == Some("") {
+                return Err(named(flag)(format!("expected the {flag} of your tokens, found nothing")));
+            }
         }
         let verifier = match (&self.jwt_secret, &self.jwt_key, &self.jwks) {
             (Some(secrets), None, None) => self.expecting(from_secrets(secrets).map_err(named("jwt-secret"))?),

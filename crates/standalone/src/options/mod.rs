@@ -5,17 +5,20 @@ mod keys;
 mod values;
 
 use std::error::Error;
+use std::ffi::OsStr;
 use std::fmt;
 use std::time::Duration;
 
 use clap::Args;
-use wingbeat::ApiOptions;
+use wingbeat::phoenix::TopicPattern;
 use wingbeat::prelude::*;
 use wingbeat::transport::Listener;
+use wingbeat::{ApiOptions, History};
 
 use crate::client::Client;
 use crate::gate::Gate;
 use crate::member::CLIENT_EVENT;
+use crate::rules::Rule;
 use crate::webhook::{self, Webhook};
 use keys::Keys;
 
@@ -27,7 +30,7 @@ const LINGER: Duration = Duration::from_secs(5);
 #[command(next_help_heading = "Standalone server (any of these options replaces the chat)")]
 pub struct Options {
     /// Never serves the chat, so that a missing key stops the start
-    #[arg(long, env = "WINGBEAT_STANDALONE")]
+    #[arg(long, env = "WINGBEAT_STANDALONE", value_parser = switch)]
     standalone: bool,
     #[command(flatten)]
     keys: Keys,
@@ -62,11 +65,18 @@ pub struct Options {
 }
 
 impl Options {
-    /// Whether the user asks for this server. An empty variable for a key counts, too: a deployment that has lost its
-    /// secret must not fall back to a chat that is open to everybody.
+    /// Whether the user asks for this server. An empty variable counts, too: a deployment that has lost its settings must
+    /// not fall back to a chat that is open to everybody.
     #[must_use]
     pub fn are_given(&self) -> bool {
-        *self != Self::default() || keys::VARIABLES.iter().any(|name| std::env::var_os(name).is_some())
+        let command = Self::augment_args(clap::Command::new(""));
+        *self != Self::default() || command.get_arguments().filter_map(clap::Arg::get_env).any(is_empty)
+    }
+
+    /// Whether the last listener serves the HTTP API.
+    #[must_use]
+    pub fn has_api_listener(&self) -> bool {
+        self.api_listen.is_some()
     }
 
     /// Prepares the configuration of the endpoint. The listener of `--api-listen` follows those of `config`.
@@ -77,6 +87,12 @@ impl Options {
         let mut config = config.without_secret_warning();
         let Some(address) = &self.api_listen else { return Ok(config) };
         let address = values::address(address).map_err(named("api-listen"))?;
+        // With a shared port, both listeners would start, and each would get some of the calls.
+        if address == config.transport.listen && address.port() != 0 {
+            return Err(
+                named("api-listen")(format!("expected another port than that for clients, found {address}")).into()
+            );
+        }
         // The first listener would otherwise replace the default one.
         if config.transport.listeners.is_empty() {
             config.transport.listeners.push(config.transport.listen.into());
@@ -95,11 +111,12 @@ impl Options {
         }
         let revoke_for = Some(self.revoke_for.as_deref().unwrap_or("1d")).filter(|text| *text != "off");
         let revoke_for = revoke_for.map(values::duration).transpose().map_err(named("revoke-for"))?;
-        let gate = self.gate(revoke_for.is_some())?;
+        let gate = self.gate(revoke_for)?;
         let api = api_keys.iter().fold(ApiOptions::new(), ApiOptions::with_key);
-        let api = revoke_for.into_iter().filter(|_| gate.has_revocations).fold(api, ApiOptions::with_revocations);
+        let api = gate.revoke_for.into_iter().fold(api, ApiOptions::with_revocations);
         let (origins, webhook) = (self.origins()?, self.webhook()?);
-        let histories = each(&self.history, values::history).map_err(named("history"))?;
+        let histories = self.histories().map_err(named("history"))?;
+        self.warn_of_empty_variables();
 
         let mut endpoint = endpoint
             .with_state(gate)
@@ -115,13 +132,38 @@ impl Options {
         Ok(endpoint.with_state(()))
     }
 
-    fn gate(&self, wants_revocations: bool) -> Result<Gate, String> {
+    fn gate(&self, revoke_for: Option<Duration>) -> Result<Gate, String> {
         let allowed = each(&self.allow, values::allowed).map_err(named("allow"))?;
         let public = each(&self.public, values::shared).map_err(named("public"))?;
         let has_users =
             public.is_empty() || !allowed.is_empty() || self.webhook.is_some() || self.keys != Keys::default();
         let verifier = has_users.then(|| self.keys.verifier()).transpose()?;
-        Ok(Gate { verifier, has_revocations: has_users && wants_revocations, public, allowed })
+        Ok(Gate { verifier, revoke_for: revoke_for.filter(|_| has_users), public, allowed })
+    }
+
+    fn histories(&self) -> Result<Vec<(Rule, History)>, String> {
+        let histories = each(&self.history, values::history)?;
+        let patterns = Vec::from_iter(histories.iter().map(|(rule, _)| rule.pattern()));
+        for (index, pattern) in patterns.iter().enumerate() {
+            let hides = |earlier: &&&str| TopicPattern::parse(earlier).is_ok_and(|earlier| earlier.matches(pattern));
+            if let Some(earlier) = patterns[..index].iter().find(hides) {
+                return Err(format!("expected the narrower pattern first, found {pattern:?} after {earlier:?}"));
+            }
+        }
+        Ok(histories)
+    }
+
+    /// An empty variable counts as not set. A template that has lost one of these values would open the server.
+    fn warn_of_empty_variables(&self) {
+        for (name, is_unset, effect) in [
+            ("WINGBEAT_ISSUER", self.keys.issuer.is_none(), "tokens may have any issuer"),
+            ("WINGBEAT_ORIGIN", self.origin.is_empty(), "all pages may connect"),
+            ("WINGBEAT_API_LISTEN", self.api_listen.is_none(), "the HTTP API is on the port for clients"),
+        ] {
+            if is_unset && is_empty(name.as_ref()) {
+                tracing::warn!("{name} is empty, so {effect}");
+            }
+        }
     }
 
     /// All pages may connect by default, because no cookie logs a client in.
@@ -159,6 +201,14 @@ fn each<T>(given: &[String], parse: impl Fn(&str) -> Result<T, String>) -> Resul
     // An empty value is parsed, too, so that `--origin "$UNSET"` is an error, and does not allow all origins.
     let empty = given.iter().map(|text| text.trim()).filter(|text| text.is_empty());
     given.iter().flat_map(|text| text.split_whitespace()).chain(empty).map(parse).collect()
+}
+
+fn is_empty(variable: &OsStr) -> bool {
+    std::env::var_os(variable).is_some_and(|value| value.is_empty())
+}
+
+fn switch(text: &str) -> Result<bool, &'static str> {
+    text.parse().map_err(|_| "expected WINGBEAT_STANDALONE=true or WINGBEAT_STANDALONE=false")
 }
 
 /// Puts the flag and its variable before an error.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use wingbeat::History;
 
+use crate::gate::is_reserved;
 use crate::rules::{Rights, Rule};
 
 const MAX_TIME: Duration = Duration::from_secs(365 * 86_400);
@@ -58,6 +59,7 @@ pub(crate) fn secrets(text: &str) -> Result<Vec<&str>, String> {
 /// Also refuses the characters that come from a mistake in an option. Such a pattern would silently match nothing.
 fn rule(pattern: &str, rights: Rights) -> Result<Rule, String> {
     let expected = match pattern.replace("{sub}", "").chars().find(|letter| ",{}'\"".contains(*letter)) {
+        None if is_reserved(pattern) => "topics that the server does not reserve, such as doc:*",
         None => return Rule::new(pattern, rights),
         Some(',') => "spaces between patterns, such as news:* prices:*",
         Some('{' | '}') => "no other placeholder than {sub}, as in inbox:{sub}",
