@@ -16,8 +16,8 @@ import { holdPort, isListening } from "../kit/port.js";
 import { eventually } from "../kit/wait.js";
 import { Listener, Speaker } from "./fleet.js";
 
-const page = await readFile(new URL("../../docs/guide/deploy.md", import.meta.url), "utf8");
-const [, rolling] = page.split("\n## Replace one node after the other\n");
+const read = (name) => readFile(new URL(`../../docs/guide/${name}.md`, import.meta.url), "utf8");
+const [proxied, rolling] = await Promise.all(["deploy-proxy", "deploy-restart"].map(read));
 
 /** Returns the first code block in this language. @param {string} text @param {string} language */
 function block(text, language) {
@@ -57,7 +57,7 @@ class Unit {
 const PROXIES = {
   nginx: {
     text: (port) => {
-      const server = block(page, "nginx")
+      const server = block(proxied, "nginx")
         .replace("listen 443 ssl", `listen 127.0.0.1:${port}`)
         .replace("http://unix:/run/wingbeat/http.sock", "http://nodes");
       const http = `access_log off;\n${block(rolling, "nginx")}${server}`;
