@@ -30,10 +30,10 @@ function kindOf(index) {
 /** Reconnects soon, as the clients do after the first loss, and not all at the same time. */
 const reconnectAfterMs = () => 10 + Math.random() * 90;
 
-/** @param {number} index @param {string} address @param {string} [uid] @returns {Socket} */
-export function connect(index, address, uid) {
+/** @param {number} index @param {string} address @param {string} [uid] @param {string} [token] @returns {Socket} */
+export function connect(index, address, uid, token) {
   const socket = new (kindOf(index).Socket)(`ws://${address}/socket`, {
-    params: uid ? { uid } : {},
+    params: { ...(uid && { uid }), ...(token && { token }) },
     transport: WebSocket,
     heartbeatIntervalMs: 5_000,
     reconnectAfterMs,
@@ -105,11 +105,11 @@ class ReceivedNumbers {
 
 /** One client in one topic. */
 export class Listener extends ReceivedNumbers {
-  /** @param {number} index @param {string} address @param {string} topic */
-  constructor(index, address, topic) {
+  /** @param {number} index @param {string} address @param {string} topic @param {string} [token] */
+  constructor(index, address, topic, token) {
     const { name, isOurs } = kindOf(index);
     super(`${name} ${index}`, topic);
-    this.socket = connect(index, address);
+    this.socket = connect(index, address, undefined, token);
     /** @type {Channel} */
     let channel;
     if (isOurs) {

@@ -1,9 +1,9 @@
-// Tests the configurations in docs/guide/deploy.md: the systemd unit, nginx and haproxy. Two nodes are replaced one
-// after the other, and clients miss nothing. The test uses the code blocks of the page, and replaces only addresses,
-// ports and paths in them; it finds these by their text.
+// Tests the configurations in docs/guide/deploy.md and its two further pages: the variables, the systemd unit, nginx and
+// haproxy. Two nodes are replaced one after the other, and clients miss nothing. The test uses the code blocks of the
+// pages, and replaces only secrets, addresses, ports and paths in them; it finds these by their text.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -13,11 +13,12 @@ import { describe, test } from "node:test";
 import { Broker, BROKERS, skipIfChosen } from "../kit/brokers.js";
 import { pathOf } from "../kit/installed.js";
 import { holdPort, isListening } from "../kit/port.js";
+import { variable } from "../kit/program.js";
 import { eventually } from "../kit/wait.js";
-import { Listener, Speaker } from "./fleet.js";
+import { Listener } from "./fleet.js";
 
 const read = (name) => readFile(new URL(`../../docs/guide/${name}.md`, import.meta.url), "utf8");
-const [proxied, rolling] = await Promise.all(["deploy-proxy", "deploy-restart"].map(read));
+const [deployed, proxied, rolling] = await Promise.all(["deploy", "deploy-proxy", "deploy-restart"].map(read));
 
 /** Returns the first code block in this language. @param {string} text @param {string} language */
 function block(text, language) {
@@ -25,7 +26,11 @@ function block(text, language) {
   return code.split("```")[0];
 }
 
-/** A node with the options of the systemd unit. It runs the reference app, which takes the same options. */
+const WINGBEAT = variable("WINGBEAT_BINARY");
+const settings = block(deployed, "ini").replaceAll("=SECRET", `=${"5e".repeat(32)}`);
+const env = Object.fromEntries(settings.trim().split("\n").map((line) => line.split("=")));
+
+/** A node with the options of the systemd unit. */
 class Unit {
   /** @param {number} port @param {string} nats */
   constructor(port, nats) {
@@ -34,13 +39,13 @@ class Unit {
 
   /** @param {string} key */
   #command(key) {
-    const line = this.text.split("\n").find((line) => line.startsWith(`${key}=`));
-    return line.slice(key.length + 1).replace("/usr/local/bin/wingbeat serve", process.env.WINGBEAT_REFERENCE_APP).split(" ");
+    const line = this.text.replaceAll(/\\\n +/g, "").split("\n").find((line) => line.startsWith(`${key}=`));
+    return line.slice(key.length + 1).replace("/usr/local/bin/wingbeat", WINGBEAT).split(" ");
   }
 
   async start() {
     const [program, ...options] = this.#command("ExecStart");
-    this.child = spawn(program, options, { stdio: "ignore" });
+    this.child = spawn(program, options, { env, stdio: "ignore" });
     const [wait, ...how] = this.#command("ExecStartPost");
     const [status] = await once(spawn(wait, how, { stdio: "ignore" }), "exit");
     assert.equal(status, 0, "the node is ready");
@@ -103,7 +108,8 @@ describe("the guide to deploying", { concurrency: true }, () => {
       await Promise.all(units.map((unit) => unit.start()));
       const address = await startProxy(t, name, ports);
 
-      const listeners = Array.from({ length: 30 }, (_, index) => new Listener(index, address, "log:deploy"));
+      const token = execFileSync(WINGBEAT, ["token", "jwt", '{"sub": "7"}'], { env, encoding: "utf8" }).trim();
+      const listeners = Array.from({ length: 30 }, (_, index) => new Listener(index, address, "inbox:7", token));
       t.after(() => {
         for (const listener of listeners) listener.leave();
       });
@@ -111,9 +117,12 @@ describe("the guide to deploying", { concurrency: true }, () => {
 
       let said = 0;
       const sayOn = async (port, count) => {
-        const speaker = await Speaker.start(`127.0.0.1:${port}`, ["log:deploy"]);
-        for (let left = count; left > 0; left -= 1) await speaker.say("log:deploy", ++said);
-        speaker.disconnect();
+        const headers = { Authorization: `Bearer ${env.WINGBEAT_API_KEY}` };
+        for (let left = count; left > 0; left -= 1) {
+          const body = JSON.stringify({ topic: "inbox:7", event: "said", payload: { n: ++said } });
+          const response = await fetch(`http://127.0.0.1:${port}/api/broadcast`, { method: "POST", headers, body });
+          assert.deepEqual(await response.json(), { sent: 1 });
+        }
       };
       for (const [index, unit] of units.entries()) {
         const other = ports[1 - index];
