@@ -1,0 +1,63 @@
+// Follows the pages of a tutorial as a reader does: saves their files, and runs their commands in bash.
+
+import assert from "node:assert/strict";
+import { appendFileSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { Program } from "../kit/program.js";
+
+export class Reader {
+  #t;
+  /** The blocks of code that the reader has not used yet. @type {{ info: string, code: string }[]} */
+  unused;
+
+  /**
+   * @param {import("node:test").TestContext} t the commands stop when this test ends
+   * @param {string} folder where the commands run
+   * @param {string[]} pages files in docs/guide
+   * @param {Record<string, number>} numbers replaces numbers in the code, such as ports
+   */
+  constructor(t, folder, pages, numbers) {
+    this.#t = t;
+    this.folder = folder;
+    const text = pages.map((page) => readFileSync(new URL(`../../docs/guide/${page}`, import.meta.url), "utf8")).join("");
+    this.unused = Array.from(text.matchAll(/^```(.*)\n([\s\S]*?)^```$/gm), ([, info = "", code = ""]) => ({
+      info,
+      code: code.replace(/\b\d+\b/g, (number) => `${numbers[number] ?? number}`),
+    }));
+  }
+
+  /** Saves the blocks that name this file, one after the other. @param {string} file */
+  save(file) {
+    const blocks = this.unused.filter(({ info }) => info.endsWith(` ${file}`));
+    for (const { code } of blocks) appendFileSync(join(this.folder, file), code);
+    this.unused = this.unused.filter((block) => !blocks.includes(block));
+  }
+
+  /** Returns the first unused block of commands that has this text. @param {string} text */
+  take(text) {
+    const block = this.unused.find(({ info, code }) => info === "sh" && code.includes(text));
+    assert.ok(block, `expected a block of commands with ${text}`);
+    this.unused = this.unused.filter((other) => other !== block);
+    return block.code;
+  }
+
+  /** Starts commands in a new terminal. A signal to the result reaches the last command. @param {string} commands */
+  start(commands) {
+    const lines = commands.trim().split(/(?<!\\)\n/);
+    return this.#bash([...lines.slice(0, -1), `exec ${lines.at(-1)}`].join("\n"));
+  }
+
+  /** Runs commands that must succeed, and follows their `cd`. @param {string} commands */
+  async run(commands) {
+    const shell = this.#bash(`${commands}\nprintf '\\nended in %s\\n' "$PWD"`);
+    await shell.exited;
+    this.folder = await shell.untilPrints(/^ended in (.+)/);
+  }
+
+  /** @param {string} script */
+  #bash(script) {
+    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("WINGBEAT_")));
+    return new Program(["bash", "-ec", script], { t: this.#t, cwd: this.folder, env, isQuiet: true });
+  }
+}

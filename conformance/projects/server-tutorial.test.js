@@ -1,0 +1,169 @@
+// Follows docs/guide/server-tutorial.md with each backend, in a temporary folder that has only the archive of a release.
+// The test runs every block of the pages, and changes nothing in them but the two ports.
+
+import assert from "node:assert/strict";
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { after, describe, test } from "node:test";
+
+import { launchChromium } from "../kit/chromium.js";
+import { holdPort } from "../kit/port.js";
+import { variable } from "../kit/program.js";
+import { eventually, PATIENCE } from "../kit/wait.js";
+import { Reader } from "./reader.js";
+import { say, shows } from "./user.js";
+
+/** @typedef {import("playwright-core").Page} Page */
+/** @typedef {Awaited<ReturnType<typeof setUp>>} Tutorial */
+
+/** `install` and `start` find the blocks with these commands. */
+const BACKENDS = [
+  { language: "python", file: "app.py", install: "pip install", start: "flask run" },
+  { language: "node", file: "app.mjs", install: "npm install", start: "node app.mjs" },
+];
+
+const MARKUP = "<img src=x> & <b>grüße</b> 🐦";
+
+const temporary = mkdtempSync(join(tmpdir(), "wingbeat-tutorial-"));
+const browser = await launchChromium();
+after(async () => {
+  await browser.close();
+  rmSync(temporary, { recursive: true });
+});
+
+/** Steps 1 to 3. @param {import("node:test").TestContext} t @param {(typeof BACKENDS)[number]} backend */
+async function setUp(t, { language, file, install, start }) {
+  const [archive, folder] = [variable("WINGBEAT_ARCHIVE"), join(temporary, language)];
+  mkdirSync(folder);
+  copyFileSync(archive, join(folder, basename(archive)));
+  const ports = { 4000: await holdPort(), 8000: await holdPort() };
+  const reader = new Reader(t, folder, ["server-tutorial.md", `server-tutorial-${language}.md`], ports);
+
+  await reader.run(reader.take("tar "));
+  await reader.run(reader.take("openssl"));
+  const serve = reader.take("wingbeat serve");
+  const startServer = () => reader.start(serve).untilListening();
+  const server = await startServer();
+  reader.save("index.html");
+  await reader.run(reader.take(install));
+  reader.save(file);
+  const backend = await reader.start(reader.take(start)).untilListening(/Running on (http:\S+)/);
+  return { reader, server, startServer, backend };
+}
+
+/** @param {Tutorial} tutorial @param {string} user */
+async function open({ backend }, user) {
+  const tab = await browser.newPage();
+  await tab.goto(`${backend.url}/?user=${user}`);
+  return tab;
+}
+
+/** Sends a notification, and waits until the backend has answered. @param {Page} page @param {string} to @param {string} text */
+async function notify(page, to, text) {
+  await page.getByRole("combobox").selectOption(to);
+  await say(page, text);
+  await eventually("the page clears its field", async () => (await page.getByRole("textbox").inputValue()) === "");
+}
+
+/** Waits until the inbox has exactly these lines. @param {Page} page @param {string[]} lines */
+function hasInbox(page, lines) {
+  return eventually(`the inbox is ${JSON.stringify(lines)}`, async () => {
+    assert.deepEqual(await page.getByRole("listitem").allTextContents(), lines);
+    return true;
+  });
+}
+
+/** Step 4. @param {Tutorial} tutorial @param {Page} ann */
+async function tryIt(tutorial, ann) {
+  const { backend, reader } = tutorial;
+  const bob = await open(tutorial, "bob");
+  for (const page of [ann, bob]) await shows(page, "Online: Ann, Bob");
+  for (const line of [/ann is online/, /bob is online/]) await backend.untilPrints(line);
+
+  await notify(ann, "bob", MARKUP);
+  await hasInbox(bob, [`Ann: ${MARKUP}`]);
+  await notify(bob, "ann", "Thanks");
+  await hasInbox(ann, ["Bob: Thanks"]);
+
+  const tabs = [bob, await open(tutorial, "bob")];
+  // The second tab is connected first, because a busy machine can take longer for a reload than the server waits.
+  for (const tab of tabs) await shows(tab, "Online: Ann, Bob");
+  await bob.reload();
+  for (const tab of tabs) await hasInbox(tab, [`Ann: ${MARKUP}`]);
+  for (const tab of tabs) await tab.close();
+  await shows(ann, "Online: Ann");
+  await backend.untilPrints(/bob is offline/);
+  assert.deepEqual(backend.output.match(/bob is \w+/g), ["bob is online", "bob is offline"]);
+
+  await notify(ann, "bob", "Missed");
+  const returned = await open(tutorial, "bob");
+  await reader.run(reader.take("curl"));
+  await hasInbox(returned, ["Reports: Your export is ready.", "Ann: Missed", `Ann: ${MARKUP}`]);
+  await returned.close();
+
+  await reader.start(reader.take("wingbeat join")).untilPrints(/missing the right join in inbox:bob/);
+  assert.deepEqual(reader.unused, []);
+}
+
+/** After a revocation, the page gets in only with a new token that has an `iat`. @param {Tutorial} tutorial @param {Page} ann */
+async function reconnect(tutorial, ann) {
+  const cleo = await open(tutorial, "cleo");
+  await notify(ann, "cleo", "Before");
+  await hasInbox(cleo, ["Ann: Before"]);
+  await cleo.route("**/token", (route) => route.abort());
+  const revoke = `curl --fail ${tutorial.server.url}/api/revoke -H "Authorization: Bearer $WINGBEAT_API_KEY"`;
+  await tutorial.reader.run(`source .env; ${revoke} -d '{"id": "cleo"}'`);
+  await shows(cleo, "Connecting…");
+  await notify(ann, "cleo", "Meanwhile");
+  await cleo.unrouteAll();
+  await hasInbox(cleo, ["Ann: Meanwhile", "Ann: Before"]);
+  await cleo.close();
+}
+
+/** @param {Tutorial} tutorial */
+async function refuseBadRequests(tutorial) {
+  const ann = { "X-Fake-User": "ann" };
+  const now = `${Math.floor(Date.now() / 1000)}`;
+  const wronglySigned = { "webhook-id": "1", "webhook-timestamp": now, "webhook-signature": "v1,AAAA" };
+  const event = { type: "user.offline", data: { id: "ann" } };
+  for (const [path, fields, body, expected] of /** @type {const} */ ([
+    ["/notify", {}, { to: "bob", text: "a" }, 401],
+    ["/notify", ann, { to: "bob:x", text: "a" }, 400],
+    ["/notify", ann, { to: "bob", text: ["a"] }, 400],
+    ["/notify", ann, { to: "bob", text: "a".repeat(501) }, 400],
+    ["/notify", ann, [], 400],
+    ["/webhook", {}, event, 401],
+    ["/webhook", wronglySigned, event, 401],
+  ])) {
+    const headers = { "Content-Type": "application/json", ...fields };
+    const { status } = await fetch(tutorial.backend.url + path, { method: "POST", headers, body: JSON.stringify(body) });
+    assert.equal(status, expected, `${path} ${JSON.stringify(body)}`);
+  }
+  const stranger = await open(tutorial, "nobody");
+  await stranger.getByRole("alert").getByText("/token has failed with the status 401").waitFor();
+}
+
+/** @param {Tutorial} tutorial @param {Page} ann */
+async function restart({ server, startServer }, ann) {
+  assert.equal(await server.stop("SIGINT"), 0);
+  await say(ann, "Lost");
+  await ann.getByRole("alert").getByText("/notify has failed with the status 500").waitFor();
+  await startServer();
+  await hasInbox(ann, []);
+  await shows(ann, "Online: Ann");
+}
+
+// The tests mostly wait, so they run at the same time.
+describe("the tutorial of the standalone server", { concurrency: true }, () => {
+  for (const backend of BACKENDS) {
+    test(`with the backend in ${backend.language}`, { concurrency: false, timeout: 10 * PATIENCE }, async (t) => {
+      const tutorial = await setUp(t, backend);
+      const ann = await open(tutorial, "ann");
+      await t.test("each step has the result that the page names", () => tryIt(tutorial, ann));
+      await t.test("a page reconnects with a new token, and gets what it has missed once", () => reconnect(tutorial, ann));
+      await t.test("the backend refuses strangers, bad messages and unsigned events", () => refuseBadRequests(tutorial));
+      await t.test("a restart of the server empties the inbox", () => restart(tutorial, ann));
+    });
+  }
+});
