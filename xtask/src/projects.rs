@@ -11,10 +11,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::conformance::check_types;
-use crate::install;
+use crate::conformance::{check_types, node_test};
 use crate::tally::Tally;
 use crate::workspace::{Failure, Workspace};
+use crate::{dist, install};
 use tutorial::Tutorial;
 
 /// The version of all crates in the workspace.
@@ -57,6 +57,15 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Tally, Failure> {
     tally +=
         projects.test_in_browser("new.test.js", &[("NEW_PROJECT", demo.as_os_str()), ("ONLY", OsStr::new("talk"))])?;
     Ok(tally)
+}
+
+/// Follows the tutorial of the standalone server, with an archive of the debug build.
+pub(crate) fn server_tutorial(workspace: &Workspace) -> Result<Tally, Failure> {
+    let (binary, out) = (workspace.build("wingbeat")?, workspace.target.join("server-tutorial"));
+    let archive = dist::pack(workspace, &binary, &dist::host(workspace)?, &out)?;
+    let mut node = node_test(workspace, "projects");
+    node.arg("server-tutorial.test.js").env("WINGBEAT_ARCHIVE", archive).envs(install::browser_for_pages());
+    Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// A temporary folder outside the checkout. It is deleted at the end.

@@ -155,6 +155,9 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("api", Waits, conformance::api,
         "the HTTP API, fuzzed from its OpenAPI file (--all: for longer); curl and Python")
         .needs(&[&[program("curl"), Tool::Python("conformance/api")]]),
+    Step::new("backends", Waits, projects::server_tutorial,
+        "the tutorial of the standalone server, from the archive, with Python and Node, in a real browser")
+        .needs(&[PAGES, &[Tool::Venv, program("curl"), program("openssl")]]),
     Step::new("peers", Waits, conformance::peers,
         "ws, Python's websockets and Chromium, compressed")
         .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/peers")]]),

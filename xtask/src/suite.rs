@@ -26,7 +26,7 @@ const REST: &[Stage] = &[
         &["clippy", "doc", "package", "features", "mistakes", "scripts", "documents", "projects"],
         &["guard", "targets", "wasm-build", "fuzz", "oldest", "semver", "old-programs"],
         &["simulations", "book"],
-        &["erlang", "client", "api", "peers", "proxies", "inspector", "watched", "deflate"],
+        &["erlang", "client", "api", "backends", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
     &[&["nodes", "feed"], &["phoenix", "supabase", "browser", "wasm"]],
     // This keeps the cores busy, and its clients have their default timeouts.
