@@ -17,6 +17,7 @@ use super::slots::{Activity, JoinRef, Joining, Stage, Subscribing};
 use crate::callback::poll_once;
 use crate::channel::{Activation, Actor, Done, JoinRequest, TimeLimit};
 use crate::delivery::BrokerSubscription;
+use crate::handle::revocations;
 use crate::history::HistoryRequest;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
@@ -25,6 +26,7 @@ use crate::socket::{Entry, JoinChannel};
 /// The longest topic and the longest join_ref that a client may join with, in bytes. Binary frames carry at most 255
 /// bytes of each.
 const MAX_NAME_BYTES: usize = 1024;
+const _: () = assert!(MAX_NAME_BYTES < crate::online::CLAIMED_TOPIC_BYTES, "no client may join that topic");
 
 /// The reason for refusing a join whose topic or join_ref [is too long](is_too_long).
 pub(super) const TOO_LONG: &str = "topic or join_ref too long";
@@ -179,7 +181,8 @@ impl OpenSocket<'_> {
     /// Returns the topic as the client names it, and its route.
     fn find_route<'m>(&self, message: &'m Message<'_>) -> Result<(&'m str, Entry), Halt> {
         let routes = &self.client.mounted.routes;
-        message.topic.as_str().and_then(|name| Some((name, routes.find(name)?.entry))).ok_or_else(|| {
+        let name = message.topic.as_str().filter(|name| !name.starts_with(revocations::TOPIC_PREFIX));
+        name.and_then(|name| Some((name, routes.find(name)?.entry))).ok_or_else(|| {
             if let Some(suppressed) = self.client.mounted.unmatched_log.admit().map(NonZero::new) {
                 let (topic, served) = (message.topic.as_json().map(shorten), routes.patterns());
                 let text = "a client joins a topic that no channel serves; see Socket::channels";
