@@ -16,6 +16,9 @@ import { User } from "./user.js";
 const { Socket } = await client("wingbeat");
 const USERS = Number(process.env.USERS ?? 1_000);
 
+/** All tabs share one thread. On a busy machine, it needs more than the default of 10 s to reconnect them. */
+const OFFLINE_AFTER = process.env.OFFLINE_AFTER ?? "20s";
+
 test("events are signed with each secret, keep their order, and keep their id in a retry", limit, async (t) => {
   const times = [];
   const backend = await startBackend(t, (response, count) => {
@@ -44,19 +47,21 @@ test("events are signed with each secret, keep their order, and keep their id in
   }
 });
 
-test("a backend that hangs holds up no client", limit, async (t) => {
+test("a backend that hangs holds up no client, and gets new connections only a few at a time", limit, async (t) => {
   const backend = await startBackend(t, () => {});
   const server = await serve(t, "--allow inbox:{sub}", backend.variables);
-  await User.connect(server, sign({ sub: "first" }));
-  await eventually("the backend has a request", () => backend.requests.length);
-  for (let sub = 0; sub < 200; sub++) {
-    assert.equal((await (await User.connect(server, sign({ sub }))).join(`inbox:${sub}`)).status, "ok");
-  }
+  const start = performance.now();
+  await Promise.all(Array.from({ length: 20 }, (_, sub) => User.connect(server, sign({ sub }))));
+  await eventually("the backend has all requests", () => backend.requests.length >= 20);
+  assert.ok(performance.now() - start >= 2_000, "four connections in 500 ms");
+  assert.equal((await (await User.connect(server, sign({ sub: "late" }))).join("inbox:late")).status, "ok");
+  assert.doesNotMatch(server.output, /no answer within/);
 });
 
 /** A page that follows the inbox of its user. `route` chooses the node for each connection, as a load balancer does. */
 class Tab {
   heard = [];
+  longestAbsence = 0;
 
   constructor(user, route) {
     this.user = user;
@@ -76,6 +81,13 @@ class Tab {
     this.channel = this.socket.channel(`inbox:${this.user}`, {}, { history });
     this.channel.on("note", ({ n }) => this.heard.push(n));
     this.channel.on("phx_history", ({ state }) => state === "gap" && this.heard.push(state));
+    this.socket.onClose(() => {
+      this.awaySince ??= performance.now();
+    });
+    this.socket.onOpen(() => {
+      this.longestAbsence = Math.max(this.longestAbsence, performance.now() - (this.awaySince ?? Infinity));
+      this.awaySince = undefined;
+    });
     this.socket.connect();
     this.channel.join();
     await next(this.channel, "phx_history");
@@ -94,7 +106,7 @@ async function loadAll(tabs) {
 for (const { name, skip } of brokersFor(["nats"])) {
   test(`${USERS} users with two tabs, in reloads, a deploy and a crash: ${name}`, { skip, timeout: 600_000 }, async (t) => {
     const [broker, backend] = [await Broker.start(t, name), await startBackend(t)];
-    const flags = `${optionOf(name)} ${broker.url} --allow inbox:{sub} --history inbox:*`;
+    const flags = `${optionOf(name)} ${broker.url} --allow inbox:{sub} --history inbox:* --offline-after ${OFFLINE_AFTER}`;
     const start = async () => serve(t, `${flags} --listen ${await holdAddress()}`, backend.variables);
     const nodes = [await start(), await start()];
     const users = Array.from({ length: USERS }, (_, user) => user);
@@ -119,7 +131,10 @@ for (const { name, skip } of brokersFor(["nats"])) {
       witness.socket.close();
       expected.push(`user.online ${sub}`, `user.offline ${sub}`);
       await eventually("the witness is offline", () => backend.events().includes(`user.offline ${sub}`));
-      assert.deepEqual(backend.events().toSorted(), expected.toSorted());
+      // The next node may repeat the last event of a killed one, with the same id.
+      const byId = new Map(backend.events().map((event, at) => [backend.requests[at].headers["webhook-id"], event]));
+      t.diagnostic(`${sub}: a tab was away for up to ${Math.round(Math.max(...tabs.map((tab) => tab.longestAbsence)))} ms`);
+      assert.deepEqual([...byId.values()].toSorted(), expected.toSorted());
     };
 
     await loadAll(tabs);
@@ -133,9 +148,11 @@ for (const { name, skip } of brokersFor(["nats"])) {
     await loadAll(tabs);
     await checkEvents("after the deploy");
 
-    // The older node sends the events. Every fourth user has both tabs there, and half of these stay away.
-    const staysAway = (user) => user % 8 === 0;
-    const killed = nodes.shift().stop();
+    // Every fourth user has both tabs on the node that sends the events, and half of these stay away.
+    const reporting = nodes.findIndex(({ output }) => output.includes("now reports who is online"));
+    assert.notEqual(reporting, -1);
+    const staysAway = (user) => user % 8 === 3 * reporting;
+    const killed = nodes.splice(reporting, 1)[0].stop();
     await Promise.all([killed, ...tabs.filter(({ user }) => staysAway(user)).map((tab) => tab.close())]);
     await checkInboxes(tabs.filter(({ user }) => !staysAway(user)));
     expected.push(...users.filter(staysAway).map((user) => `user.offline ${user}`));

@@ -1,6 +1,7 @@
 //! Tells the backend who comes and goes, in the format of Standard Webhooks (standardwebhooks.com). The library keeps
 //! the order of the events, queues them, and decides when to try again.
 
+use std::pin::pin;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
@@ -12,6 +13,8 @@ use ring::hmac;
 use serde_json::json;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
+use tokio::sync::Semaphore;
+use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 use wingbeat::client::Bytes;
 use wingbeat::client::connection::{self, Connection, ConnectionOptions, Part};
@@ -25,6 +28,11 @@ const MIN_KEY_BYTES: usize = 24;
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_BODY_BYTES: usize = 64 << 10;
 
+/// How many new connections may wait for their first answer, and for how long each of them counts. A simple backend
+/// queues only five connections. The requests on further ones would time out, and could still arrive after later events.
+const MAX_OPENINGS: usize = 4;
+const OPENING_TIME: Duration = Duration::from_millis(500);
+
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// See the [module](self).
@@ -35,6 +43,8 @@ pub(crate) struct Webhook {
     keys: Vec<Key>,
     /// The connections that no request uses at the moment.
     idle: Mutex<Vec<Connection>>,
+    /// See [`MAX_OPENINGS`].
+    openings: Semaphore,
 }
 
 /// Signs events.
@@ -73,7 +83,13 @@ impl Webhook {
             return Err(invalid("an invalid host or port"));
         }
         let target = uri.query().map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path()));
-        Ok(Self { origin: format!("{scheme}://{authority}"), target, keys, idle: Mutex::default() })
+        Ok(Self {
+            origin: format!("{scheme}://{authority}"),
+            target,
+            keys,
+            idle: Mutex::default(),
+            openings: Semaphore::new(MAX_OPENINGS),
+        })
     }
 
     fn request(&self, change: &Change) -> Result<Request<Bytes>, Failure> {
@@ -95,16 +111,25 @@ impl Webhook {
 
     /// Returns the head of the response.
     async fn post(&self, change: &Change) -> Result<Response<()>, Failure> {
+        let mut turn = self.openings.acquire().await?;
         let idle = self.idle.lock().pop();
-        // The backend may have closed an idle connection. That is no reason to wait before the next attempt.
-        if let Some(connection) = idle
-            && let Ok(response) = self.post_on(connection, change).await
-        {
-            return Ok(response);
+        if let Some(connection) = idle {
+            drop(turn);
+            match timeout(TIMEOUT, self.post_on(connection, change)).await? {
+                Ok(response) => return Ok(response),
+                // The backend may have closed the idle connection. That is no reason to wait for a retry.
+                Err(_) => turn = self.openings.acquire().await?,
+            }
         }
         let mut options = ConnectionOptions::default().with_retry(connection::Retry::never());
         options.max_body_bytes = MAX_BODY_BYTES;
-        self.post_on(Connection::open(&self.origin, options)?.0, change).await
+        let (connection, _) = Connection::open(&self.origin, options)?;
+        let mut posting = pin!(timeout(TIMEOUT, self.post_on(connection, change)));
+        if let Ok(posted) = timeout(OPENING_TIME, &mut posting).await {
+            return posted?;
+        }
+        drop(turn);
+        posting.await?
     }
 
     async fn post_on(&self, connection: Connection, change: &Change) -> Result<Response<()>, Failure> {
@@ -123,17 +148,17 @@ impl Webhook {
 
 impl Reporter for Webhook {
     async fn report(&self, change: &Change) -> Result<(), Retry> {
-        let (why, retry) = match timeout(TIMEOUT, self.post(change)).await {
-            Ok(Ok(response)) if response.status().is_success() => return Ok(()),
-            Ok(Ok(response)) if response.status() == StatusCode::GONE => {
-                tracing::debug!(id = change.id(), "dropping an event: the webhook has answered 410");
+        let (why, retry) = match self.post(change).await {
+            Ok(response) if response.status().is_success() => return Ok(()),
+            Ok(response) if response.status() == StatusCode::GONE => {
+                tracing::warn!(id = change.id(), "dropping an event: the webhook has answered 410");
                 return Ok(());
             }
-            Ok(Ok(response)) => {
+            Ok(response) => {
                 (format!("expected a status from 200 to 299, found {}", response.status()), retry(&response))
             }
-            Ok(Err(error)) => (format!("{error:?}"), Retry::new()),
-            Err(_) => (format!("no answer within {TIMEOUT:?}"), Retry::new()),
+            Err(error) if error.is::<Elapsed>() => (format!("no answer within {TIMEOUT:?}"), Retry::new()),
+            Err(error) => (format!("{error:?}"), Retry::new()),
         };
         tracing::warn!(id = change.id(), why, "the webhook has failed; the server will try again");
         Err(retry)
