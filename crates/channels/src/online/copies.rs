@@ -12,6 +12,7 @@ use wingbeat_phoenix::Payload;
 
 use super::ledger::{Entry, Ledger};
 use super::link::{DOWN_AFTER, Link};
+use crate::presence::Key;
 
 /// How long a node waits for the next part of a copy, before it asks again.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(5);
@@ -46,6 +47,8 @@ pub(super) enum Message {
     Update { from: Version, to: Version, entries: Vec<Entry> },
     Ask(()),
     Copy { version: Version, part: usize, is_last: bool, entries: Vec<Entry> },
+    // Users who have come, and whom this version of the ledger lacks. Each entry is an `Online`.
+    Arrivals { version: Version, entries: Vec<Entry> },
     Goodbye(()),
 }
 
@@ -66,8 +69,10 @@ struct PartialCopy {
 /// What a message has done to the ledger.
 pub(super) enum Effect {
     None,
+    /// Nothing, but the ledger lacks that these users have come.
+    Arrived(Vec<Key>),
     /// It has queued that these users are online.
-    Updated(Vec<Box<str>>),
+    Updated(Vec<Key>),
     /// It has replaced the ledger, which was empty if this `is_first`.
     Replaced {
         is_first: bool,
@@ -147,11 +152,7 @@ impl Copies {
         match message {
             Message::Status { version, is_reporting } => (peer.version, peer.is_reporting) = (version, is_reporting),
             Message::Update { from, to, entries } if from == self.version => {
-                let online = entries.iter().filter_map(|entry| match entry {
-                    Entry::Queued(change) if change.is_online => Some(change.id.clone()),
-                    _ => None,
-                });
-                let effect = Effect::Updated(online.collect());
+                let effect = Effect::Updated(entries.iter().filter_map(Entry::online_id).collect());
                 entries.into_iter().for_each(|entry| self.ledger.apply(entry));
                 self.version = to;
                 return effect;
@@ -174,16 +175,25 @@ impl Copies {
                 peer.incoming = Some(PartialCopy { next_part: part + 1, ..copy });
                 self.asks_from = now + ASK_AGAIN_AFTER;
             }
+            Message::Arrivals { version, entries } if version == self.version => {
+                return Effect::Arrived(entries.iter().filter_map(Entry::online_id).collect());
+            }
+            Message::Arrivals { .. } => {}
             Message::Goodbye(()) => drop(self.peers.remove(node)),
         }
         Effect::None
     }
 
-    /// Also sends a copy to all: the only node that stays may be so new that this one has not heard of it.
-    pub(super) fn say_goodbye(&mut self) {
+    /// Also sends a copy to all, and the `arrivals` that are not queued yet. The only node that stays may be so new that
+    /// it has neither, and that this one has not heard of it.
+    pub(super) fn say_goodbye(&mut self, arrivals: impl Iterator<Item = Key>) {
         self.flush();
         if self.link.cluster.is_some() {
             self.send_copy(None);
+            let mut arrivals = arrivals.map(|id| Entry::Online((*id).into())).peekable();
+            while arrivals.peek().is_some() {
+                self.send(None, &Message::Arrivals { version: self.version, entries: self.take_part(&mut arrivals) });
+            }
             self.send(None, &Message::Goodbye(()));
         }
     }
@@ -231,6 +241,7 @@ mod tests {
             r#"{"update":{"from":V,"to":V,"entries":[{"reported":"7"}]}}"#,
             r#"{"ask":null}"#,
             r#"{"copy":{"version":V,"part":0,"is_last":true,"entries":[{"online":"7"}]}}"#,
+            r#"{"arrivals":{"version":V,"entries":[{"online":"7"}]}}"#,
             r#"{"goodbye":null}"#,
         ] {
             let json = json.replace('V', r#"{"generation":1,"updates":2}"#);

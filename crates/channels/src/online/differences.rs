@@ -64,11 +64,15 @@ impl Differences {
         }
     }
 
+    pub(super) fn arrivals(&self) -> impl Iterator<Item = Key> {
+        self.arrivals.keys().cloned()
+    }
+
     /// Forgets the arrivals that another node has queued, or may have.
     pub(super) fn handle_effect(&mut self, effect: &Effect) {
         match effect {
-            Effect::None | Effect::Replaced { is_first: true } => {}
-            Effect::Updated(online) => online.iter().for_each(|id| _ = self.arrivals.remove(&**id)),
+            Effect::None | Effect::Arrived(_) | Effect::Replaced { is_first: true } => {}
+            Effect::Updated(online) => online.iter().for_each(|id| _ = self.arrivals.remove(id)),
             Effect::Replaced { is_first: false } => self.arrivals.clear(),
         }
     }

@@ -30,7 +30,7 @@ pub(super) enum Entry {
     Queued(Record),
     /// The oldest change of this user was reported.
     Reported(Box<str>),
-    /// This user is online. Only copies of a whole ledger have this entry.
+    /// This user is online. Unlike `Queued`, this causes no report.
     Online(Box<str>),
 }
 
@@ -92,6 +92,14 @@ impl Ledger {
 }
 
 impl Entry {
+    /// The user, if the entry says that they are online.
+    pub(super) fn online_id(&self) -> Option<Key> {
+        match self {
+            Self::Queued(Record { id, is_online: true, .. }) | Self::Online(id) => Some((**id).into()),
+            _ => None,
+        }
+    }
+
     /// The most bytes that its JSON takes. An escape has six bytes.
     pub(super) fn max_json_bytes(&self) -> usize {
         match self {

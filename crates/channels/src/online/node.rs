@@ -109,7 +109,7 @@ impl Node {
         if users > 0 && self.copies.is_alone() {
             tracing::warn!(users, "the last node shuts down: the online reports that still wait are lost");
         }
-        self.copies.say_goodbye();
+        self.copies.say_goodbye(self.differences.arrivals());
         self.connected.say_goodbye();
         let _ = timeout(patience, election.resign()).await;
     }
@@ -171,6 +171,9 @@ impl Node {
             let node = envelope.origin();
             match envelope.payload().parse().map(|message| self.copies.handle_message(node, message, self.now)) {
                 Ok(Effect::None) => {}
+                Ok(Effect::Arrived(ids)) => {
+                    self.note_movements(ids.into_iter().map(|id| Movement { id, has_come: true }))
+                }
                 Ok(effect) => {
                     self.differences.handle_effect(&effect);
                     self.role = Role::Following;
@@ -184,7 +187,7 @@ impl Node {
         }
     }
 
-    fn note_movements(&mut self, movements: Vec<Movement>) {
+    fn note_movements(&mut self, movements: impl IntoIterator<Item = Movement>) {
         for movement in movements {
             self.differences.handle_movement(movement, &self.connected, self.copies.ledger(), self.now);
         }

@@ -39,6 +39,19 @@ async fn a_rolling_deploy_reports_only_who_really_comes_or_goes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_visit_is_handed_over_by_a_node_that_has_never_reported() {
+    let mut world = World::of(1).await;
+    world.start();
+    world.drain(0).await;
+    world.connect(1, "ann").await;
+    world.close(1, "ann").await;
+    world.pass(0.8).await;
+    world.start();
+    world.drain(1).await;
+    assert_eq!([world.reports_after(0.0).await, world.reports_after(10.0).await], ["", "+ann -ann"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_users_of_a_killed_node_go_offline_unless_they_return() {
     for (killed, expected) in [(0, "-amy"), (1, "-ben")] {
         let mut world = two_nodes().await;
@@ -56,8 +69,9 @@ async fn a_ready_node_continues_the_queue_of_killed_nodes_with_the_same_keys() {
     world.close(1, "bob").await;
     world.pass(10.0).await;
     let (_, failed) = world.backend().calls.pop().unwrap();
-    let late = world.start();
+    let (late, begun) = (world.start(), tokio::time::Instant::now());
     while !world.nodes[&late].endpoint.handle().is_ready() {
+        assert!(begun.elapsed().as_secs() < 2, "the node is not ready");
         world.pass(0.01).await;
     }
     world.kill(0);

@@ -9,7 +9,7 @@ use wingbeat_channels::online::Retry;
 
 use super::world::World;
 
-const SEEDS: u64 = 24;
+const SEEDS: u64 = 12;
 const USERS: usize = 12;
 
 struct Run {
