@@ -135,7 +135,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("projects", Computes, projects::check,
         "new projects outside the checkout, and the tutorial: build, tests, browser")
         .needs(&[PAGES, &[program("curl")]]),
-    Step::new("features", Computes, |workspace| cargo(workspace, "check --workspace --no-default-features --locked"),
+    Step::new("features", Computes, features,
         "builds without default features"),
     Step::new("fuzz", Computes, fuzz::check,
         "the fuzz targets with their seeds, whole and damaged (--all: a minute of fuzzing each)"),
@@ -157,6 +157,9 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("api", Waits, conformance::api,
         "the HTTP API, fuzzed from its OpenAPI file (--all: for longer); curl and Python")
         .needs(&[&[program("curl"), Tool::Python("conformance/api")]]),
+    Step::new("backends", Waits, projects::server_tutorial,
+        "the tutorial of the standalone server, from the archive, with Python and Node, in a real browser")
+        .needs(&[PAGES, &[Tool::Venv, program("curl"), program("openssl")]]),
     Step::new("peers", Waits, conformance::peers,
         "ws, Python's websockets and Chromium, compressed")
         .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/peers")]]),
@@ -178,6 +181,9 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("nodes", MeasuresTime, conformance::nodes,
         "the promises on each transport, client and broker; several nodes (--all: large crowds)")
         .needs(&[BROKERS, POSTGRES, PROXIES, CHROMIUM, NPM]),
+    Step::new("standalone", MeasuresTime, conformance::standalone,
+        "the standalone server: options, tokens, rights and the webhook; a deploy and a crash with 1,000 users")
+        .needs(&[BROKERS, POSTGRES, NPM]),
     Step::new("supabase", MeasuresTime, conformance::supabase,
         "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")
         .needs(&[CHROMIUM, NPM, POSTGRES, &[Tool::Python("conformance/supabase")]]),
@@ -213,6 +219,12 @@ pub(crate) const STEPS: &[Step] = &[
 /// Runs a command of cargo, which counts as one test.
 fn cargo(workspace: &Workspace, arguments: &str) -> Result<Tally, Failure> {
     workspace.run(&mut workspace.cargo(arguments.split(' '))).map(|_| Tally::PASSED)
+}
+
+fn features(workspace: &Workspace) -> Result<Tally, Failure> {
+    cargo(workspace, "check --workspace --exclude wingbeat-cli --no-default-features --locked")?;
+    // Alone, because other packages enable the brokers and the inspector in the crate `wingbeat`.
+    cargo(workspace, "check --package wingbeat-cli --no-default-features --locked")
 }
 
 fn clippy(workspace: &Workspace) -> Result<Tally, Failure> {

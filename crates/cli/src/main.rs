@@ -1,5 +1,8 @@
 //! The program `wingbeat`. Each command has a file or folder; `serve` is the default command.
 
+// `println!` panics if its pipe is closed. Print with the module `output`.
+#![warn(clippy::print_stdout, clippy::print_stderr)]
+
 mod bench;
 mod client;
 mod completions;
@@ -7,8 +10,13 @@ mod connect;
 mod connection_args;
 mod console;
 mod exit;
+mod features;
 mod files;
 mod form;
+#[cfg(feature = "inspector")]
+mod inspect;
+#[cfg(not(feature = "inspector"))]
+#[path = "inspect/left_out.rs"]
 mod inspect;
 mod join;
 mod listen;
@@ -45,7 +53,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Runs the chat server until Ctrl-C or SIGTERM (the default command).
+    /// Runs a server for your backend, or the chat (the default command).
     Serve(serve::Serve),
     /// Connects to a WebSocket server and sends messages from the terminal or a pipe.
     Connect(connect::Connect),

@@ -1,16 +1,16 @@
-//! `wingbeat serve`: runs the chat server until a signal stops it. Options add metrics, the inspector, other nodes, the
-//! HTTP API and a server for Supabase's clients.
+//! `wingbeat serve`: runs the chat or the standalone server until a signal stops it. Options add metrics, the inspector,
+//! other nodes, the HTTP API and a server for Supabase's clients.
 
 use std::net::SocketAddr;
 
 use axum::Router;
 use clap::Args;
-use wingbeat::inspector::{Access, Inspector, RecorderOptions};
 use wingbeat::prelude::*;
 use wingbeat::transport::{Signal, Signals};
 use wingbeat_chat::Server;
+use wingbeat_standalone::Options as Standalone;
 
-use crate::inspect;
+use crate::inspect::{self, Access};
 use crate::listen::{self, Listen};
 use crate::metrics;
 use crate::nodes::Nodes;
@@ -18,7 +18,7 @@ use crate::output;
 use crate::secret::Secret;
 use crate::supabase::{JwksFile, Realtime, Supabase};
 
-/// Serves the chat.
+/// Serves the chat or the standalone server.
 #[derive(Args, Debug)]
 #[command(after_help = "Environment:
   PORT              port to listen on at 127.0.0.1, unless --listen is given
@@ -58,6 +58,16 @@ pub(crate) struct Serve {
     nodes: Nodes,
     #[command(flatten)]
     supabase: Supabase,
+    // Last, because its heading in the help also applies to later options.
+    #[command(flatten)]
+    standalone: Box<Standalone>,
+}
+
+/// The application at `/socket`.
+enum Application {
+    Chat,
+    Standalone(Box<Standalone>),
+    None,
 }
 
 impl Serve {
@@ -69,14 +79,19 @@ impl Serve {
         let inspect = self.inspect.as_ref().map(|Secret(token)| inspect::access(token)).transpose()?;
         let api_keys: Vec<&str> = self.api_key.iter().map(|Secret(key)| key.as_str()).collect();
         let config = self.listen.apply(Config::from_env()?)?;
+        let (config, application) = match self.standalone {
+            options if options.are_given() => (options.configure(config)?, Application::Standalone(options)),
+            _ if self.no_chat => (config, Application::None),
+            _ => (config, Application::Chat),
+        };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(serve(config, !self.no_chat, self.nodes, &api_keys, metrics, realtime, inspect))
+        runtime.block_on(serve(config, application, self.nodes, &api_keys, metrics, realtime, inspect))
     }
 }
 
 async fn serve(
     config: Config,
-    has_chat: bool,
+    application: Application,
     nodes: Nodes,
     api_keys: &[&str],
     metrics: Option<SocketAddr>,
@@ -85,32 +100,34 @@ async fn serve(
 ) -> Result<(), Box<dyn std::error::Error>> {
     let mut reload = Signals::new([Signal::Hangup])?;
     let figures = metrics.map(|address| metrics::record().map(|figures| (address, figures))).transpose()?;
-    let transport = config.transport.clone();
-    let endpoint = nodes.connect(if has_chat { wingbeat_chat::endpoint(config) } else { Endpoint::new(config) });
+    let (transport, has_chat) = (config.transport.clone(), matches!(application, Application::Chat));
+    let endpoint = nodes.connect(if has_chat { wingbeat_chat::endpoint(config) } else { Endpoint::new(config) })?;
     let (endpoint, client_example, jwks) = match realtime {
         Some(realtime) => realtime.mount(endpoint),
         None => (endpoint, None, None),
     };
     let endpoint = match &inspect {
-        Some(access) => Inspector::of_server(RecorderOptions::default())
-            .with_access(access.clone())
-            .with_title(if has_chat { "the chat" } else { "the server" })
-            .mount(endpoint),
+        Some(access) => inspect::mount(endpoint, access, if has_chat { "the chat" } else { "the server" }),
         None => endpoint,
     };
     let readiness = wingbeat_chat::readiness(endpoint.handle());
-    let started = if has_chat {
-        Server::start(endpoint, api_keys)
-    } else {
-        Server::start_with(Router::new(), endpoint, api_keys)
+    let has_api_listener = matches!(&application, Application::Standalone(options) if options.has_api_listener());
+    let started = match application {
+        Application::Chat => Server::start(endpoint, api_keys),
+        Application::Standalone(options) => {
+            Server::start_with(wingbeat_standalone::router(), options.mount(endpoint, api_keys)?, &[])
+        }
+        Application::None => Server::start_with(Router::new(), endpoint, api_keys),
     };
     let mut server = started.map_err(|error| match error {
         Error::Secret(error) => format!("WINGBEAT_SECRET: {error}"),
         Error::ApiKey(why) => format!("--api-key or WINGBEAT_API_KEY: {why}"),
         error => error.to_string(),
     })?;
-    let places = listen::places(server.running(), &transport);
+    let mut places = listen::places(server.running(), &transport);
+    let api_place = places.pop_if(|_| has_api_listener);
     let mut lines = Vec::from_iter(places.iter().map(|place| format!("listening on {place}")));
+    lines.extend(api_place.map(|place| format!("API at {place}/api")));
     if let Some(example) = client_example {
         lines.extend(places.iter().filter(|place| place.starts_with("http")).flat_map(|place| example.lines(place)));
     }

@@ -215,12 +215,15 @@ impl Node {
                     }
                 },
             };
-            let Output { messages, diff, too_long } = output;
+            let Output { messages, mut diff, too_long, is_goodbye } = output;
             if too_long > 0 {
                 tracing::error!(too_long, "presences are too long for the adapter: other nodes do not see them");
             }
             // A shutdown waits for the trackers, so other nodes must not keep them busy.
             if !diff.is_empty() && !service.is_ending.load(Ordering::Relaxed) {
+                if is_goodbye {
+                    shard.inherit(&mut diff.leaves, service.moment());
+                }
                 topics = shard.handle_diff(diff, service.moment());
             }
             messages
@@ -236,12 +239,8 @@ impl Node {
     }
 
     fn send(&self, to: &To, message: &[u8]) {
-        let to = match to {
-            To::All => None,
-            To::Node(name) => Some(&**name),
-        };
         let (Some(cluster), topic) = (self.pubsub.cluster(), format!("{TOPIC_PREFIX}{}", self.index)) else { return };
-        if let Err(error) = cluster.send(Subsystem::Presence, to, &topic, PayloadRef::Binary(message)) {
+        if let Err(error) = cluster.send(Subsystem::Presence, to.node(), &topic, PayloadRef::Binary(message)) {
             // This has the same effect as a lost message.
             tracing::debug!(%error, "presence changes were not sent to other nodes");
         }
@@ -251,6 +250,11 @@ impl Node {
 /// Tells the other nodes that this one leaves, however it ends, so that they need not wait for a timeout.
 impl Drop for Node {
     fn drop(&mut self) {
+        // The others let these presences linger, so they need the latest ones.
+        if let Some(service) = self.service.upgrade().filter(|service| service.rules.has_linger()) {
+            let output = self.replication.flush(&service.lock(self.index).state);
+            output.messages.iter().for_each(|(to, message)| self.send(to, message));
+        }
         if self.says_goodbye {
             self.send(&To::All, &self.goodbye.clone());
         }
