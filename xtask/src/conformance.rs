@@ -218,7 +218,7 @@ pub(crate) fn standalone(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut node = node_test(workspace, "standalone");
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?)
         .envs((!workspace.is_thorough).then_some(("FEW_BROKERS", "1")));
-    workspace.run(&mut node)
+    Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// Runs the clients of Supabase in Node, Chromium and Python.

@@ -32,22 +32,26 @@ pub(crate) struct RawClaims {
 /// The user of a token, and the rules that it brings.
 pub(crate) struct Claims {
     pub(crate) sub: Box<str>,
-    pub(crate) issued_at: Option<SystemTime>,
     pub(crate) expires_at: SystemTime,
     /// A JSON object.
     pub(crate) info: Option<Box<RawValue>>,
     pub(crate) rules: Box<[Rule]>,
 }
 
+impl RawClaims {
+    /// Only the check of a token needs this time, so a connection does not keep it.
+    pub(crate) fn issued_at(&self) -> Result<Option<SystemTime>, String> {
+        self.iat.as_ref().map(|iat| issued_at(iat.get())).transpose().map_err(named("iat"))
+    }
+}
+
 impl Claims {
     pub(crate) fn read(raw: RawClaims, expires_at: SystemTime) -> Result<Self, String> {
-        let named = |claim: &'static str| move |why: String| format!("the token's claim {claim} is invalid: {why}");
         if expires_at > UNIX_EPOCH + LATEST_EXPIRY {
             return Err(named("exp")("expected seconds since 1970, found milliseconds".into()));
         }
         Ok(Self {
             sub: sub(raw.sub.as_deref().map_or("", RawValue::get)).map_err(named("sub"))?,
-            issued_at: raw.iat.map(|iat| issued_at(iat.get())).transpose().map_err(named("iat"))?,
             expires_at,
             info: raw.info.map(info).transpose().map_err(named("info"))?,
             rules: raw
@@ -96,6 +100,10 @@ fn rules(json: &str) -> Result<Box<[Rule]>, String> {
         Rule::new(&pattern, Rights::parse(names)?)
     };
     topics.into_iter().map(rule).collect()
+}
+
+fn named(claim: &str) -> impl Fn(String) -> String {
+    move |why| format!("the token's claim {claim} is invalid: {why}")
 }
 
 fn check_size(text: &str, max_bytes: usize) -> Result<(), String> {

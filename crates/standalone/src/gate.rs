@@ -30,9 +30,10 @@ impl Gate {
     pub(crate) async fn verify(&self, token: Option<&str>, endpoint: &EndpointHandle) -> Result<Claims, Refusal> {
         let no_key = || logged(Refusal::reason("this server has no key for tokens; connect without one"));
         let verified = self.verifier.as_ref().ok_or_else(no_key)?.verify(token).await?;
+        let issued_at = verified.claims.issued_at().map_err(Refusal::reason).map_err(logged)?;
         let claims = Claims::read(verified.claims, verified.expires_at).map_err(Refusal::reason).map_err(logged)?;
         if let Some(revoke_for) = self.revoke_for {
-            check_revocation(&claims, revoke_for, endpoint).await?;
+            check_revocation(&claims, issued_at, revoke_for, endpoint).await?;
         }
         Ok(claims)
     }
@@ -74,14 +75,19 @@ impl Gate {
     }
 }
 
-async fn check_revocation(claims: &Claims, revoke_for: Duration, endpoint: &EndpointHandle) -> Result<(), Refusal> {
+async fn check_revocation(
+    claims: &Claims,
+    issued_at: Option<SystemTime>,
+    revoke_for: Duration,
+    endpoint: &EndpointHandle,
+) -> Result<(), Refusal> {
     static WARNING: Once = Once::new();
     let sub = &*claims.sub;
     if claims.expires_at > SystemTime::now() + revoke_for + MAX_AHEAD {
         let text = "a token would outlast its revocation: let tokens expire sooner, or raise --revoke-for";
         WARNING.call_once(|| tracing::warn!(sub, ?revoke_for, "{text}"));
     }
-    endpoint.check_revocation(sub, claims.issued_at).await.inspect_err(|refusal| match refusal.retry_after() {
+    endpoint.check_revocation(sub, issued_at).await.inspect_err(|refusal| match refusal.retry_after() {
         None => tracing::info!(sub, "refused a JWT: the token is revoked"),
         Some(_) => tracing::info!(
             sub,

@@ -68,7 +68,7 @@ pub(super) struct RareState {
     /// Counts this connection towards the limit for its id, if there is one.
     pub(super) _counted: Option<Box<CountedConnection>>,
     /// Keeps the user online, if the endpoint reports that.
-    pub(super) _online: Option<Box<OnlineSocket>>,
+    pub(super) _online: Option<OnlineSocket>,
     pub(super) expiry: Option<Box<Expiry>>,
     pub(super) backpressure: Option<Box<Backpressure>>,
 }
@@ -102,7 +102,7 @@ impl SocketState {
         let client =
             Client { id, serializer, transport, logged_out, checked, heartbeat_ms: 0.into(), connection, mounted };
         client.note_heartbeat();
-        let (counted, online) = (counted.map(Box::new), online.map(Box::new));
+        let counted = counted.map(Box::new);
         let rare = (counted.is_some() || online.is_some() || expiry.is_some())
             .then(|| Box::new(RareState { _counted: counted, _online: online, expiry, ..RareState::default() }));
         (client, Self { slots: Slots::default(), instances: SOCKET, member_index, joins: Bucket::default(), rare })
