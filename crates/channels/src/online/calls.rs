@@ -1,7 +1,7 @@
 //! Calls the reporter with the oldest change of each user, and retries.
 //!
-//! First attempts and retries wait apart, so that users whose reports always fail hold up no others. Each of the two
-//! kinds slows down when its calls fail in a row, and the first success ends that.
+//! First attempts and retries wait apart, so that users whose reports always fail cannot take all calls. Each of the
+//! two kinds slows down when its calls fail in a row, and the first success ends that.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::pin::pin;
@@ -48,6 +48,8 @@ impl<T: Reporter> AnyReporter for T {
 pub(super) struct Calls {
     reporter: Arc<dyn AnyReporter>,
     fresh: VecDeque<Key>,
+    /// Whether the latest first attempt came from the back of `fresh`.
+    is_newest_turn: bool,
     retries: BTreeSet<(Instant, Attempt)>,
     fresh_pace: Pace,
     retry_pace: Pace,
@@ -71,7 +73,7 @@ struct Pace {
 impl Calls {
     pub(super) fn new(reporter: Arc<dyn AnyReporter>) -> Self {
         let (fresh, retries, fresh_pace, retry_pace, running) = Default::default();
-        Self { reporter, fresh, retries, fresh_pace, retry_pace, running, running_retries: 0 }
+        Self { reporter, fresh, retries, fresh_pace, retry_pace, running, running_retries: 0, is_newest_turn: false }
     }
 
     /// Adds users with queued changes. A user may be added again only after [`next_end`](Self::next_end) has returned it.
@@ -126,7 +128,10 @@ impl Calls {
         if self.fresh.is_empty() || !self.fresh_pace.admit(now) {
             return None;
         }
-        self.fresh.pop_front().map(|id| Attempt { id, failures: 0 })
+        // The backlog may hold only users whose reports always fail. The success of a newcomer ends the slow pace.
+        self.is_newest_turn = self.fresh_pace.is_slow() && !self.is_newest_turn;
+        let id = if self.is_newest_turn { self.fresh.pop_back() } else { self.fresh.pop_front() };
+        id.map(|id| Attempt { id, failures: 0 })
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use wingbeat_base::random_u64;
 use wingbeat_phoenix::Payload;
 
 use super::ledger::{Entry, Ledger};
@@ -37,6 +38,8 @@ pub(super) struct Version {
     /// Grows whenever a node begins to report.
     generation: u64,
     updates: u64,
+    /// Chosen at random when a ledger begins empty. Ledgers with different ids know nothing of each other's reports.
+    ledger_id: u64,
 }
 
 /// The payload of an envelope. Nodes of different releases must agree on its JSON.
@@ -47,8 +50,9 @@ pub(super) enum Message {
     Update { from: Version, to: Version, entries: Vec<Entry> },
     Ask(()),
     Copy { version: Version, part: usize, is_last: bool, entries: Vec<Entry> },
-    // Users who have come, and whom this version of the ledger lacks. Each entry is an `Online`.
-    Arrivals { version: Version, entries: Vec<Entry> },
+    // Users who have come, and whom this version of the ledger lacks. Each entry is an `Online`. Without a version,
+    // they come from a ledger with another id, and count for any version.
+    Arrivals { version: Option<Version>, entries: Vec<Entry> },
     Goodbye(()),
 }
 
@@ -76,6 +80,8 @@ pub(super) enum Effect {
     /// It has replaced the ledger, which was empty if this `is_first`.
     Replaced {
         is_first: bool,
+        /// The users whom the application may believe online, although the new ledger does not know that.
+        missing: Vec<Key>,
     },
 }
 
@@ -109,7 +115,8 @@ impl Copies {
     /// This node begins to report, with a claim of this generation.
     pub(super) fn begin(&mut self, generation: u64) {
         let generation = generation.max(self.version.generation.saturating_add(1));
-        self.send_update(Version { generation, updates: 0 }, Vec::new());
+        let ledger_id = if self.has_begun() { self.version.ledger_id } else { random_u64() };
+        self.send_update(Version { generation, updates: 0, ledger_id }, Vec::new());
     }
 
     /// Only the reporting node may write.
@@ -168,14 +175,12 @@ impl Copies {
                 let Some(mut copy) = copy else { return Effect::None };
                 entries.into_iter().for_each(|entry| copy.ledger.apply(entry));
                 if is_last {
-                    let is_first = !self.has_begun();
-                    (self.ledger, self.version) = (copy.ledger, version);
-                    return Effect::Replaced { is_first };
+                    return self.replace(copy.ledger, version);
                 }
                 peer.incoming = Some(PartialCopy { next_part: part + 1, ..copy });
                 self.asks_from = now + ASK_AGAIN_AFTER;
             }
-            Message::Arrivals { version, entries } if version == self.version => {
+            Message::Arrivals { version, entries } if version.is_none_or(|version| version == self.version) => {
                 return Effect::Arrived(entries.iter().filter_map(Entry::online_id).collect());
             }
             Message::Arrivals { .. } => {}
@@ -190,11 +195,32 @@ impl Copies {
         self.flush();
         if self.link.cluster.is_some() {
             self.send_copy(None);
-            let mut arrivals = arrivals.map(|id| Entry::Online((*id).into())).peekable();
-            while arrivals.peek().is_some() {
-                self.send(None, &Message::Arrivals { version: self.version, entries: self.take_part(&mut arrivals) });
-            }
+            self.send_arrivals(Some(self.version), arrivals);
             self.send(None, &Message::Goodbye(()));
+        }
+    }
+
+    /// Takes a copy. If it has another id, the users of the old ledger count as arrivals on all nodes, so that those who
+    /// have left are reported offline.
+    fn replace(&mut self, ledger: Ledger, version: Version) -> Effect {
+        let (is_first, mut missing) = (!self.has_begun(), Vec::new());
+        if !is_first && version.ledger_id != self.version.ledger_id {
+            let leaving = self.ledger.waiting().filter(|id| !self.ledger.is_online(id));
+            missing.extend(self.ledger.online().chain(leaving).filter(|id| !ledger.is_online(id)).cloned());
+            tracing::warn!(
+                users = missing.len(),
+                "another node has begun to report without this node's list: its users are reported online again"
+            );
+            self.send_arrivals(None, missing.iter().cloned());
+        }
+        (self.ledger, self.version) = (ledger, version);
+        Effect::Replaced { is_first, missing }
+    }
+
+    fn send_arrivals(&self, version: Option<Version>, ids: impl Iterator<Item = Key>) {
+        let mut rest = ids.map(|id| Entry::Online((*id).into())).peekable();
+        while rest.peek().is_some() {
+            self.send(None, &Message::Arrivals { version, entries: self.take_part(&mut rest) });
         }
     }
 
@@ -242,9 +268,10 @@ mod tests {
             r#"{"ask":null}"#,
             r#"{"copy":{"version":V,"part":0,"is_last":true,"entries":[{"online":"7"}]}}"#,
             r#"{"arrivals":{"version":V,"entries":[{"online":"7"}]}}"#,
+            r#"{"arrivals":{"version":null,"entries":[{"online":"7"}]}}"#,
             r#"{"goodbye":null}"#,
         ] {
-            let json = json.replace('V', r#"{"generation":1,"updates":2}"#);
+            let json = json.replace('V', r#"{"generation":1,"updates":2,"ledger_id":3}"#);
             assert_eq!(serde_json::to_string(&serde_json::from_str::<Message>(&json).unwrap()).unwrap(), json);
         }
     }

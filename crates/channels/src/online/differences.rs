@@ -71,9 +71,9 @@ impl Differences {
     /// Forgets the arrivals that another node has queued, or may have.
     pub(super) fn handle_effect(&mut self, effect: &Effect) {
         match effect {
-            Effect::None | Effect::Arrived(_) | Effect::Replaced { is_first: true } => {}
+            Effect::None | Effect::Arrived(_) | Effect::Replaced { is_first: true, .. } => {}
             Effect::Updated(online) => online.iter().for_each(|id| _ = self.arrivals.remove(id)),
-            Effect::Replaced { is_first: false } => self.arrivals.clear(),
+            Effect::Replaced { is_first: false, .. } => self.arrivals.clear(),
         }
     }
 

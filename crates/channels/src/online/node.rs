@@ -37,6 +37,9 @@ const START_WITHIN: Duration = Duration::from_secs(5);
 /// How long a shutdown waits for calls of the reporter, and then for the broker.
 const LEAVE_PATIENCE: Duration = Duration::from_secs(2);
 
+/// Each of these two waits gets at most one of this many shares of the time that the shutdown has left.
+const LEAVE_SHARES: u32 = 3;
+
 /// See the [module](self).
 pub(super) struct Node {
     reporter: Arc<dyn AnyReporter>,
@@ -97,9 +100,9 @@ impl Node {
             biased;
             () = workers.closed() => {}
             never = election.run() => match never {},
-            never = self.serve() => match never {},
+            never = self.serve(workers) => match never {},
         }
-        let patience = LEAVE_PATIENCE.min(workers.time_left() / 3);
+        let patience = LEAVE_PATIENCE.min(workers.time_left() / LEAVE_SHARES);
         self.handle_tick();
         let _ = timeout(patience, self.finish_calls()).await;
         self.role = Role::Following;
@@ -114,7 +117,7 @@ impl Node {
         let _ = timeout(patience, election.resign()).await;
     }
 
-    async fn serve(&mut self) -> std::convert::Infallible {
+    async fn serve(&mut self, workers: &Workers) -> std::convert::Infallible {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -126,7 +129,10 @@ impl Node {
                 }
                 () = self.end_call() => {}
             }
-            self.start_calls();
+            // Late in a drain, a call might not get the whole patience, and the next node would repeat it.
+            if self.copies.is_alone() || !workers.must_end_within(LEAVE_SHARES * LEAVE_PATIENCE) {
+                self.start_calls();
+            }
         }
     }
 
@@ -171,11 +177,12 @@ impl Node {
             let node = envelope.origin();
             match envelope.payload().parse().map(|message| self.copies.handle_message(node, message, self.now)) {
                 Ok(Effect::None) => {}
-                Ok(Effect::Arrived(ids)) => {
-                    self.note_movements(ids.into_iter().map(|id| Movement { id, has_come: true }))
-                }
+                Ok(Effect::Arrived(ids)) => self.note_arrivals(ids),
                 Ok(effect) => {
                     self.differences.handle_effect(&effect);
+                    if let Effect::Replaced { missing, .. } = effect {
+                        self.note_arrivals(missing);
+                    }
                     self.role = Role::Following;
                 }
                 Err(error) => warn_throttled!(
@@ -185,6 +192,10 @@ impl Node {
                 ),
             }
         }
+    }
+
+    fn note_arrivals(&mut self, ids: Vec<Key>) {
+        self.note_movements(ids.into_iter().map(|id| Movement { id, has_come: true }));
     }
 
     fn note_movements(&mut self, movements: impl IntoIterator<Item = Movement>) {

@@ -1,9 +1,11 @@
 //! Deploys, crashes and outages.
 
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use wingbeat_channels::online::Retry;
-use wingbeat_channels::{Config, Endpoint, Error, hooks};
+use wingbeat_channels::{Config, DrainOptions, Drainer, Endpoint, Error, hooks};
+use wingbeat_transport::Drain;
 
 use super::world::{Caller, OFFLINE_AFTER, World};
 use crate::support::broker::Broker;
@@ -35,6 +37,30 @@ async fn a_rolling_deploy_reports_only_who_really_comes_or_goes() {
         let expected = "-amy -ben +visitor0 -visitor0 +visitor1 -visitor1";
         assert_eq!(world.reports_after(10.0).await, expected, "{order:?} {pause}");
         assert_eq!(world.reports_after(60.0).await, "");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_short_drain_starts_no_calls_that_it_would_cancel_and_a_long_one_keeps_reporting() {
+    for (seconds, during_drain) in [(3, 64), (30, 200)] {
+        let mut world = World::default();
+        // The second connection stays for half of the drain.
+        world.drainer = Drainer::new(DrainOptions::default().with_batches(1, Duration::from_secs(60)));
+        for id in ["ann", "amy"] {
+            world.start();
+            world.connect(0, id).await;
+            assert_eq!(world.reports_after(6.0).await, format!("+{id}"));
+        }
+        world.backend().latency = Duration::from_millis(1_400);
+        for user in 0..200 {
+            world.connect(1, &user.to_string()).await;
+        }
+        world.pass(0.6).await;
+        let drain = Drain::default().with_within(Duration::from_secs(seconds));
+        world.run(world.nodes[&0].endpoint.drain(drain)).await;
+        world.kill(0);
+        let reports = [world.reports_after(0.0).await, world.reports_after(30.0).await];
+        assert_eq!(reports.map(|reports| reports.matches('+').count()), [during_drain, 200 - during_drain]);
     }
 }
 
@@ -131,6 +157,33 @@ async fn the_users_of_a_node_that_is_cut_off_are_offline_until_it_is_back() {
         let meanwhile = world.reports_after(30.0).await;
         world.nodes[&node].cable.mend();
         assert_eq!([meanwhile, world.reports_after(60.0).await], expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_returns_hands_its_users_to_a_replacement_that_began_without_them() {
+    for does_replacement_stay in [true, false] {
+        let mut world = World::of(1).await;
+        for id in ["ann", "amy", "bob"] {
+            world.connect(0, id).await;
+        }
+        assert_eq!(world.reports_after(1.0).await, "+amy +ann +bob");
+        // That `bob` has gone stays in the queue.
+        world.answer(|_| Err(Retry::after(Duration::from_secs(100))));
+        world.close(0, "bob").await;
+        world.pass(7.0).await;
+        world.nodes[&0].cable.cut();
+        world.answer(|_| Ok(()));
+        world.close(0, "amy").await;
+        let replacement = world.start();
+        world.connect(replacement, "cat").await;
+        world.close(replacement, "cat").await;
+        assert_eq!(world.reports_after(18.0).await, "+cat -cat");
+        world.nodes[&0].cable.mend();
+        if !does_replacement_stay {
+            world.drain(replacement).await;
+        }
+        assert_eq!(world.reports_after(60.0).await, "+amy -amy +ann +bob -bob", "{does_replacement_stay}");
     }
 }
 

@@ -63,6 +63,18 @@ async fn a_change_is_repeated_ever_later_and_holds_up_only_its_user() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_newcomer_does_not_wait_for_a_backlog_of_users_whose_reports_fail() {
+    let mut world = World::without_broker();
+    world.answer(|change| if change.id() == "ann" { Ok(()) } else { Err(Retry::new()) });
+    for user in 0..150 {
+        world.connect(0, &user.to_string()).await;
+    }
+    world.pass(2.0).await;
+    world.connect(0, "ann").await;
+    assert_eq!(world.reports_after(3.0).await, "+ann");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_call_is_repeated_after_a_panic_a_timeout_and_the_delay_that_it_names() {
     let mut world = World::without_broker();
     world.answer(|_| panic!("on purpose"));

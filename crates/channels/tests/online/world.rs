@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use wingbeat_channels::online::{Change, Reporter, Retry};
 use wingbeat_channels::pubsub::Hub;
 use wingbeat_channels::testing::{TestEndpoint, TestSocket};
-use wingbeat_channels::{Config, ConnectInfo, Endpoint, MountOptions, Params, Refusal, Routes, Socket};
+use wingbeat_channels::{Config, ConnectInfo, Drainer, Endpoint, MountOptions, Params, Refusal, Routes, Socket};
 use wingbeat_transport::Drain;
 
 use super::cable::Cable;
@@ -92,6 +92,8 @@ pub(super) struct Node {
 pub(super) struct World {
     pub(super) hub: Hub,
     pub(super) nodes: BTreeMap<usize, Node>,
+    /// For the nodes that start from now on.
+    pub(super) drainer: Drainer,
     backend: Arc<Mutex<Backend>>,
     started: usize,
 }
@@ -123,7 +125,7 @@ impl World {
         self.started += 1;
         let (cable, caller) = (Cable::new(&self.hub, node), Caller { backend: self.backend.clone(), node });
         let endpoint = Endpoint::new(Config::new())
-            .socket_with::<User>("/socket", MountOptions::new().with_timeout(None))
+            .socket_with::<User>("/socket", MountOptions::new().with_timeout(None).with_drainer(self.drainer.clone()))
             .with_online(OFFLINE_AFTER, caller);
         let endpoint = TestEndpoint::start(with(endpoint.with_presence_shards(1), cable.clone()));
         self.nodes.insert(node, Node { endpoint, cable, sockets: Vec::new() });
@@ -176,7 +178,7 @@ impl World {
         accepted.iter().map(text).collect::<Vec<_>>().join(" ")
     }
 
-    async fn run(&self, future: impl Future<Output = ()>) {
+    pub(super) async fn run(&self, future: impl Future<Output = ()>) {
         let mut workers: Vec<_> =
             self.nodes.values().map(|node| Box::pin(node.endpoint.run(pending::<()>()))).collect();
         let mut future = pin!(future);

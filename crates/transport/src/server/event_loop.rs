@@ -184,7 +184,7 @@ impl EventLoop {
 /// A worker that has failed must not keep the others from ending.
 impl Drop for EventLoop {
     fn drop(&mut self) {
-        self.shutdown.note_closed(&self.turn.workers, None);
+        self.shutdown.note_closed(&self.turn.workers);
     }
 }
 

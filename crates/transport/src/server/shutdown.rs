@@ -131,9 +131,9 @@ impl Shutdown {
     }
 
     /// Tells the other workers that this one has no open connection, unless they know it.
-    pub(crate) fn note_closed(&self, workers: &Workers, by: Option<Instant>) {
+    pub(crate) fn note_closed(&self, workers: &Workers) {
         if !self.has_closed.replace(true) {
-            workers.note_closed(by);
+            workers.note_closed();
         }
     }
 
@@ -148,6 +148,7 @@ impl Shutdown {
                 (drain.code, drain.reason.into(), by, now + MAX_HEAD_TIME.min(drain.within / 4), groups)
             }
         };
+        turn.workers.note_deadline(by);
         let finish_at = Some(now + by.saturating_duration_since(now) / 4 * 3);
         let progress = Progress { code, reason, by, finish_at, checked_at: now, drop_without_request_at, groups };
         turn.for_each(
@@ -179,7 +180,7 @@ impl Shutdown {
             finish_unanswered(turn);
         }
         if turn.slots.is_empty() || progress.finish_at.is_none() {
-            self.note_closed(&turn.workers, Some(progress.by));
+            self.note_closed(&turn.workers);
         }
         progress.checked_at = now;
         *self.progress.borrow_mut() = Some(progress);

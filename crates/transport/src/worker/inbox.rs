@@ -408,9 +408,21 @@ impl Workers {
         self.closing.borrow().by.map(|by| by.saturating_duration_since(crate::clock::now())).unwrap_or_default()
     }
 
+    /// Whether a drain or shutdown has begun, and has less than `time` left.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn must_end_within(&self, time: std::time::Duration) -> bool {
+        self.closing.borrow().by.is_some_and(|by| by.saturating_duration_since(crate::clock::now()) < time)
+    }
+
+    /// A drain or shutdown begins, which must end `by` then.
+    pub(crate) fn note_deadline(&self, by: std::time::Instant) {
+        self.closing.send_modify(|closing| closing.by = Some(by));
+    }
+
     /// Each worker calls this once, when it has closed all its connections for a shutdown.
-    pub(crate) fn note_closed(&self, by: Option<std::time::Instant>) {
-        self.closing.send_modify(|closing| *closing = Closing { serving: closing.serving - 1, by: by.or(closing.by) });
+    pub(crate) fn note_closed(&self) {
+        self.closing.send_modify(|closing| closing.serving -= 1);
     }
 
     /// Whether all workers have closed their connections, and all tasks have finished.
