@@ -26,7 +26,7 @@ test("a wrong flag or variable stops the start, and the message shows the right 
     ["--issuer=", {}, /expected the issuer/],
     ["--allow realtime:*", {}, /does not reserve/],
     ["--history * --history doc:*", {}, /narrower pattern first/],
-    ["--listen 127.0.0.1:1 --api-listen 127.0.0.1:1", {}, /another port/],
+    ["--shared-port --listen 127.0.0.1:1 --api-listen 127.0.0.1:1", {}, /another port/],
     ["", { WINGBEAT_STANDALONE: "1" }, /WINGBEAT_STANDALONE=true/],
     ["--jwt-secret=", {}, /expected SECRET or OLD,NEW/],
     ["", { WINGBEAT_JWT_SECRET: `${SECRET},short` }, /WINGBEAT_JWT_SECRET: .*at least 32 bytes, found 5/],

@@ -51,9 +51,9 @@ test("a backend that hangs holds up no client, and gets new connections only a f
   const backend = await startBackend(t, () => {});
   const server = await serve(t, "--allow inbox:{sub}", backend.variables);
   const start = performance.now();
-  await Promise.all(Array.from({ length: 20 }, (_, sub) => User.connect(server, sign({ sub }))));
-  await eventually("the backend has all requests", () => backend.requests.length >= 20);
-  assert.ok(performance.now() - start >= 2_000, "four connections in 500 ms");
+  await Promise.all(Array.from({ length: 12 }, (_, sub) => User.connect(server, sign({ sub }))));
+  await eventually("the backend has all requests", () => backend.requests.length >= 12);
+  assert.ok(performance.now() - start >= 3_000, "four connections in 1.5 s");
   assert.equal((await (await User.connect(server, sign({ sub: "late" }))).join("inbox:late")).status, "ok");
   assert.doesNotMatch(server.output, /no answer within/);
 });

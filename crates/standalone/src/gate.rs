@@ -7,7 +7,7 @@ use wingbeat::jwt::Verifier;
 use wingbeat::phoenix::events;
 use wingbeat::prelude::*;
 
-use crate::claims::{Claims, MAX_AHEAD};
+use crate::claims::{Claims, MAX_AHEAD, RawClaims};
 use crate::rules::{Rights, Rule};
 
 /// No rule opens the topics with these prefixes: those of the nodes, and those of Supabase's clients.
@@ -29,7 +29,7 @@ impl Gate {
     /// Checks the token of a socket or of a join. The log gets the cause of each refusal.
     pub(crate) async fn verify(&self, token: Option<&str>, endpoint: &EndpointHandle) -> Result<Claims, Refusal> {
         let no_key = || logged(Refusal::reason("this server has no key for tokens; connect without one"));
-        let verified = self.verifier.as_ref().ok_or_else(no_key)?.verify(token).await?;
+        let verified = self.verifier.as_ref().ok_or_else(no_key)?.verify::<RawClaims>(token).await?;
         let issued_at = verified.claims.issued_at().map_err(Refusal::reason).map_err(logged)?;
         let claims = Claims::read(verified.claims, verified.expires_at).map_err(Refusal::reason).map_err(logged)?;
         if let Some(revoke_for) = self.revoke_for {

@@ -31,7 +31,7 @@ const MAX_BODY_BYTES: usize = 64 << 10;
 /// How many new connections may wait for their first answer, and for how long each of them counts. A simple backend
 /// queues only five connections. The requests on further ones would time out, and could still arrive after later events.
 const MAX_OPENINGS: usize = 4;
-const OPENING_TIME: Duration = Duration::from_millis(500);
+const OPENING_TIME: Duration = Duration::from_millis(1_500);
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 

@@ -158,7 +158,7 @@ async fn call(reporter: &dyn AnyReporter, change: &Change) -> Result<(), Retry> 
         Ok(Some(result)) => return result,
         Ok(None) => tracing::error!(id = change.id(), "an online report panicked; trying again"),
         Err(_) => {
-            warn_throttled!(id = change.id(), limit = ?CALL_TIMEOUT, "an online report took too long; trying again")
+            warn_throttled!(id = change.id(), limit = ?CALL_TIMEOUT, "an online report took too long; trying again");
         }
     }
     Err(Retry::new())

@@ -255,7 +255,7 @@ impl Session {
             StatusChange::Crashed => {}
             StatusChange::Remark(remark) => self.remark(&remark),
             StatusChange::Lost(failure) | StatusChange::ErrorClose(failure) => {
-                self.remark(&format!("{failure}; reconnecting"))
+                self.remark(&format!("{failure}; reconnecting"));
             }
             StatusChange::JoinFailed { failure, .. } | StatusChange::ConnectFailed { failure, .. } => {
                 self.remark(&format!("{failure}; trying again"));

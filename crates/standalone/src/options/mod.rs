@@ -88,7 +88,7 @@ impl Options {
         let Some(address) = &self.api_listen else { return Ok(config) };
         let address = values::address(address).map_err(named("api-listen"))?;
         // With a shared port, both listeners would start, and each would get some of the calls.
-        if address == config.transport.listen && address.port() != 0 {
+        if config.transport.shared_port && address == config.transport.listen && address.port() != 0 {
             return Err(
                 named("api-listen")(format!("expected another port than that for clients, found {address}")).into()
             );

@@ -23,7 +23,7 @@ pub(crate) fn allowed(text: &str) -> Result<Rule, String> {
 /// Reads a pattern that is the same for all users.
 pub(crate) fn shared(text: &str) -> Result<Rule, String> {
     if text.contains("{sub}") || text.contains('=') {
-        return Err(format!("expected a pattern without {{sub}} and without rights, such as inbox:*, found {text:?}"));
+        return Err(format!("expected a pattern without {{sub}} and without rights, such as news:*, found {text:?}"));
     }
     rule(text, Rights::JOIN)
 }

@@ -99,13 +99,13 @@ impl Session {
 
     /// Checks that the server has accepted the whole input of a pipe, and that the channel lasted until the end.
     pub(super) async fn check_end(&mut self) -> Result<(), Failure> {
-        if self.console.is_terminal() || !self.console.has_reader() {
+        if self.console.is_terminal() {
             return Ok(());
         }
         if let Some(failure) = self.outcome.take_failure() {
             return Err(failure);
         }
-        if self.console.has_more().await {
+        if self.console.has_reader() && self.console.has_more().await {
             return Err(Failure::lost("the server has ended the channel before all of the input was sent"));
         }
         self.outcome.take_error_reply().map_or(Ok(()), Err)
