@@ -29,8 +29,8 @@ const REST: &[Stage] = &[
         &["erlang", "client", "api", "backends", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
     &[&["nodes", "feed"], &["phoenix", "supabase", "browser", "wasm"]],
-    // This keeps the cores busy, and its clients have their default timeouts.
-    &[&["defaults"]],
+    // These keep the cores busy, and their clients have their default timeouts.
+    &[&["defaults", "standalone"]],
     // These compile and then measure time, or are slow in an emulator, so each has the machine to itself.
     &[&["old-nodes", "brokers", "wine", "windows", "qemu", "miri"]],
 ];

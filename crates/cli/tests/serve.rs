@@ -155,7 +155,9 @@ fn wrong_settings_are_errors() {
 fn empty_variables_count_as_not_set() {
     let help = String::from_utf8(wingbeat(&["serve", "--help"]).output().unwrap().stdout).unwrap();
     let words = help.split(|letter: char| !letter.is_ascii_uppercase() && letter != '_');
-    let empty: Vec<_> = words.filter(|word| word.contains('_') || *word == "PORT").map(|name| (name, "")).collect();
+    let mut empty: Vec<_> = words.filter(|word| word.contains('_') || *word == "PORT").map(|name| (name, "")).collect();
+    // Even an empty variable of the standalone server turns the chat off, and that server needs a key or a public topic.
+    empty.push(("WINGBEAT_PUBLIC", "news:*"));
     assert!(empty.contains(&("WINGBEAT_REDIS", "")) && empty.contains(&("WINGBEAT_SECRET", "")));
     for args in [&["serve", "--listen", "127.0.0.1:0"][..], &["--listen", "127.0.0.1:0"]] {
         let server = Program::listening(wingbeat(args).envs(empty.clone()));

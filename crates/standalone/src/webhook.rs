@@ -13,9 +13,9 @@ use ring::hmac;
 use serde_json::json;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::error::Elapsed;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 use wingbeat::client::Bytes;
 use wingbeat::client::connection::{self, Connection, ConnectionOptions, Part};
 use wingbeat::online::{Change, Reporter, Retry};
@@ -32,6 +32,9 @@ const MAX_BODY_BYTES: usize = 64 << 10;
 /// queues only five connections. The requests on further ones would time out, and could still arrive after later events.
 const MAX_OPENINGS: usize = 4;
 const OPENING_TIME: Duration = Duration::from_millis(1_500);
+
+/// How long a request waits for its turn. The library ends a report after 30 s, and [`TIMEOUT`] must still fit.
+const MAX_WAIT: Duration = Duration::from_secs(14);
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
@@ -111,14 +114,15 @@ impl Webhook {
 
     /// Returns the head of the response.
     async fn post(&self, change: &Change) -> Result<Response<()>, Failure> {
-        let mut turn = self.openings.acquire().await?;
+        let deadline = Instant::now() + MAX_WAIT;
+        let mut turn = self.wait_for_turn(deadline).await?;
         let idle = self.idle.lock().pop();
         if let Some(connection) = idle {
             drop(turn);
             match timeout(TIMEOUT, self.post_on(connection, change)).await? {
                 Ok(response) => return Ok(response),
                 // The backend may have closed the idle connection. That is no reason to wait for a retry.
-                Err(_) => turn = self.openings.acquire().await?,
+                Err(_) => turn = self.wait_for_turn(deadline).await?,
             }
         }
         let mut options = ConnectionOptions::default().with_retry(connection::Retry::never());
@@ -130,6 +134,12 @@ impl Webhook {
         }
         drop(turn);
         posting.await?
+    }
+
+    async fn wait_for_turn(&self, deadline: Instant) -> Result<SemaphorePermit<'_>, Failure> {
+        Ok(timeout_at(deadline, self.openings.acquire())
+            .await
+            .map_err(|_| "the backend is busy with earlier events")??)
     }
 
     async fn post_on(&self, connection: Connection, change: &Change) -> Result<Response<()>, Failure> {
