@@ -23,6 +23,9 @@ pub(crate) const MAX_NAME_CHARACTERS: usize = 1_024;
 /// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
 pub(crate) const MAX_DEPTH: usize = 100;
 
+/// The largest number that is an id. A caller may have rounded a larger one to the id of another user.
+const MAX_NUMERIC_ID: f64 = 9_007_199_254_740_991.0;
+
 /// The prefix of the topics that nodes use among themselves.
 const PROTOCOL: &str = "phx_";
 
@@ -160,8 +163,15 @@ impl Field<'_> {
 
     /// Many backends have numbers as the ids of their users.
     fn id(&self) -> Result<String, Invalid> {
-        let is_number = !self.json.is_empty() && self.json.bytes().all(|byte| byte.is_ascii_digit());
-        if is_number && check_name(self.json).is_ok() { Ok(self.json.into()) } else { self.name(check_name) }
+        match self.json.parse::<f64>() {
+            Ok(number) if number.fract() == 0.0 && (0.0..=MAX_NUMERIC_ID).contains(&number) => {
+                Ok((number as u64).to_string())
+            }
+            Ok(_) => Err(self.invalid(format!(
+                "expected a string, or a whole number from 0 to {MAX_NUMERIC_ID}, found another number"
+            ))),
+            Err(_) => self.name(check_name),
+        }
     }
 
     fn object(&self) -> Result<Box<RawValue>, Invalid> {
