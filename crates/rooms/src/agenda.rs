@@ -28,6 +28,10 @@ impl Agenda {
         !self.tasks.is_empty() || self.timer.is_some() && !self.is_evicted
     }
 
+    pub(crate) fn is_timer_due(&self, now: Instant) -> bool {
+        self.timer.is_some_and(|at| at <= now)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.tasks.is_empty() && self.timer.is_none()
     }

@@ -16,7 +16,7 @@ use crate::cluster::turns::Lane;
 use crate::cluster::wire::{SessionId, Wire};
 use crate::member::Member;
 use crate::refused::Refused;
-use crate::request::{Address, Attendee, Caller, Place};
+use crate::request::{Address, Attendee, Place, Reply};
 
 /// The part of a room's context that does not depend on its type.
 pub(crate) struct Audience {
@@ -30,8 +30,8 @@ pub(crate) struct Audience {
     pub(crate) failed_saves: u32,
     /// In a cluster: the lease under which this node owns the room, and the way to other nodes.
     pub(crate) cluster: Option<(Arc<Lease>, Arc<Wire>)>,
-    /// The current callback has changed nothing that must be saved.
-    pub(crate) skips_save: bool,
+    /// A `handle_*` callback runs or was cancelled, and has not called `skip_save`.
+    pub(crate) is_changing: bool,
     /// Once a message was withheld, the room stays silent, even if its lease is renewed after all.
     is_silent: bool,
     attendees: Map<u64, Arc<Attendee>>,
@@ -49,7 +49,7 @@ impl Audience {
             generation: 0,
             failed_saves: 0,
             cluster: None,
-            skips_save: false,
+            is_changing: false,
             is_silent: false,
             attendees,
             guests,
@@ -88,28 +88,27 @@ impl Audience {
 
     /// Adds a member. The place of its snapshot goes the same way as broadcasts, between the earlier and the later ones.
     /// A member that is refused here leaves as any other.
-    pub(crate) fn add(&mut self, attendee: Arc<Attendee>, snapshot: Payload, caller: Caller) {
-        match (&attendee.place, caller) {
-            (Place::Here(recipient), caller) if recipient.begin() => caller.answer(Outcome::ok(snapshot)),
-            (Place::Here(_), caller) => caller.answer(Refused::Busy),
-            (Place::Guest(session), caller) => {
-                *self.guests.entry(*session).or_default() += 1;
-                let (id, generation) = (attendee.member.id, self.generation);
-                if Snapshots::is_small(&snapshot) {
-                    self.send(
-                        *session,
-                        &Message::Entered { id, generation, bytes: None, binary: false },
-                        Some(&snapshot),
-                    );
-                } else if let bytes @ Some(_) = self.snapshots().and_then(|snapshots| snapshots.keep(id, &snapshot)) {
-                    let binary = snapshot.as_binary().is_some();
-                    self.send(*session, &Message::Entered { id, generation, bytes, binary }, None);
-                } else {
-                    caller.answer(Refused::Busy);
-                }
-            }
+    ///
+    /// Returns the reply to the join. A member on another node needs one only if it is refused, or if the snapshot
+    /// `is_unsaved`: its node then has to fetch the snapshot, and the reply lets it have it.
+    pub(crate) fn add(&mut self, attendee: Arc<Attendee>, snapshot: Payload, is_unsaved: bool) -> Option<Reply> {
+        let (id, generation) = (attendee.member.id, self.generation);
+        self.attendees.insert(id, attendee.clone());
+        let session = match &attendee.place {
+            Place::Here(recipient) if recipient.begin() => return Some(Reply::Outcome(Outcome::ok(snapshot))),
+            Place::Here(_) => return Some(Reply::Outcome(Refused::Busy.into())),
+            Place::Guest(session) => *session,
+        };
+        *self.guests.entry(session).or_default() += 1;
+        if Snapshots::is_small(&snapshot) && !is_unsaved {
+            self.send(session, &Message::Entered { id, generation, bytes: None, binary: false }, Some(&snapshot));
+            return None;
         }
-        self.attendees.insert(attendee.member.id, attendee);
+        let bytes @ Some(_) = self.snapshots().and_then(|snapshots| snapshots.keep(id, &snapshot, is_unsaved)) else {
+            return Some(Reply::Outcome(Refused::Busy.into()));
+        };
+        self.send(session, &Message::Entered { id, generation, bytes, binary: snapshot.as_binary().is_some() }, None);
+        is_unsaved.then_some(Reply::HeldSnapshot)
     }
 
     /// Removes a member that has left or, with `stop`, that the room dismisses.

@@ -159,7 +159,8 @@ impl<R: Room> RoomContext<R> {
     ///
     /// The timer keeps the room loaded, unless the node has [too many rooms](crate::RoomOptions::with_max_rooms). It is
     /// not saved, and a drain does not wait for it. So save the deadline with the room, and set the timer again in
-    /// [`load`](Room::load). A delay of zero there makes the timer run before the first join or call.
+    /// [`load`](Room::load). A timer that is due runs before the next join or call, even before one that already waits.
+    /// So a delay of zero in `load` makes it run first.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -211,7 +212,7 @@ impl<R: Room> RoomContext<R> {
 
     /// Says that the current callback changes nothing that [`save`](Room::save) stores, as when a cursor moves.
     pub fn skip_save(&mut self) {
-        self.audience.skips_save = true;
+        self.audience.is_changing = false;
     }
 }
 

@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use wingbeat_channels::pubsub::Envelope;
-use wingbeat_channels::{Outcome, Payload, Topic};
+use wingbeat_channels::{Payload, Topic};
 
 use crate::Map;
 use crate::call::Call;
 use crate::cluster::Cluster;
 use crate::cluster::message::Message;
-use crate::cluster::snapshots::PART_BYTES;
 use crate::cluster::turns::Lane;
 use crate::cluster::wire::{HEARTBEAT_INTERVAL, SessionId};
 use crate::member::Member;
@@ -99,20 +98,10 @@ impl Host<'_> {
         }
     }
 
-    /// Sends the snapshot of `member`. A session without a window gets only its next part.
     fn handle_fetch(&self, session: SessionId, member: u64) {
-        let wire = &self.cluster.wire;
-        let topic = self.members.get(&session).and_then(|members| members.get(&member));
-        let lane = Lane::of(topic.map_or("", |topic| topic)).for_snapshots();
-        let is_sent = wire
-            .snapshots
-            .take(member, if wire.is_paced(session) { usize::MAX } else { PART_BYTES })
-            .is_some_and(|part| {
-                let (answer, body) = Message::answer(member, Outcome::ok(Payload::Binary(part)));
-                wire.send(session, lane, &answer, body.as_ref())
-            });
-        if !is_sent {
-            wire.send(session, lane, &Message::Miss { id: member }, None);
+        if self.cluster.wire.snapshots.ask(member) {
+            let topic = self.members.get(&session).and_then(|members| members.get(&member));
+            self.caller(session, Lane::of(topic.map_or("", |topic| topic)), member).send_snapshot();
         }
     }
 

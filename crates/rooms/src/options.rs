@@ -56,10 +56,11 @@ impl RoomOptions {
         Self { save_after: delay.min(FOREVER), ..self }
     }
 
-    /// Sets whether the reply to a call waits until the room is saved. Default: no. Broadcasts never wait for a save.
+    /// Sets whether the reply to a call or a join waits until all changes so far are saved. This also holds for a call
+    /// that changes nothing, because its reply may report an earlier change. Default: no. Broadcasts never wait.
     ///
-    /// All waiting calls share one save. If that save fails, these calls get the error `not saved`, and so do later
-    /// calls until a save succeeds. The room still keeps the changes of all these calls.
+    /// All waiting replies share one save. If that save fails, their callers get the error `not saved`, and so do later
+    /// ones until a save succeeds. The room still keeps the changes of all these calls.
     pub fn with_save_before_reply(self, saves_before_reply: bool) -> Self {
         Self { saves_before_reply, ..self }
     }

@@ -19,7 +19,7 @@ pub(crate) enum Refused {
     /// The call may have run.
     NoAnswer,
     Crashed,
-    /// The call has run, but saves fail.
+    /// Saves fail. A call has run all the same.
     NotSaved,
 }
 

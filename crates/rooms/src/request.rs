@@ -5,13 +5,15 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 use wingbeat_channels::hooks::Recipient;
-use wingbeat_channels::{Outcome, Topic};
+use wingbeat_channels::{Outcome, Payload, Topic};
 
 use crate::call::Call;
 use crate::cluster::message::{BodyKind, Message};
+use crate::cluster::snapshots::PART_BYTES;
 use crate::cluster::turns::Lane;
 use crate::cluster::wire::{SessionId, Wire};
 use crate::member::Member;
+use crate::refused::Refused;
 
 /// The way to a room from its own context and tasks, which need not know how it is run.
 pub(crate) trait Address: Send + Sync {
@@ -80,6 +82,13 @@ pub(crate) enum Place {
 pub(crate) enum Caller {
     Here(oneshot::Sender<Answer>),
     Guest { wire: Arc<Wire>, session: SessionId, lane: Lane, id: u64 },
+}
+
+/// What a room has to say to a caller, perhaps only after a save.
+pub(crate) enum Reply {
+    Outcome(Outcome),
+    /// The caller is a guest that joins, and may now have its snapshot.
+    HeldSnapshot,
 }
 
 /// The answer to a join or a call. A join that was admitted has its snapshot as an `ok` reply.
@@ -159,6 +168,35 @@ impl Caller {
                 let (message, body) = Message::answer(id, outcome);
                 wire.send(session, lane, &message, body.as_ref());
             }
+        }
+    }
+
+    /// Sends `reply`, or the `refusal` in its place.
+    pub(crate) fn reply(self, reply: Reply, refusal: Option<Refused>) {
+        match (reply, refusal, &self) {
+            (Reply::HeldSnapshot, Some(refusal), Self::Guest { wire, id, .. }) => {
+                wire.snapshots.forget(*id);
+                self.answer(refusal);
+            }
+            (_, Some(refusal), _) => self.answer(refusal),
+            (Reply::Outcome(outcome), None, _) => self.answer(outcome),
+            (Reply::HeldSnapshot, None, Self::Guest { wire, id, .. }) if wire.snapshots.release(*id) => {
+                self.send_snapshot();
+            }
+            (Reply::HeldSnapshot, None, _) => {}
+        }
+    }
+
+    /// Answers a guest that fetches its snapshot. A session without a window gets only the next part.
+    pub(crate) fn send_snapshot(self) {
+        let Self::Guest { wire, session, lane, id } = self else { return };
+        let (lane, max_bytes) = (lane.for_snapshots(), if wire.is_paced(session) { usize::MAX } else { PART_BYTES });
+        let is_sent = wire.snapshots.take(id, max_bytes).is_some_and(|part| {
+            let (answer, body) = Message::answer(id, Outcome::ok(Payload::Binary(part)));
+            wire.send(session, lane, &answer, body.as_ref())
+        });
+        if !is_sent {
+            wire.send(session, lane, &Message::Miss { id }, None);
         }
     }
 }

@@ -77,6 +77,12 @@ pub(crate) enum Work {
     Request(Request),
 }
 
+impl Work {
+    pub(crate) fn into_request(self) -> Option<Request> {
+        if let Self::Request(request) = self { Some(request) } else { None }
+    }
+}
+
 impl Slot {
     /// A slot whose runner has not started yet.
     pub(crate) fn new(id: u64, topic: Topic, kind: Arc<Kind>, worker: WorkerId) -> Self {

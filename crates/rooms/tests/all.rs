@@ -9,5 +9,6 @@ mod cluster;
 mod joins;
 mod life;
 mod load;
+mod saves;
 mod tasks;
 mod threads;

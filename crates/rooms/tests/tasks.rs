@@ -175,6 +175,39 @@ fn a_timer_that_is_due_in_load_rings_before_the_first_call() {
 }
 
 #[test]
+fn a_timer_that_becomes_due_during_a_save_runs_before_the_calls_that_wait() {
+    job_here_and_elsewhere(RoomOptions::new(), async |node, store| {
+        store.get().delay = 3 * SECOND;
+        node.order(Order::Wake { ms: Some(2000) }).await;
+        sleep(3 * SECOND).await;
+        assert_eq!(node.order(Order::Steps).await["steps"], json!([0]));
+    });
+}
+
+#[test]
+fn a_timer_that_is_due_again_at_once_runs_first_but_lets_calls_through() {
+    alone(RoomOptions::new(), async |node, _| {
+        for (topic, runs) in [("job:thrice", 3), ("job:restless", 16)] {
+            let answer = call::<Job>(node.0.handle(), topic, Order::Steps).await.unwrap();
+            assert_eq!(value(&answer)["steps"], json!(vec![0; runs]));
+        }
+    });
+}
+
+#[test]
+fn a_timer_that_ends_the_room_closes_a_member_whose_call_waits() {
+    alone(RoomOptions::new(), async |node, store| {
+        store.get().delay = 3 * SECOND;
+        let (_, ann) = node.try_join("job:last", json!({ "name": "ann" })).await.unwrap();
+        ann.push("wake", json!({ "ms": 2000 }));
+        sleep(3 * SECOND).await;
+        let late = ann.push("steps", json!({}));
+        assert_reply!(ann, late, "error", { "reason": "room unavailable" }, within = 2 * SECOND);
+        assert_push!(ann, "phx_close");
+    });
+}
+
+#[test]
 fn a_room_that_ends_in_load_is_saved_and_runs_no_call() {
     alone(RoomOptions::new(), async |node, store| {
         let refusal = call::<Job>(node.0.handle(), "job:over", Order::End).await.unwrap_err();

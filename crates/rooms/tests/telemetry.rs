@@ -62,6 +62,17 @@ fn metrics_and_the_log_show_loads_saves_failed_saves_and_changes_of_owner() {
     an_outage_writes_a_few_lines_with_counts(&log);
     log.take();
     each_lasting_cause_of_a_missing_lease_is_one_line(&log);
+    log.take();
+    a_callback_that_outlasts_the_drain_is_logged_as_a_loss(&log);
+}
+
+fn a_callback_that_outlasts_the_drain_is_logged_as_a_loss(log: &LogBuffer) {
+    alone(RoomOptions::new(), async |node, _| {
+        let drain = node.0.drain(Drain::default().with_within(2 * SECOND));
+        let _ = tokio::join!(biased; node.call(Edit::Hang { n: 1 }), drain);
+    });
+    let lines = log.text();
+    assert!(lines.contains("its last changes are lost") && !lines.contains("a room is saved"), "{lines}");
 }
 
 fn each_lasting_cause_of_a_missing_lease_is_one_line(log: &LogBuffer) {

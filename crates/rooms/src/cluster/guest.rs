@@ -112,14 +112,17 @@ impl Guest {
         let share = if self.wire.is_paced(session) { 0 } else { bytes.min(PART_BYTES) };
         let _window = self.window.acquire_many(share as u32).await.ok()?;
         let mut snapshot = Vec::new();
-        while snapshot.len() < bytes {
+        // Even an empty snapshot is fetched, because the answer may have to wait for a save.
+        loop {
             let answer = self
                 .request(session, member, None, || self.wire.send(session, lane, &Message::Fetch { member }, None))
                 .await;
             let Answer::Outcome(Outcome::Reply(part)) = answer else { return None };
             snapshot.extend_from_slice(hooks::into_parts(part).1?.as_binary()?);
+            if snapshot.len() >= bytes {
+                return Some(snapshot);
+            }
         }
-        Some(snapshot)
     }
 
     /// Sends a request of a join, and waits for its answer until the owner is silent.

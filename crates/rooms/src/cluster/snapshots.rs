@@ -1,5 +1,7 @@
 //! Large snapshots for members on other nodes. The owner keeps each until the guest fetches it, and then sends it in a
 //! lane of its own. In the lane of its room, a crowd of joins would delay the calls and broadcasts of the members.
+//!
+//! A snapshot that must wait for a save goes the same way, whatever its size. The owner *holds* it until the save.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
@@ -32,6 +34,8 @@ struct Waiting {
     /// The rest of each snapshot, by member.
     rests: HashMap<u64, Bytes>,
     bytes: usize,
+    /// The members whose snapshots are held, each with whether its guest has asked.
+    held: HashMap<u64, bool>,
     /// The members that were dismissed before they had their snapshots, each with the end of its grace period.
     dismissed: VecDeque<(Instant, u64)>,
 }
@@ -42,14 +46,25 @@ impl Snapshots {
     }
 
     /// Keeps a snapshot. Returns its size; `None` if there is no space for it.
-    pub(crate) fn keep(&self, member: u64, snapshot: &Payload) -> Option<usize> {
+    pub(crate) fn keep(&self, member: u64, snapshot: &Payload, is_held: bool) -> Option<usize> {
         let snapshot = Bytes::copy_from_slice(message::body(Some(snapshot)).1);
         let (mut waiting, bytes) = (self.0.lock(), snapshot.len());
         (waiting.bytes + bytes <= MAX_WAITING_BYTES).then(|| {
             waiting.bytes += bytes;
             waiting.rests.insert(member, snapshot);
+            waiting.held.extend(is_held.then_some((member, false)));
             bytes
         })
+    }
+
+    /// Notes that the guest of `member` asks for the snapshot. Returns whether it must be answered now.
+    pub(crate) fn ask(&self, member: u64) -> bool {
+        self.0.lock().held.get_mut(&member).map(|is_asked| *is_asked = true).is_none()
+    }
+
+    /// Ends the hold on a snapshot. Returns whether its guest may be waiting for an answer.
+    pub(crate) fn release(&self, member: u64) -> bool {
+        self.0.lock().held.remove(&member).unwrap_or(true)
     }
 
     pub(crate) fn take(&self, member: u64, max_bytes: usize) -> Option<Bytes> {
@@ -89,6 +104,7 @@ impl Snapshots {
 
 impl Waiting {
     fn forget(&mut self, member: u64) {
+        self.held.remove(&member);
         self.bytes -= self.rests.remove(&member).map_or(0, |rest| rest.len());
     }
 }
@@ -100,7 +116,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_snapshot_of_a_dismissed_member_stays_only_for_its_grace_period() {
         let snapshots = Snapshots::default();
-        snapshots.keep(1, &Payload::Binary(Bytes::from_static(b"abc")));
+        snapshots.keep(1, &Payload::Binary(Bytes::from_static(b"abc")), false);
         snapshots.forget_later(1);
         snapshots.forget_expired();
         assert_eq!(snapshots.take(1, 1).unwrap(), "a");

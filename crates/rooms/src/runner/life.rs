@@ -41,12 +41,8 @@ impl Runner {
     /// Claims and loads the room. If that fails, answers `first` and all other requests that wait.
     pub(super) async fn open(&mut self, mut first: Work) -> Option<Work> {
         let Err(failure) = self.try_open(&mut first).await else { return Some(first) };
-        let first = match first {
-            Work::Request(request) => Some(request),
-            Work::Wake => None,
-        };
         self.node.remove(&self.slot);
-        for request in first.into_iter().chain(self.slot.end()) {
+        for request in first.into_request().into_iter().chain(self.slot.end()) {
             match &failure {
                 NotOpened::Elsewhere(owner) => request.miss(owner.clone()),
                 NotOpened::Refused(refusal) => request.refuse(refusal.clone()),
@@ -85,7 +81,6 @@ impl Runner {
             return Err(NotOpened::Refused(refusal));
         }
         let audience = self.instance.audience();
-        audience.skips_save = false;
         let text = "a room is loaded on this node";
         report!(self.node.summary, Loaded, info, room, topic, generation = audience.generation, "{text}");
         metrics::count("wingbeat_rooms_loads_total", "result", "ok");
@@ -125,17 +120,9 @@ impl Runner {
             return Err(End::Lost);
         }
         let saved = callback::run_store(self.instance.save()).await;
-        let audience = self.instance.audience();
-        audience.skips_save = false;
-        audience.failed_saves += u32::from(saved.is_err());
-        let serves = self.serves();
-        for (caller, outcome) in std::mem::take(&mut self.unsaved) {
-            match &saved {
-                Ok(()) if serves => caller.answer(outcome),
-                Ok(()) => caller.answer(Refused::NoAnswer),
-                Err(_) => caller.answer(Refused::NotSaved),
-            }
-        }
+        self.instance.audience().failed_saves += u32::from(saved.is_err());
+        let refusal = if saved.is_ok() { self.refusal_without_lease() } else { Some(Refused::NotSaved) };
+        self.send_unsaved(refusal);
         let (room, topic) = (self.slot.kind.type_name, self.slot.topic.as_str());
         metrics::count("wingbeat_rooms_saves_total", "result", if saved.is_ok() { "ok" } else { "failed" });
         let Err(error) = saved else {
@@ -153,7 +140,13 @@ impl Runner {
     /// Saves what can still be saved, and ends the room. A save that fails is repeated until the lease or the drain is
     /// over: the store may refuse it for good, and the topic is blocked on this node meanwhile. After the lease, it is
     /// still repeated while other rooms of that lease get saved, because then the store is only busy with all of them.
-    pub(super) async fn finish(mut self: Box<Self>, mut end: End) {
+    ///
+    /// `next` is work that the room has taken from its queue, but has not begun.
+    pub(super) async fn finish(mut self: Box<Self>, mut end: End, next: Option<Work>) {
+        // A callback that was cancelled may have changed the room.
+        if !planted!(ForgetsCancelledCallback) {
+            self.note_change();
+        }
         let audience = self.instance.audience();
         if end == End::Drain && audience.has_tasks() {
             let (room, topic) = (self.slot.kind.type_name, self.slot.topic.as_str());
@@ -165,7 +158,7 @@ impl Runner {
         if end == End::Finished {
             audience.end_members(Some(Dismissal::Normal));
         }
-        self.slot.end().into_iter().for_each(|request| request.miss(None));
+        next.and_then(Work::into_request).into_iter().chain(self.slot.end()).for_each(|request| request.miss(None));
         if end == End::Hung {
             let (room, topic, text) = (
                 self.slot.kind.type_name,
@@ -241,12 +234,14 @@ impl Runner {
 impl Drop for Runner {
     fn drop(&mut self) {
         self.cancel_alarm();
+        // The end of a drain cancels the runner together with its callback, whose changes are then lost.
+        self.note_change();
         self.instance.audience().agenda = None;
         // Before the room is gone from the directory, because it may hold a file that its next load needs.
         if catch_unwind(AssertUnwindSafe(|| self.instance.unload())).is_err() {
             tracing::error!(room = self.slot.kind.type_name, "a Drop panicked");
         }
-        self.unsaved.drain(..).for_each(|(caller, _)| caller.answer(Refused::NoAnswer));
+        self.send_unsaved(Some(Refused::NoAnswer));
         self.instance.audience().dismiss();
         if let Phase::Loaded(end) = self.phase {
             self.report(end);

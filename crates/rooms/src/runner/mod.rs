@@ -5,6 +5,7 @@
 
 mod callback;
 mod life;
+mod replies;
 mod requests;
 
 use std::sync::Arc;
@@ -12,20 +13,23 @@ use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
 use callback::{Interruption, Limits};
+use wingbeat_channels::hooks;
 use wingbeat_channels::pubsub::BoxFuture;
-use wingbeat_channels::{Outcome, hooks};
 use wingbeat_transport::TaskGuard;
 
 use crate::audience::Audience;
 use crate::cluster::lease::Tenure;
 use crate::instance::Instance;
 use crate::node::Node;
-use crate::request::{Caller, Origin, Request};
+use crate::request::{Caller, Origin, Reply, Request};
 use crate::schedule::Schedule;
 use crate::slot::{Slot, Work};
 
 /// After this many requests in a row, a room lets its worker do other things.
 const WORK_PER_TURN: usize = 16;
+
+/// A timer that is due again at once runs at most this often in a row, so that calls still get their turn.
+const MAX_TIMERS_IN_A_ROW: usize = 16;
 
 /// The longest delay of a save in a room that may end soon.
 const MAX_URGENT_DELAY: Duration = Duration::from_millis(500);
@@ -42,7 +46,7 @@ pub(crate) struct Runner {
     /// When the room is woken.
     alarm: Option<Instant>,
     /// The replies that wait for a save.
-    unsaved: Vec<(Caller, Outcome)>,
+    unsaved: Vec<(Caller, Reply)>,
     /// A drain waits for the room.
     guard: TaskGuard,
 }
@@ -115,20 +119,18 @@ impl Runner {
         let slot = self.slot.clone();
         if self.phase == Phase::Claiming {
             let Some(first) = Box::pin(self.open(work)).await else { return };
-            // A timer that was due before the load runs first, so that no call gets past a deadline.
-            if self.has_agenda()
-                && let Err(end) = Box::pin(self.handle_wake()).await
-            {
-                if let Work::Request(request) = first {
-                    request.miss(None);
-                }
-                return Box::pin(self.finish(end)).await;
-            }
             work = first;
         }
         for count in 1.. {
+            // The alarm may not have rung yet, and no call must get past a deadline.
+            if self.has_due_agenda()
+                && !(planted!(WaitsForAlarm) && matches!(work, Work::Request(_)))
+                && let Err(end) = Box::pin(self.run_timer()).await
+            {
+                return Box::pin(self.finish(end, Some(work))).await;
+            }
             if let Err(end) = self.step(work).await {
-                return Box::pin(self.finish(end)).await;
+                return Box::pin(self.finish(end, None)).await;
             }
             self.set_alarm();
             let Some(next) = slot.next(self) else { return };
@@ -168,6 +170,29 @@ impl Runner {
 
     fn has_agenda(&mut self) -> bool {
         self.instance.audience().agenda.is_some()
+    }
+
+    /// Whether the timer is due, or `load` has ended the room.
+    fn has_due_agenda(&mut self) -> bool {
+        self.instance.audience().agenda.as_ref().is_some_and(|agenda| agenda.is_finished || agenda.is_timer_due(now()))
+    }
+
+    /// Runs the timer while it is due. After a load, several deadlines may have passed, of which each sets the next.
+    async fn run_timer(&mut self) -> Result<(), End> {
+        self.follow_agenda().await?;
+        for _ in 0..MAX_TIMERS_IN_A_ROW {
+            if !self.has_due_agenda() {
+                break;
+            }
+            if !self.serves() {
+                return Err(End::Lost);
+            }
+            self.instance.audience().agenda().timer = None;
+            self.run_callback(|room| room.handle_timer()).await?;
+            self.note_change();
+            self.follow_agenda().await?;
+        }
+        Ok(())
     }
 
     /// Does what the last callback has ordered, and drops an agenda that has nothing left.
@@ -216,14 +241,8 @@ impl Runner {
             self.run_callback(|room| room.handle_tick(elapsed)).await?;
             self.note_change();
         }
+        // Before the save, so that this has all changes, and before the unload, which a new task prevents.
         if self.has_agenda() {
-            self.follow_agenda().await?;
-        }
-        if self.instance.audience().timer().is_some_and(|at| at <= now()) {
-            self.instance.audience().agenda().timer = None;
-            self.run_callback(|room| room.handle_timer()).await?;
-            self.note_change();
-            // Before the save, so that this has all changes, and before the unload, which a new task prevents.
             self.follow_agenda().await?;
         }
         if self.schedule.is_save_due(now()) || self.may_end_soon() && self.schedule.is_changed() {
@@ -250,6 +269,7 @@ impl Runner {
         &'a mut self,
         begin: impl FnOnce(&'a mut dyn Instance) -> BoxFuture<'a, T>,
     ) -> impl Future<Output = Result<T, Interruption>> {
+        self.instance.audience().is_changing = true;
         let limits = Limits { node: &self.node, options: &self.slot.kind.options, tenure: self.tenure.as_ref() };
         callback::run(limits, begin(&mut *self.instance))
     }
@@ -263,14 +283,12 @@ impl Runner {
         self.instance.audience().serves() && !self.slot.is_superseded()
     }
 
-    /// Call this after each `handle_*` callback. Returns whether it has changed the room.
-    fn note_change(&mut self) -> bool {
-        let is_change = !std::mem::take(&mut self.instance.audience().skips_save);
-        if is_change && !self.schedule.is_changed() {
+    /// Call this after each `handle_*` callback.
+    fn note_change(&mut self) {
+        if std::mem::take(&mut self.instance.audience().is_changing) && !self.schedule.is_changed() {
             let delay = self.slot.kind.options.save_after;
             self.save_within(if self.may_end_soon() { delay.min(MAX_URGENT_DELAY) } else { delay });
         }
-        is_change
     }
 
     fn save_within(&mut self, delay: Duration) {

@@ -1,23 +1,16 @@
 //! Handles the joins, calls and leaves of a loaded room, and the updates of its tasks.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use wingbeat_channels::{Outcome, Payload, Refusal, hooks};
+use wingbeat_channels::{Payload, Refusal, hooks};
 
 use super::callback::{self, Interruption};
 use super::{End, Runner};
 use crate::call::Call;
 use crate::member::Member;
 use crate::refused::Refused;
-use crate::request::{Attendee, Caller, Request, TaskEnd};
+use crate::request::{Attendee, Caller, Reply, Request, TaskEnd};
 use crate::summary::report;
-
-/// How long a reply that waits for a save also waits for further calls, if the room has no pause.
-const MAX_BATCH_TIME: Duration = Duration::from_millis(10);
-
-/// The longest delay of the next attempt to save, while calls are refused because the last one has failed.
-const MAX_RETRY_WHILE_CALLED: Duration = Duration::from_secs(1);
 
 impl Runner {
     pub(super) async fn handle(&mut self, request: Request) -> Result<(), End> {
@@ -57,28 +50,21 @@ impl Runner {
             Ok(outcome) => outcome,
             Err(interruption) => return Err(refuse(caller, interruption)),
         };
-        if self.note_change() && self.slot.kind.options.saves_before_reply && !planted!(RepliesBeforeSave) {
-            self.reply_after_save(caller, outcome);
-        } else if self.serves() {
-            caller.answer(outcome);
-        } else {
-            caller.answer(Refused::NoAnswer);
+        if planted!(ConfirmsRetryAtOnce) && !self.instance.audience().is_changing {
+            caller.reply(Reply::Outcome(outcome), self.refusal_without_lease());
+            return Ok(());
         }
+        self.note_change();
+        self.reply(caller, Reply::Outcome(outcome));
         Ok(())
     }
 
-    /// While saves fail, an attempt for each call would flood the store, and a wait would pile up the client's pushes.
-    fn reply_after_save(&mut self, caller: Caller, outcome: Outcome) {
-        if self.schedule.is_failing() {
-            self.save_within(MAX_RETRY_WHILE_CALLED);
-            caller.answer(Refused::NotSaved);
-        } else {
-            self.save_within(MAX_BATCH_TIME);
-            self.unsaved.push((caller, outcome));
-        }
-    }
-
     async fn handle_join(&mut self, attendee: Arc<Attendee>, caller: Caller) -> Result<(), End> {
+        // Before the callback, or the room would see the client come and go with each attempt.
+        if let Some(refusal) = self.refusal_while_saves_fail() {
+            caller.answer(refusal);
+            return Ok(());
+        }
         let member = &attendee.member;
         let admitted = match self.run_callback(|room| room.handle_join(member)).await {
             Ok(admitted) => admitted,
@@ -87,12 +73,17 @@ impl Runner {
         self.note_change();
         if let Err(refusal) = admitted {
             hooks::log_refusal(&refusal, "handle_join", self.slot.kind.type_name, self.slot.topic.as_str());
-            caller.answer(refusal);
+            self.reply(caller, Reply::Outcome(refusal.into()));
             return Ok(());
         }
         match self.snapshot(member).await {
             _ if !self.serves() => Request::Join(attendee, caller).miss(None),
-            Ok(snapshot) => self.instance.audience().add(attendee, snapshot, caller),
+            Ok(snapshot) => {
+                let is_unsaved = self.must_save_first() && !planted!(SendsUnsavedSnapshot);
+                if let Some(reply) = self.instance.audience().add(attendee, snapshot, is_unsaved) {
+                    self.reply(caller, reply);
+                }
+            }
             Err(refusal) => {
                 caller.answer(refusal);
                 self.handle_leave(member).await?;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 use wingbeat_channels::{
     Channel, ConnectInfo, Context, Joined, Outcome, Params, Payload, Refusal, Routes, Socket, Topic,
 };
@@ -18,7 +19,7 @@ use crate::{Member, Membership, Room, RoomContext, RoomError, enter};
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 pub(super) enum Edit {
-    /// Makes a change, and broadcasts it.
+    /// Makes a change, and broadcasts it. A retry changes nothing if the room has the change of the first attempt.
     Add(Body),
     /// Broadcasts to all but the caller.
     Point(Body),
@@ -32,6 +33,9 @@ pub(super) enum Edit {
 pub(super) struct Body {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) call: Option<CallId>,
+    /// The call that this one repeats, because that was refused with `not saved`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) retries: Option<CallId>,
     /// The room, and the number of broadcasts and pushes that it has made before this message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) place: Option<(RoomId, usize)>,
@@ -49,6 +53,8 @@ pub(super) struct Snapshot {
     pub(super) changes: Vec<CallId>,
     /// A newer generation had begun to load.
     pub(super) is_outdated: bool,
+    /// The store lacked one of the changes.
+    pub(super) is_unsaved: bool,
 }
 
 impl Body {
@@ -75,6 +81,9 @@ pub(super) struct Board {
     changes: Vec<CallId>,
     /// The changes whose replies wait for the next save.
     unanswered: Vec<CallId>,
+    /// When the timer is due.
+    deadline: Option<Instant>,
+    has_failed_save: bool,
 }
 
 impl Board {
@@ -89,9 +98,12 @@ impl Board {
                 world.truth.reach("a room panics");
                 return None;
             }
-            if world.random.chance(10) {
+            let is_only_change = world.truth.rooms[self.id].unsaved_since == Some(world.now);
+            if world.random.chance(if is_only_change { 50 } else { 8 }) {
                 world.note_fault(world.now + 32_000, true);
+                world.truth.rooms[self.id].has_hung = true;
                 world.truth.reach("a callback hangs");
+                world.truth.reach_if(is_only_change, "a callback hangs after the only unsaved change");
                 return Some(Millis::MAX);
             }
             let longest = if world.random.chance(25) { 12_000 } else { 800 };
@@ -104,6 +116,25 @@ impl Board {
             Some(0) => {}
             Some(Millis::MAX) => std::future::pending().await,
             Some(time) => wait(node, time).await,
+        }
+    }
+
+    /// Sets the timer with this chance, often to no delay at all.
+    fn play_with_timer(&mut self, percent: u64, cx: &mut RoomContext<Self>) {
+        let delay = world(|World { random, .. }| random.chance(percent).then(|| [0, 10, 300, 1_500][random.index(4)]));
+        if let Some(delay) = delay.map(Duration::from_millis) {
+            self.deadline = Some(Instant::now() + delay);
+            cx.set_timer(delay);
+        }
+    }
+
+    fn is_timer_due(&self) -> bool {
+        self.deadline.is_some_and(|deadline| deadline <= Instant::now())
+    }
+
+    fn check_timer(&self) {
+        if self.is_timer_due() {
+            world(|world| world.truth.fail(Rule::Timer, format!("a request gets past the timer of room {}", self.id)));
         }
     }
 
@@ -132,7 +163,9 @@ impl Room for Board {
             truth.rooms.push(Loaded { node, topic, generation, changes: changes.clone(), ..Loaded::default() });
             truth.rooms.len() - 1
         });
-        Ok(Self { id, topic, changes, unanswered: Vec::new() })
+        let mut board = Self { id, topic, changes, unanswered: Vec::new(), deadline: None, has_failed_save: false };
+        board.play_with_timer(10, cx);
+        Ok(board)
     }
 
     fn snapshot(&self, member: &Member) -> impl Serialize {
@@ -141,7 +174,9 @@ impl Room for Board {
             if !is_outdated {
                 world.truth.check_has_saved_changes(self.topic, &self.changes);
             }
-            let snapshot = Some(Snapshot { member: member.id(), changes: self.changes.clone(), is_outdated });
+            let (member, changes) = (member.id(), self.changes.clone());
+            let is_unsaved = world.truth.unsaved_change(self.id, changes.len()).is_some();
+            let snapshot = Some(Snapshot { member, changes, is_outdated, is_unsaved });
             Body { place: Some((self.id, world.truth.rooms[self.id].sent.len())), snapshot, ..Body::new(None, world) }
         })
     }
@@ -152,14 +187,18 @@ impl Room for Board {
         let members: BTreeSet<_> = cx.members().map(Member::id).collect();
         tracing::debug!(call, room = self.id, generation = cx.generation(), "a call runs");
         assert!(body.is_whole(), "the body of a call is damaged");
+        self.check_timer();
+        let is_known = body.retries.is_some_and(|first| self.changes.contains(&first));
         world(|World { truth, .. }| {
             truth.note_run(call, self.id);
+            truth.reach_if(is_known && self.has_failed_save, "a retry finds its change while saves fail");
             if members != truth.rooms[self.id].members {
                 truth.fail(Rule::Recovery, format!("{members:?} are not those that have joined and not left"));
             }
         });
         self.stumble(*cx.state()).await;
         match (&edit, from, members.iter().nth(call % members.len().max(1))) {
+            _ if is_known => {}
             (Edit::Add(_), ..) => {
                 self.changes.push(call);
                 self.unanswered.push(call);
@@ -175,19 +214,24 @@ impl Room for Board {
             (_, _, Some(to)) => cx.push(*to, "whispered", self.announce(Recipients::Only(*to), None)),
             _ => {}
         }
-        if !matches!(edit, Edit::Add(_)) {
+        if is_known || !matches!(edit, Edit::Add(_)) {
             cx.skip_save();
         }
+        self.play_with_timer(15, cx);
         self.stumble(*cx.state()).await;
         let reply = world(|world| {
             world.truth.calls[call].is_outdated = world.truth.is_outdated(self.id);
+            world.truth.calls[call].changes = self.changes.len();
             Body::new(Some(call), world)
         });
         Outcome::ok(Payload::json(&reply).expect("a body is JSON"))
     }
 
     async fn handle_join(&mut self, member: &Member, cx: &mut RoomContext<Self>) -> Result<(), Refusal> {
-        cx.skip_save();
+        self.check_timer();
+        if !member.id().is_multiple_of(3) {
+            cx.skip_save();
+        }
         self.stumble(*cx.state()).await;
         if world(|world| world.is_hit(Outage::Callbacks)) {
             return Err(Refusal::reason("not now"));
@@ -217,11 +261,22 @@ impl Room for Board {
         }
     }
 
+    async fn handle_timer(&mut self, cx: &mut RoomContext<Self>) {
+        cx.skip_save();
+        assert!(self.is_timer_due(), "the timer runs early, or twice");
+        self.deadline = None;
+        self.play_with_timer(20, cx);
+    }
+
     async fn save(&mut self, cx: &mut RoomContext<Self>) -> Result<(), RoomError> {
         let unanswered = std::mem::take(&mut self.unanswered);
         world(|world| world.note_save(self.id));
+        let was_timer_due = self.is_timer_due();
+        self.has_failed_save = true;
         store::save(*cx.state(), self.topic, cx.generation(), self.changes.clone()).await?;
+        self.has_failed_save = false;
         world(|World { truth, .. }| {
+            truth.reach_if(self.is_timer_due() && !was_timer_due, "a timer becomes due during a save");
             if truth.saves_before_reply && truth.is_outdated(self.id) {
                 unanswered.into_iter().for_each(|call| truth.calls[call].is_outdated = true);
             }

@@ -28,6 +28,8 @@ pub(super) struct Client {
     awaits_join: bool,
     /// The last call since the last join.
     called: Option<CallId>,
+    /// A call that was refused with `not saved`. The next `add` repeats it.
+    unsaved: Option<CallId>,
 }
 
 /// A member's view of its room.
@@ -95,7 +97,9 @@ impl Client {
             let (call, body) = world(|world| {
                 let call = world.truth.new_call();
                 world.truth.calls[call].previous = self.called.replace(call);
-                (call, Body::new(Some(call), world))
+                let mut body = Body::new(Some(call), world);
+                body.retries = self.unsaved.take_if(|_| event == "add");
+                (call, body)
             });
             self.send(&call.to_string(), event, &serde_json::to_string(&body).expect("a body is JSON"));
         }
@@ -144,8 +148,11 @@ impl Client {
                 let Reply { status, response } = serde_json::from_str(payload.get()).expect("a reply");
                 assert!(response.is_whole(), "the body of a reply is damaged");
                 world(|world| match (message_ref, join_ref, message_ref.and_then(|call| call.parse().ok())) {
-                    (Some("join"), Some(join_ref), _) => self.handle_join_reply(join_ref, response, world),
-                    (_, _, Some(call)) if status != "ok" => world.truth.check_refused(call, &response.reason),
+                    (Some("join"), Some(join_ref), _) => self.handle_join_reply(node, join_ref, response, world),
+                    (_, _, Some(call)) if status != "ok" => {
+                        self.unsaved = (response.reason == "not saved").then_some(call);
+                        world.truth.check_refused(call, &response.reason);
+                    }
                     (_, _, Some(call)) if response.call == Some(call) => {
                         self.confirmed = Some(call);
                         world.truth.check_confirmed(call);
@@ -170,9 +177,13 @@ impl Client {
         }
     }
 
-    fn handle_join_reply(&mut self, join_ref: u64, reply: Body, world: &mut World) {
-        if let (Some((room, next)), Some(Snapshot { member, changes, is_outdated })) = (reply.place, reply.snapshot) {
-            world.truth.check_owner(is_outdated, room, "a snapshot");
+    fn handle_join_reply(&mut self, node: NodeId, join_ref: u64, reply: Body, world: &mut World) {
+        if let Some(((room, next), snapshot)) = reply.place.zip(reply.snapshot) {
+            let (Snapshot { member, changes, is_outdated, is_unsaved }, truth) = (snapshot, &mut world.truth);
+            truth.check_owner(is_outdated, room, "a snapshot");
+            truth.check_reported(room, changes.len());
+            let was_held = is_unsaved && truth.saves_before_reply && truth.rooms[room].node != node;
+            truth.reach_if(was_held, "a snapshot for another node waits for a save");
             self.view = Some(View { room, member, join_ref, next, changes });
         }
         if join_ref == self.joins {

@@ -52,6 +52,10 @@ const CASES: &[&str] = &[
     "a node's first epoch is new",
     "the broker loses a lease and keeps its epoch",
     "a callback hangs",
+    "a callback hangs after the only unsaved change",
+    "a retry finds its change while saves fail",
+    "a snapshot for another node waits for a save",
+    "a timer becomes due during a save",
     "a body is sent in turns",
     "a session has a broadcast of its own",
     "a node starts under an old name",
@@ -82,6 +86,14 @@ pub(crate) enum Fault {
     IgnoresHeartbeatNumber,
     /// A reply does not wait for the save, although the options say so.
     RepliesBeforeSave,
+    /// A call that changes nothing, such as a retry, is answered although earlier changes are not saved.
+    ConfirmsRetryAtOnce,
+    /// The snapshot for a member on another node does not wait for the save.
+    SendsUnsavedSnapshot,
+    /// The changes of a callback that is cancelled do not count.
+    ForgetsCancelledCallback,
+    /// A timer that is due runs only when its alarm has rung.
+    WaitsForAlarm,
     /// A drain ends rooms without a save.
     NoSaveInDrain,
     /// The call of a route is sent again when its session has ended.
@@ -189,6 +201,22 @@ fn a_lost_change_is_noticed() {
     assert_noticed(Fault::RepliesBeforeSave, Rule::Saved);
     assert_noticed(Fault::NoSaveInDrain, Rule::Saved);
     assert_noticed(Fault::NoSaveInDoubt, Rule::Saved);
+}
+
+#[test]
+fn a_reply_that_reports_an_unsaved_change_is_noticed() {
+    assert_noticed(Fault::ConfirmsRetryAtOnce, Rule::Saved);
+    assert_noticed(Fault::SendsUnsavedSnapshot, Rule::Saved);
+}
+
+#[test]
+fn a_hung_callback_without_a_save_is_noticed() {
+    assert_noticed(Fault::ForgetsCancelledCallback, Rule::Saved);
+}
+
+#[test]
+fn a_call_that_gets_past_the_timer_is_noticed() {
+    assert_noticed(Fault::WaitsForAlarm, Rule::Timer);
 }
 
 #[test]

@@ -24,10 +24,12 @@ pub(super) enum Rule {
     OneOwner,
     /// A member gets its snapshot, and then all that the room sends to it, once and in order, up to the last message.
     View,
-    /// A saved change is in every later snapshot. A reply that waits for a save confirms only a saved change. A room
-    /// that ends while the store works, as in a drain or without a broker, has saved all its changes. It saves
-    /// them early while renewals fail.
+    /// A saved change is in every later snapshot. If replies wait for saves, no reply and no snapshot reports an unsaved
+    /// change. A room that ends while the store works, as in a drain or without a broker, has saved all its changes.
+    /// It saves them early while renewals fail, and tries to save those of a callback that hangs.
     Saved,
+    /// No join or call begins while the room's timer is due.
+    Timer,
     /// A call runs at most once, and not at all if its refusal says so.
     AtMostOnce,
     /// No call of a member runs after one that has not, unless the application's own limit has refused that.
@@ -72,6 +74,7 @@ pub(super) struct Loaded {
     /// The time of the first change since the last save has begun.
     pub(super) unsaved_since: Option<u64>,
     pub(super) has_panicked: bool,
+    pub(super) has_hung: bool,
     pub(super) has_ended: bool,
 }
 
@@ -97,6 +100,8 @@ pub(super) struct Call {
     pub(super) ran_in: Option<RoomId>,
     /// When its answer was due, a newer generation had begun to load.
     pub(super) is_outdated: bool,
+    /// The number of changes that its room had at its end. Its reply reports them.
+    pub(super) changes: usize,
     /// The caller was told that it has not run.
     is_denied: bool,
     is_refused_as_busy: bool,
@@ -177,16 +182,25 @@ impl Truth {
 
     /// Checks the `ok` reply to `call`.
     pub(super) fn check_confirmed(&mut self, call: CallId) {
-        let Call { ran_in: Some(room), is_outdated, .. } = self.calls[call] else {
+        let Call { ran_in: Some(room), is_outdated, changes, .. } = self.calls[call] else {
             return self.fail(Rule::AtMostOnce, format!("call {call} is confirmed, but has not run"));
         };
         self.check_owner(is_outdated, room, "an answer");
-        if self.saves_before_reply && self.rooms[room].changes.contains(&call) {
-            self.reach("a reply waits for a save");
-            if !self.topics[self.rooms[room].topic].1.contains(&call) {
-                self.fail(Rule::Saved, format!("the change {call} is confirmed, but not saved"));
-            }
+        self.reach_if(self.saves_before_reply && self.rooms[room].changes.contains(&call), "a reply waits for a save");
+        self.check_reported(room, changes);
+    }
+
+    /// Call this for a reply that reports the first `changes` of `room`.
+    pub(super) fn check_reported(&mut self, room: RoomId, changes: usize) {
+        if let Some(change) = self.unsaved_change(room, changes).filter(|_| self.saves_before_reply) {
+            self.fail(Rule::Saved, format!("a reply reports the change {change}, which is not saved"));
         }
+    }
+
+    /// One of the first `changes` of `room` that the store has never had.
+    pub(super) fn unsaved_change(&self, room: RoomId, changes: usize) -> Option<CallId> {
+        let Loaded { topic, changes: all, .. } = &self.rooms[room];
+        all[..changes].iter().copied().find(|change| !self.topics[*topic].1.contains(change))
     }
 
     /// Checks the `error` reply to `call`.

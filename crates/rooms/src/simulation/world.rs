@@ -180,9 +180,16 @@ impl World {
         let room = &mut self.truth.rooms[id];
         room.has_ended = true;
         let is_troubled = self.troubled_until > 0 && self.now < self.troubled_until + AFTERMATH;
-        if is_troubled || room.has_panicked || self.links[room.node].is_dead || self.truth.allows_two_owners {
+        if room.has_panicked || self.links[room.node].is_dead || self.truth.allows_two_owners {
             return;
         }
+        if room.has_hung && room.unsaved_since.is_some() && !self.truth.is_outdated(id) {
+            return self.truth.fail(Rule::Saved, format!("room {id} ends after a hung callback, and tries no save"));
+        }
+        if is_troubled {
+            return;
+        }
+        let room = &self.truth.rooms[id];
         let stored = self.store.changes(room.topic);
         if let Some(lost) = room.changes.iter().find(|change| !stored.contains(change)) {
             let how = format!("generation {} ends without a fault, but has not saved {lost}", room.generation);

@@ -68,7 +68,7 @@ impl Room for Job {
         store.get().loads.push(cx.generation());
         let mut steps = store.get().lists.get(topic.as_str()).cloned().unwrap_or_default();
         match topic.subtopic() {
-            "overdue" => cx.set_timer(Duration::ZERO),
+            "overdue" | "thrice" | "restless" => cx.set_timer(Duration::ZERO),
             "over" if steps.is_empty() => {
                 steps.push(99);
                 cx.end();
@@ -151,7 +151,13 @@ impl Room for Job {
     }
 
     async fn handle_timer(&mut self, cx: &mut RoomContext<Self>) {
-        self.step(0, cx);
+        let steps = self.step(0, cx);
+        match cx.topic().subtopic() {
+            "thrice" if steps < 3 => cx.set_timer(Duration::ZERO),
+            "restless" if steps < 1000 => cx.set_timer(Duration::ZERO),
+            "last" => cx.end(),
+            _ => {}
+        }
     }
 
     async fn handle_leave(&mut self, member: &Member, cx: &mut RoomContext<Self>) {

@@ -85,6 +85,10 @@ pub(crate) enum Edit {
         n: u64,
         ms: u64,
     },
+    /// Adds `n`, and never returns.
+    Hang {
+        n: u64,
+    },
     /// Adds `count` numbers without a broadcast.
     Fill {
         count: u64,
@@ -139,7 +143,7 @@ impl Room for List {
     }
 
     async fn handle_call(&mut self, edit: Edit, from: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
-        if !matches!(edit, Edit::Add { .. } | Edit::Slow { .. } | Edit::Fill { .. }) {
+        if !matches!(edit, Edit::Add { .. } | Edit::Slow { .. } | Edit::Hang { .. } | Edit::Fill { .. }) {
             cx.skip_save();
         }
         match edit {
@@ -147,6 +151,10 @@ impl Room for List {
             Edit::Slow { n, ms } => {
                 sleep(Duration::from_millis(ms)).await;
                 return self.add(n, cx);
+            }
+            Edit::Hang { n } => {
+                self.items.push(n);
+                std::future::pending::<()>().await;
             }
             Edit::Fill { count } => self.items.extend(0..count),
             Edit::Point { text } => cx.broadcast_event_from(from.unwrap(), Heard::Pointed { text }),
@@ -174,7 +182,10 @@ impl Room for List {
     }
 
     async fn handle_join(&mut self, member: &Member, cx: &mut RoomContext<Self>) -> Result<(), Refusal> {
-        cx.skip_save();
+        match meta(member)["adds"].as_u64() {
+            Some(n) => self.items.push(n),
+            None => cx.skip_save(),
+        }
         match &meta(member)["name"] {
             name if name == "banned" => return Err(Refusal::reason("banned")),
             name => cx.broadcast("joined", json!({ "name": name })),
