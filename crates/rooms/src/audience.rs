@@ -131,7 +131,12 @@ impl Audience {
         let Some(attendee) = self.remove(id, stop) else { return };
         match &attendee.place {
             Place::Here(recipient) => Dismissal::apply(stop, recipient),
-            Place::Guest(session) => self.end_members_in(*session, Some(id), stop),
+            Place::Guest(session) => {
+                self.end_members_in(*session, Some(id), stop);
+                if let Some((_, wire)) = self.cluster.as_ref().filter(|_| stop.is_some()) {
+                    wire.note_kick(*session, id);
+                }
+            }
         }
         self.agenda().kicked.push(attendee);
     }

@@ -181,7 +181,7 @@ impl<R: Room> RoomContext<R> {
 
     /// Removes the member with this [id](Member::id), if it is still there. It gets what the room has sent so far, and
     /// then `phx_close`, so its client does not join again by itself. [`Room::handle_leave`] runs after the current
-    /// callback.
+    /// callback. If an outage has already made the client join again, the kick ends that join, too.
     ///
     /// To keep the client out, also refuse it in [`Room::handle_join`]. During `handle_join`, the joining client is not
     /// a member yet, so `kick` has no effect on it.

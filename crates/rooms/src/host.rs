@@ -34,6 +34,7 @@ pub(crate) async fn serve(node: Arc<Node>) {
                 cluster.wire.beat().into_iter().for_each(|session| host.end(session));
                 host.drop_late_requests();
                 cluster.wire.snapshots.forget_expired();
+                cluster.guest.forget_old_failures();
             }
             Some((envelope, _counted)) = inbox.recv() => host.handle_envelope(&envelope),
         }
@@ -53,8 +54,9 @@ impl Host<'_> {
     fn handle_envelope(&mut self, envelope: &Envelope) {
         let received = self.cluster.wire.receive(envelope);
         received.ended.into_iter().for_each(|session| self.end(session));
-        let Some((message, body)) = received.message else { return };
         let guest = &self.cluster.guest;
+        received.kicked.into_iter().for_each(|member| guest.handle_late_kick(member));
+        let Some((message, body)) = received.message else { return };
         let is_owned =
             |topic: &str, generation| self.node.find(topic).is_some_and(|slot| slot.is_owned_despite(generation));
         match (message, received.session, body) {

@@ -7,6 +7,7 @@ mod bytes;
 mod calls;
 mod cluster;
 mod joins;
+mod kicks;
 mod life;
 mod load;
 mod saves;

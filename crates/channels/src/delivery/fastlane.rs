@@ -27,6 +27,8 @@ pub(crate) enum SocketCommand {
     End(u32, &'static Reason),
     /// Ends the client's channel in this topic. The number is the time at which the node has learnt of the kick.
     Kick(Topic, u64),
+    /// Ends the client's channel in this topic, or else its next join. A room has kicked an earlier channel.
+    LateKick(Topic),
     /// Ends all channels of the client, whose connection is closing.
     Disconnect,
     /// Closes the connection, because the node may have missed a message for the client, or its removal.

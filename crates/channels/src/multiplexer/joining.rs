@@ -82,7 +82,8 @@ impl OpenSocket<'_> {
         let (name, entry) = self.find_route(message)?;
         self.check_limits(name, message)?;
         let topic = self.scope(name, entry, message);
-        self.lost_right(Some(&topic)).map_or(Ok(()), |reason| Err(Halt::LostRight(reason)))?;
+        let lost = self.lost_right(Some(&topic)).or_else(|| self.take_late_kick(&topic));
+        lost.map_or(Ok(()), |reason| Err(Halt::LostRight(reason)))?;
         let at_broker = self.subscribe_at_broker(&topic, attempt)?;
         let callback = match entry {
             Entry::Channel(callback) => callback,

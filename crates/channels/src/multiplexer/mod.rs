@@ -27,6 +27,7 @@ mod ending;
 mod expiry;
 mod expiry_alarms;
 mod joining;
+mod late_kicks;
 pub(crate) mod listing;
 mod mailbox;
 mod membership;
@@ -254,6 +255,7 @@ impl OpenSocket<'_> {
             Ok(SocketCommand::HandleOut(instance, intercepted)) => (instance, Notification::Broadcast(intercepted)),
             Ok(SocketCommand::End(instance, reason)) => (instance, Notification::End(reason)),
             Ok(SocketCommand::Kick(topic, time)) => return self.handle_kick(&topic, time, cx),
+            Ok(SocketCommand::LateKick(topic)) => return self.handle_late_kick(topic, cx),
             Ok(SocketCommand::Disconnect) => {
                 self.client.logged_out.store(true, Ordering::Relaxed);
                 return self.disconnect(CloseCode::GOING_AWAY, "", cx);

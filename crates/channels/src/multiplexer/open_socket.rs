@@ -16,6 +16,7 @@ use super::any_socket::AnySocket;
 use super::backpressure::Backpressure;
 use super::expiry::Expiry;
 use super::joining::{TOO_LONG, is_too_long};
+use super::late_kicks::LateKicks;
 use super::mailbox::{Mailbox, MailboxItem};
 use super::slots::{Activity, Slots, Stage};
 use crate::delivery::{Lane, Member, MemberId, MemberIndex, SOCKET};
@@ -71,6 +72,7 @@ pub(super) struct RareState {
     pub(super) _online: Option<OnlineSocket>,
     pub(super) expiry: Option<Box<Expiry>>,
     pub(super) backpressure: Option<Box<Backpressure>>,
+    pub(super) late_kicks: Option<Box<LateKicks>>,
 }
 
 /// There may be millions of idle clients, so the size matters.

@@ -53,7 +53,7 @@ fn rule(event: &Event) -> (Order, WhenFull) {
         Event::Removal(..) => (BehindInbox, Accept),
         // The messages are in the log already, and the feed limits its queues.
         Event::History(..) => (BehindInbox, Accept),
-        // A channel ends once.
+        // A channel ends once, and at most one kick follows.
         Event::End(..) => (BehindInbox, Accept),
         // The application gets the error, and may try again.
         Event::Listen(..) | Event::LateReply(..) => (Next, Refuse),

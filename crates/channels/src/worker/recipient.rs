@@ -7,7 +7,6 @@
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -35,8 +34,8 @@ struct Inner {
     topic: Topic,
     id: MemberId,
     stage: Mutex<Stage>,
-    /// The event that ends the channel was posted. It passes a full inbox, so there must be only one.
-    is_ending: AtomicBool,
+    /// The last event that was posted to end the channel. Such events pass a full inbox, so each kind comes only once.
+    ending: Mutex<Option<Ending>>,
 }
 
 #[derive(Debug)]
@@ -55,13 +54,15 @@ pub(super) enum Ending {
     InOrder(&'static Reason),
     /// The client may have missed a change, and must join again.
     Failure,
+    /// The room has kicked the member after such a failure, so the client may have joined again.
+    LateKick,
 }
 
 /// Methods for the room, which may call them on any thread.
 impl Recipient {
     pub(crate) fn new(local: Arc<Local>, topic: Topic, id: MemberId) -> Self {
-        let (stage, is_ending) = (Mutex::new(Stage::Joining(Vec::new(), 0)), AtomicBool::new(false));
-        Self(Arc::new(Inner { local, topic, id, stage, is_ending }))
+        let (stage, ending) = (Mutex::new(Stage::Joining(Vec::new(), 0)), Mutex::new(None));
+        Self(Arc::new(Inner { local, topic, id, stage, ending }))
     }
 
     /// Marks the place of the snapshot. The result of `join` must not overtake this: if another thread has called it,
@@ -82,7 +83,7 @@ impl Recipient {
     /// Whether [`end`](Self::end) or [`fail`](Self::fail) was called.
     #[must_use]
     pub fn has_ended(&self) -> bool {
-        self.0.is_ending.load(Ordering::Relaxed)
+        self.0.ending.lock().is_some()
     }
 
     /// [Ends](Self::end) the channel with `phx_error`, so that the client joins again.
@@ -90,16 +91,23 @@ impl Recipient {
         self.post_end(Ending::Failure);
     }
 
-    /// Stops all broadcasts to the client, and ends its channel. Only the first call counts.
+    /// Stops all broadcasts to the client, and ends its channel. Only the first call counts, with one exception: a kick
+    /// after a [failure](Self::fail) ends the client's next join of the topic.
     pub fn end(&self, reason: &'static Reason) {
         self.post_end(Ending::InOrder(reason));
     }
 
     fn post_end(&self, ending: Ending) {
-        if !self.0.is_ending.swap(true, Ordering::Relaxed) {
-            // An error only means that the worker has ended.
-            let _ = self.0.post(Event::End(self.clone(), ending));
-        }
+        let mut posted = self.0.ending.lock();
+        let ending = match (*posted, ending) {
+            (None, ending) => ending,
+            (Some(Ending::Failure), Ending::InOrder(Reason::Kicked)) => Ending::LateKick,
+            (Some(_), _) => return,
+        };
+        *posted = Some(ending);
+        drop(posted);
+        // An error only means that the worker has ended.
+        let _ = self.0.post(Event::End(self.clone(), ending));
     }
 }
 
@@ -122,6 +130,7 @@ impl Recipient {
         let Inner { topic, id, stage, .. } = &*self.0;
         let stage = &mut *stage.lock();
         match (&mut *stage, ending) {
+            (_, Ending::LateKick) => turn.info(id.connection, Box::new(SocketCommand::LateKick(topic.clone()))),
             (Stage::Joined(index), _) => {
                 let reason = if let Ending::InOrder(reason) = ending { reason } else { &FAILURE };
                 registry.mute_one(topic, *index, *id);

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use wingbeat_channels::hooks::{self, Recipient};
 use wingbeat_channels::{EndpointHandle, Outcome, Payload, Topic};
 
+use super::kicks::FailedMembers;
 use super::message::{self, BodyKind, Dismissal, Message};
 use super::snapshots::PART_BYTES;
 use super::turns::Lane;
@@ -37,6 +38,7 @@ pub(crate) struct Guest {
 struct State {
     requests: Map<u64, Waiting>,
     mirrors: Map<Topic, Mirror>,
+    failed: FailedMembers,
 }
 
 /// A request without an answer.
@@ -180,11 +182,8 @@ impl Guest {
     pub(crate) fn leave(&self, session: SessionId, topic: &str, member: u64) {
         let mut state = self.state.lock();
         state.requests.remove(&member);
-        if let Some(mirror) = state.mirrors.get_mut(topic)
-            && mirror.members.remove(&member).is_some()
-            && mirror.members.is_empty()
-        {
-            state.mirrors.remove(topic);
+        if let Some(recipient) = state.remove_member(topic, member).filter(Recipient::has_ended) {
+            state.failed.add(topic, member, recipient);
         }
         self.wire.send(session, Lane::of(topic), &Message::Leave { member }, None);
     }
@@ -196,9 +195,15 @@ impl Guest {
 
     /// Ends the members and the requests of a session.
     pub(crate) fn end_session(&self, session: SessionId) {
-        let mut state = self.state.lock();
-        state.requests.retain(|_, waiting| waiting.session != session);
-        state.mirrors.extract_if(|_, mirror| mirror.session == session).for_each(|(_, mirror)| mirror.fail());
+        let State { requests, mirrors, failed } = &mut *self.state.lock();
+        requests.retain(|_, waiting| waiting.session != session);
+        for (topic, mirror) in mirrors.extract_if(|_, mirror| mirror.session == session) {
+            mirror.fail(&topic, failed);
+        }
+    }
+
+    pub(crate) fn forget_old_failures(&self) {
+        self.state.lock().failed.forget_old();
     }
 }
 
@@ -256,6 +261,13 @@ impl Guest {
         }
     }
 
+    /// Handles a kick that the owner repeats after the end of its session.
+    pub(crate) fn handle_late_kick(&self, member: u64) {
+        if let Some(recipient) = self.state.lock().failed.take(member) {
+            Dismissal::apply(Some(Dismissal::Kicked), &recipient);
+        }
+    }
+
     fn deliver(&self, state: &mut State, topic: &Topic, event: &str, payload: Payload, except: Option<u64>) {
         let except = except.and_then(|id| state.member(topic, id));
         if !hooks::deliver(&self.endpoint, topic, event, payload, except) {
@@ -267,6 +279,15 @@ impl Guest {
 impl State {
     fn member(&self, topic: &str, id: u64) -> Option<&Recipient> {
         self.mirrors.get(topic)?.members.get(&id)
+    }
+
+    fn remove_member(&mut self, topic: &str, id: u64) -> Option<Recipient> {
+        let members = &mut self.mirrors.get_mut(topic)?.members;
+        let recipient = members.remove(&id)?;
+        if members.is_empty() {
+            self.mirrors.remove(topic);
+        }
+        Some(recipient)
     }
 
     /// Returns whether a broadcast or a snapshot may be delivered. If it does not follow what the members here have, it
@@ -285,20 +306,21 @@ impl State {
         if self.mirrors.get(topic).is_some_and(is_due)
             && let Some(mirror) = self.mirrors.remove(topic)
         {
-            mirror.fail();
+            mirror.fail(topic, &mut self.failed);
         }
     }
 
     /// Ends all members of this generation, or only `member`.
     fn end_members(&mut self, topic: &str, generation: u64, member: Option<u64>, stop: Option<Dismissal>) {
+        if let Some(id) = member {
+            let recipient = self.remove_member(topic, id).or_else(|| self.failed.take(id));
+            return recipient.iter().for_each(|recipient| Dismissal::apply(stop, recipient));
+        }
         let Some(mirror) = self.mirrors.get_mut(topic).filter(|mirror| mirror.generation == generation) else { return };
-        match member {
-            Some(id) => mirror.members.remove(&id).iter().for_each(|recipient| Dismissal::apply(stop, recipient)),
-            None => mirror.members.drain().for_each(|(_, recipient)| Dismissal::apply(stop, &recipient)),
+        if stop.is_some() {
+            mirror.members.drain().for_each(|(_, recipient)| Dismissal::apply(stop, &recipient));
         }
-        if mirror.members.is_empty() {
-            self.mirrors.remove(topic);
-        }
+        self.end_mirror(topic, |_| true);
     }
 
     fn answer(&mut self, id: u64, answer: Answer) {
@@ -309,7 +331,10 @@ impl State {
 }
 
 impl Mirror {
-    fn fail(self) {
-        self.members.values().for_each(Recipient::fail);
+    fn fail(self, topic: &str, failed: &mut FailedMembers) {
+        for (member, recipient) in self.members {
+            recipient.fail();
+            failed.add(topic, member, recipient);
+        }
     }
 }

@@ -36,13 +36,16 @@ pub(super) struct Head<M> {
     /// The sessions that get this broadcast in a message of their own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) apart: Vec<u64>,
+    /// In a `Reset`: the members of that session that their rooms have kicked. Earlier releases ignore this field.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) kicked: Vec<u64>,
     pub(super) message: M,
 }
 
 impl<M> Head<M> {
     pub(super) fn new(to: Vec<(u64, u64)>, message: M) -> Self {
-        let (ack, got, stream, apart) = Default::default();
-        Self { to, all: false, split: false, body: None, ack, got, stream, apart, message }
+        let (ack, got, stream, apart, kicked) = Default::default();
+        Self { to, all: false, split: false, body: None, ack, got, stream, apart, kicked, message }
     }
 }
 
@@ -338,6 +341,8 @@ mod tests {
         let paced = Head { ack: true, got: Some(3), stream: Some(4), apart: vec![5], ..head(&Message::Part) };
         let line = r#"{"to":[[7,2]],"ack":true,"got":3,"stream":4,"apart":[5],"message":"part"}"#;
         assert_eq!(String::from_utf8(encode(&paced, &[])).unwrap().trim_end(), line);
+        let line = br#"{"to":[[7,2]],"kicked":[5,6],"message":"reset"}"#;
+        assert_eq!(encode(&Head { kicked: vec![5, 6], ..head(&Message::Reset) }, &[]).trim_ascii_end(), line);
     }
 
     #[test]

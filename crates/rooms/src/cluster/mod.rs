@@ -5,6 +5,7 @@
 mod absent;
 pub(crate) mod guest;
 pub(crate) mod keeper;
+mod kicks;
 pub(crate) mod lease;
 pub(crate) mod message;
 mod session;

@@ -2,7 +2,7 @@
 //!
 //! A guest opens one session with each node whose rooms it uses. Both sides number their messages, and repeat the last
 //! number in a heartbeat. So each message arrives once and in order, or the session ends on both sides: its members join
-//! again. Nothing is ever sent twice, and quiet rooms cost nothing.
+//! again. Nothing but a kick is ever sent twice, and quiet rooms cost nothing.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -18,6 +18,7 @@ use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Adapter, Payload};
 use wingbeat_phoenix::PayloadRef;
 
+use super::kicks::SentKicks;
 use super::message::{self, Head, Message};
 use super::session::{Pacing, Session};
 use super::snapshots::Snapshots;
@@ -36,6 +37,9 @@ const MAX_PART_BYTES: usize = 32 << 10;
 /// The size of the heads of a message, roughly.
 const HEAD_BYTES: usize = 200;
 
+/// More than a member's id takes in a head, in bytes.
+const ID_BYTES: usize = 32;
+
 /// A random number that the guest has chosen.
 pub(crate) type SessionId = u64;
 
@@ -47,6 +51,8 @@ pub(crate) struct Wire {
     /// Locked while a message is numbered and passed to the adapter, so that both have the same order.
     sessions: Mutex<Sessions>,
     pub(crate) snapshots: Snapshots,
+    /// Locked after the sessions.
+    kicks: Mutex<SentKicks>,
     log: LogThrottle,
 }
 
@@ -57,6 +63,8 @@ type Sessions = BTreeMap<SessionId, Session>;
 pub(crate) struct Received {
     /// Sessions that have ended. Handle them before the message.
     pub(crate) ended: Vec<SessionId>,
+    /// Members on this node that were kicked in a session that has ended.
+    pub(crate) kicked: Vec<u64>,
     /// The session of the message. A broadcast has none if its room has no members on this node.
     pub(crate) session: Option<SessionId>,
     pub(crate) message: Option<(Message<'static>, Option<Payload>)>,
@@ -74,8 +82,8 @@ enum To<'a> {
 /// Sending.
 impl Wire {
     pub(super) fn new(adapter: Arc<dyn Adapter>) -> Self {
-        let (sessions, snapshots, log) = Default::default();
-        Self { adapter, topic: format!("{:x}", random_id()), sessions, snapshots, log }
+        let (sessions, snapshots, kicks, log) = Default::default();
+        Self { adapter, topic: format!("{:x}", random_id()), sessions, snapshots, kicks, log }
     }
 
     /// The session in which this node is a guest of `node`. Opens one if needed. `None` if `node` cannot be asked now.
@@ -299,6 +307,7 @@ impl Wire {
             let to = sessions.iter().map(|(id, session)| (*id, session.sent)).collect();
             self.transmit(To::All, &Head { all: true, ..Head::new(to, &Message::Heartbeat) }, &[]);
         }
+        self.repeat_kicks(&sessions);
         ended
     }
 
@@ -311,6 +320,28 @@ impl Wire {
             .filter(|(_, session)| !session.is_guest)
             .for_each(|(id, session)| self.reset(&session.node, *id));
         sessions.retain(|_, session| session.is_guest);
+        self.repeat_kicks(&sessions);
+    }
+
+    /// Makes sure that the guest learns of a kick, even if the session ends first.
+    pub(crate) fn note_kick(&self, session: SessionId, member: u64) {
+        let sessions = self.sessions.lock();
+        self.kicks.lock().add(session, member);
+        if !sessions.contains_key(&session) {
+            self.send_kicks(session, &[member]);
+        }
+    }
+
+    fn repeat_kicks(&self, sessions: &Sessions) {
+        let in_doubt = self.kicks.lock().in_doubt(|id| Some(sessions.get(&id)?.heard_at));
+        in_doubt.into_iter().for_each(|(session, members)| self.send_kicks(session, &members));
+    }
+
+    /// The session has ended, and the name of its node with it. So all nodes get the message.
+    fn send_kicks(&self, session: SessionId, members: &[u64]) {
+        for kicked in members.chunks(self.max_body_bytes().div_ceil(ID_BYTES)).map(<[_]>::to_vec) {
+            self.transmit(To::All, &Head { kicked, ..Head::new(vec![(session, 0)], &Message::Reset) }, &[]);
+        }
     }
 
     fn reset(&self, node: &str, id: SessionId) {
@@ -323,7 +354,7 @@ impl Wire {
     /// Checks the numbers of an envelope, and puts its body together.
     pub(crate) fn receive(&self, envelope: &Envelope) -> Received {
         let (node, mut received) = (envelope.origin(), Received::default());
-        let (head, body) = match message::decode(envelope.payload().as_binary().map_or(&[], |bytes| bytes)) {
+        let (mut head, body) = match message::decode(envelope.payload().as_binary().map_or(&[], |bytes| bytes)) {
             Ok(decoded) => decoded,
             Err(error) => {
                 tracing::warn!(
@@ -334,12 +365,14 @@ impl Wire {
                 return received;
             }
         };
+        received.kicked = std::mem::take(&mut head.kicked);
         let mut sessions = self.sessions.lock();
         if head.apart.iter().any(|id| sessions.contains_key(id)) {
             return received;
         }
         for &(id, number) in &head.to {
             if head.message == Message::Open {
+                received.ended.extend(self.end_earlier_session(&mut sessions, node, id));
                 self.handle_acks(id, sessions.entry(id).or_insert_with(|| Session::new(node.into(), false)), &head);
                 continue;
             }
@@ -388,6 +421,19 @@ impl Wire {
             }
         }
         received
+    }
+
+    /// A guest that opens the session `id` has ended its earlier one. The members of that session must leave, and their
+    /// kicks must arrive, before their clients join again.
+    fn end_earlier_session(&self, sessions: &mut Sessions, node: &str, id: SessionId) -> Option<SessionId> {
+        let earlier = sessions.iter().find(|(other, it)| **other != id && !it.is_guest && *it.node == *node);
+        let earlier = earlier.map(|(earlier, _)| *earlier);
+        if let Some(earlier) = earlier {
+            sessions.remove(&earlier);
+            self.reset(node, earlier);
+        }
+        self.repeat_kicks(sessions);
+        earlier
     }
 
     /// Acknowledges a message if it asks for that, and uses the acknowledgement that it brings.

@@ -42,6 +42,11 @@ pub(crate) enum Order {
     Kick {
         name: String,
     },
+    /// Removes the member with this name after a wait.
+    SlowKick {
+        name: String,
+        ms: u64,
+    },
     End,
     EndInSave,
     /// Starts tasks that each add a step at once, and waits a second.
@@ -120,10 +125,14 @@ impl Room for Job {
             Order::Wake { ms: Some(ms) } => cx.set_timer(Duration::from_millis(ms)),
             Order::Wake { ms: None } => cx.cancel_timer(),
             Order::Kick { name } => {
-                let id = cx.members().find(|member| value(member.meta())["name"] == name).unwrap().id();
+                let id = member_named(&name, cx);
                 cx.broadcast("before", json!({}));
                 cx.kick(id);
                 cx.broadcast("after", json!({}));
+            }
+            Order::SlowKick { name, ms } => {
+                sleep(Duration::from_millis(ms)).await;
+                cx.kick(member_named(&name, cx));
             }
             Order::End => {
                 cx.end();
@@ -181,6 +190,10 @@ impl Job {
         cx.broadcast("step", json!({ "n": n }));
         self.steps.len()
     }
+}
+
+fn member_named(name: &str, cx: &RoomContext<Job>) -> u64 {
+    cx.members().find(|member| value(member.meta())["name"] == name).unwrap().id()
 }
 
 impl Drop for Job {

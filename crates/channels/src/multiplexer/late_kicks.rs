@@ -1,0 +1,43 @@
+//! A room can kick a member whose channel has just ended with `phx_error`. The client then joins again by itself, so the
+//! kick applies to that join, whether it has already come or not.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use wingbeat_phoenix::Topic;
+use wingbeat_transport as transport;
+
+use super::open_socket::OpenSocket;
+use super::slots::{Activity, Stage};
+use crate::reason::Reason;
+
+/// How long a kick waits for the join. Clients join again within 10 s, but a hidden tab runs its timers once a minute.
+const KEPT_FOR: Duration = Duration::from_secs(120);
+
+/// The topics whose next join is refused, each with the time of its kick. The oldest is first.
+#[derive(Default)]
+pub(super) struct LateKicks(VecDeque<(Topic, Instant)>);
+
+impl OpenSocket<'_> {
+    pub(super) fn handle_late_kick(&mut self, topic: Topic, cx: &mut transport::Context<'_>) {
+        let is_ending = |stage: &Stage| matches!(stage, Stage::Busy(it) if matches!(it.activity, Activity::Ending(_)));
+        if self.slots.find(&topic).is_some_and(|index| !is_ending(&self.slots[index].stage)) {
+            return self.kick(&topic, cx);
+        }
+        let max_kicks = self.client.mounted.options.max_channels_per_transport;
+        let LateKicks(kicks) = &mut **self.rare().late_kicks.get_or_insert_default();
+        kicks.retain(|(other, at)| *other != topic && at.elapsed() < KEPT_FOR);
+        if kicks.len() >= max_kicks {
+            kicks.pop_front();
+        }
+        kicks.push_back((topic, Instant::now()));
+    }
+
+    /// The reason to refuse a join of `topic`, if a kick waits for it. The client may join again afterwards.
+    pub(super) fn take_late_kick(&mut self, topic: &Topic) -> Option<&'static Reason> {
+        let LateKicks(kicks) = &mut **self.rare.as_mut()?.late_kicks.as_mut()?;
+        let (_, at) = kicks.remove(kicks.iter().position(|(other, _)| other == topic)?)?;
+        (at.elapsed() < KEPT_FOR).then_some(&Reason::Kicked)
+    }
+}

@@ -1,0 +1,115 @@
+//! Kicks that miss their members. An outage can end a member's channel with `phx_error` before the kick reaches its
+//! node, and the client then joins again. So the owner remembers its kicks, and repeats those of a session that has
+//! ended. The guest remembers the members that have failed, and so finds the client that a late kick is for.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use wingbeat_channels::hooks::Recipient;
+
+use crate::Map;
+
+/// How long both sides remember, and so the longest outage that a kick outlasts.
+const KEPT_FOR: Duration = Duration::from_secs(300);
+
+/// A guest that misses a message ends its session. If it still uses the session this much later, it has the kick.
+const ARRIVED_AFTER: Duration = Duration::from_secs(30);
+
+/// The most kicks that an owner remembers, which take 2 MiB. Beyond this, it forgets the oldest.
+const MAX_KICKS: usize = 1 << 16;
+
+/// The memory of the failed members, and what each takes beside its topic. Beyond the limit, the oldest are forgotten.
+const MAX_FAILED_BYTES: usize = 64 << 20;
+const FAILED_MEMBER_BYTES: usize = 256;
+
+/// The recent kicks of members on other nodes, the oldest first.
+#[derive(Default)]
+pub(super) struct SentKicks(VecDeque<SentKick>);
+
+struct SentKick {
+    at: Instant,
+    session: u64,
+    member: u64,
+}
+
+impl SentKicks {
+    pub(super) fn add(&mut self, session: u64, member: u64) {
+        if self.0.len() == MAX_KICKS {
+            self.0.pop_front();
+        }
+        self.0.push_back(SentKick { at: Instant::now(), session, member });
+    }
+
+    /// Returns the kicked members of each session that has ended, and forgets the kicks that have arrived or are too old.
+    /// `heard_at` returns the time of the last message in a session, or `None` if the session has ended.
+    pub(super) fn in_doubt(&mut self, heard_at: impl Fn(u64) -> Option<Instant>) -> BTreeMap<u64, Vec<u64>> {
+        let has_arrived = |kick: &SentKick| heard_at(kick.session).is_some_and(|at| at > kick.at + ARRIVED_AFTER);
+        self.0.retain(|kick| kick.at.elapsed() < KEPT_FOR && !has_arrived(kick));
+        self.0.shrink_to(2 * self.0.len());
+        let mut members = BTreeMap::<_, Vec<_>>::new();
+        for kick in self.0.iter().filter(|kick| heard_at(kick.session).is_none()) {
+            members.entry(kick.session).or_default().push(kick.member);
+        }
+        members
+    }
+}
+
+/// The members on this node, of rooms elsewhere, whose channels have recently ended with `phx_error`.
+#[derive(Default)]
+pub(super) struct FailedMembers {
+    recipients: Map<u64, Recipient>,
+    /// The oldest first.
+    failures: VecDeque<Failure>,
+    bytes: usize,
+}
+
+struct Failure {
+    at: Instant,
+    member: u64,
+    bytes: usize,
+}
+
+impl FailedMembers {
+    pub(super) fn add(&mut self, topic: &str, member: u64, recipient: Recipient) {
+        let bytes = FAILED_MEMBER_BYTES + topic.len();
+        self.bytes += bytes;
+        self.failures.push_back(Failure { at: Instant::now(), member, bytes });
+        self.recipients.insert(member, recipient);
+        self.forget_old();
+    }
+
+    pub(super) fn take(&mut self, member: u64) -> Option<Recipient> {
+        self.recipients.remove(&member)
+    }
+
+    pub(super) fn forget_old(&mut self) {
+        while let Some(&Failure { at, member, bytes }) = self.failures.front()
+            && (at.elapsed() >= KEPT_FOR || self.bytes > MAX_FAILED_BYTES)
+        {
+            self.failures.pop_front();
+            self.recipients.remove(&member);
+            self.bytes -= bytes;
+        }
+        if self.failures.is_empty() {
+            *self = Self::default();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_kick_is_repeated_after_its_session_until_it_is_too_old() {
+        let (mut kicks, sent_at) = (SentKicks::default(), Instant::now());
+        (1..=3).for_each(|session| kicks.add(session, 10 * session));
+        tokio::time::advance(2 * ARRIVED_AFTER).await;
+        let heard_at = |session| [None, Some(sent_at), Some(Instant::now())][session as usize - 1];
+        assert_eq!(kicks.in_doubt(heard_at), [(1, vec![10])].into());
+        assert_eq!(kicks.in_doubt(|_| None), [(1, vec![10]), (2, vec![20])].into());
+        tokio::time::advance(KEPT_FOR).await;
+        assert_eq!(kicks.in_doubt(|_| None), [].into());
+    }
+}
