@@ -6,14 +6,21 @@
 #[path = "../../../crates/transport/tests/support/clock.rs"]
 mod clock;
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use wingbeat_bench::heap::live_bytes;
 
 pub(crate) use self::clock::Clock;
 
-/// The heap memory of the process, once the workers have finished what they are doing.
+/// The heap memory of the process, once the worker has finished what it is doing.
+///
+/// The worker takes the reading, in a task whose own memory is in each result. Another thread could read while the worker
+/// is still freeing the task that has advanced the clock.
 pub(crate) fn heap_bytes(clock: &Clock) -> isize {
     clock.advance(Duration::ZERO);
-    live_bytes()
+    let reading = Arc::new(OnceLock::new());
+    let (_entered, taken) = (clock.enter(), reading.clone());
+    tokio::spawn(async move { taken.set(live_bytes()) });
+    *reading.wait()
 }
