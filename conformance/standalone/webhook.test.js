@@ -47,15 +47,19 @@ test("events are signed with each secret, keep their order, and keep their id in
   }
 });
 
-test("a backend that hangs holds up no client, and gets new connections only a few at a time", limit, async (t) => {
-  const backend = await startBackend(t, () => {});
+test("a backend that hangs holds up no client, and gets more than four requests only once it answers", limit, async (t) => {
+  const open = [];
+  const backend = await startBackend(t, (response) => open.push(response));
   const server = await serve(t, "--allow inbox:{sub}", backend.variables);
-  const start = performance.now();
-  await Promise.all(Array.from({ length: 12 }, (_, sub) => User.connect(server, sign({ sub }))));
-  await eventually("the backend has all requests", () => backend.requests.length >= 12);
-  assert.ok(performance.now() - start >= 3_000, "four connections in 1.5 s");
+  await Promise.all(Array.from({ length: 100 }, (_, sub) => User.connect(server, sign({ sub }))));
+  await eventually("the backend has the first requests", () => open.length >= 4);
   assert.equal((await (await User.connect(server, sign({ sub: "late" }))).join("inbox:late")).status, "ok");
-  assert.doesNotMatch(server.output, /no answer within/);
+  assert.equal(open.length, 4);
+  await eventually("the backend has more requests at once", () => {
+    if (open.length > 4) return true;
+    for (const response of open.splice(0)) response.end();
+    return false;
+  });
 });
 
 /** A page that follows the inbox of its user. `route` chooses the node for each connection, as a load balancer does. */

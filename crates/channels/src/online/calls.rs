@@ -18,9 +18,9 @@ use crate::callback::catch;
 use crate::cluster::BoxFuture;
 use crate::presence::Key;
 
-/// The most calls at a time, and the most retries among them.
-const MAX_CALLS: usize = 64;
-const MAX_RETRIES: usize = MAX_CALLS / 2;
+/// The bounds of [`Reporter::max_calls`]. Retries get at most half of the calls, and need at least one.
+const MIN_CALLS: usize = 2;
+pub(super) const MAX_CALLS: usize = 64;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -35,12 +35,17 @@ const SLOW_INTERVAL: Duration = Duration::from_secs(1);
 /// A reporter of any type.
 pub(super) trait AnyReporter: Send + Sync {
     fn call<'a>(&'a self, change: &'a Change) -> BoxFuture<'a, Result<(), Retry>>;
+    fn max_calls(&self) -> usize;
 }
 
 impl<T: Reporter> AnyReporter for T {
     fn call<'a>(&'a self, change: &'a Change) -> BoxFuture<'a, Result<(), Retry>> {
         // Inside the future, so that a panic of `report` itself is caught, too.
         Box::pin(async move { self.report(change).await })
+    }
+
+    fn max_calls(&self) -> usize {
+        Reporter::max_calls(self).clamp(MIN_CALLS, MAX_CALLS)
     }
 }
 
@@ -87,9 +92,9 @@ impl Calls {
 
     /// Starts the calls that are due.
     pub(super) fn start(&mut self, ledger: &Ledger) {
-        let now = Instant::now();
-        while self.running.len() < MAX_CALLS
-            && let Some(attempt) = self.take_due(now)
+        let (now, max_calls) = (Instant::now(), self.reporter.max_calls());
+        while self.running.len() < max_calls
+            && let Some(attempt) = self.take_due(max_calls / 2, now)
         {
             let Some(change) = ledger.queued(&attempt.id).first() else { continue };
             let (reporter, change) = (self.reporter.clone(), Change(change.clone()));
@@ -120,8 +125,8 @@ impl Calls {
         None
     }
 
-    fn take_due(&mut self, now: Instant) -> Option<Attempt> {
-        let has_retry = self.running_retries < MAX_RETRIES && self.retries.first().is_some_and(|(at, _)| *at <= now);
+    fn take_due(&mut self, max_retries: usize, now: Instant) -> Option<Attempt> {
+        let has_retry = self.running_retries < max_retries && self.retries.first().is_some_and(|(at, _)| *at <= now);
         if has_retry && self.retry_pace.admit(now) {
             return self.retries.pop_first().map(|(_, attempt)| attempt);
         }

@@ -51,8 +51,8 @@ pub(crate) use sockets::OnlineSocket;
 pub trait Reporter: Send + Sync + 'static {
     /// Reports one change, for example to a database or a webhook.
     ///
-    /// The changes of one user come in order, each after the one before has succeeded. Up to 64 calls for different
-    /// users run at a time. They run in a tokio runtime with IO and timers, and must not block its thread.
+    /// The changes of one user come in order, each after the one before has succeeded. Calls for different users run
+    /// at the same time, in a tokio runtime with IO and timers. They must not block its thread.
     ///
     /// A call is dropped at its `await` after 30 s, or when this node stops reporting. It is then repeated, and so is a
     /// call that panics.
@@ -60,6 +60,12 @@ pub trait Reporter: Send + Sync + 'static {
     /// # Errors
     /// Return [`Retry`] to get the same change again later. Retries never end, so return `Ok` to give a change up.
     fn report(&self, change: &Change) -> impl Future<Output = Result<(), Retry>> + Send;
+
+    /// How many calls may run at a time, from 2 to 64. Default: 64. The answer may change, so that a reporter can
+    /// spare a slow backend. Changes that wait for their turn do not count as failures.
+    fn max_calls(&self) -> usize {
+        calls::MAX_CALLS
+    }
 }
 
 /// A report has failed, and must be repeated.

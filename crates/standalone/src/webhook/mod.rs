@@ -1,7 +1,8 @@
 //! Tells the backend who comes and goes, in the format of Standard Webhooks (standardwebhooks.com). The library keeps
 //! the order of the events, queues them, and decides when to try again.
 
-use std::pin::pin;
+mod window;
+
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
@@ -13,9 +14,9 @@ use ring::hmac;
 use serde_json::json;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::error::Elapsed;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
+use window::Window;
 use wingbeat::client::Bytes;
 use wingbeat::client::connection::{self, Connection, ConnectionOptions, Part};
 use wingbeat::online::{Change, Reporter, Retry};
@@ -28,14 +29,6 @@ const MIN_KEY_BYTES: usize = 24;
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_BODY_BYTES: usize = 64 << 10;
 
-/// How many new connections may wait for their first answer, and for how long each of them counts. A simple backend
-/// queues only five connections. The requests on further ones would time out, and could still arrive after later events.
-const MAX_OPENINGS: usize = 4;
-const OPENING_TIME: Duration = Duration::from_millis(1_500);
-
-/// How long a request waits for its turn. The library ends a report after 30 s, and [`TIMEOUT`] must still fit.
-const MAX_WAIT: Duration = Duration::from_secs(14);
-
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// See the [module](self).
@@ -46,8 +39,23 @@ pub(crate) struct Webhook {
     keys: Vec<Key>,
     /// The connections that no request uses at the moment.
     idle: Mutex<Vec<Connection>>,
-    /// See [`MAX_OPENINGS`].
-    openings: Semaphore,
+    window: Mutex<Window>,
+}
+
+/// A request that counts in the window until this is dropped.
+struct Running<'a>(&'a Mutex<Window>);
+
+impl<'a> Running<'a> {
+    fn start(window: &'a Mutex<Window>) -> Self {
+        window.lock().handle_start();
+        Self(window)
+    }
+}
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        self.0.lock().handle_end();
+    }
 }
 
 /// Signs events.
@@ -91,7 +99,7 @@ impl Webhook {
             target,
             keys,
             idle: Mutex::default(),
-            openings: Semaphore::new(MAX_OPENINGS),
+            window: Mutex::new(Window::new()),
         })
     }
 
@@ -114,32 +122,30 @@ impl Webhook {
 
     /// Returns the head of the response.
     async fn post(&self, change: &Change) -> Result<Response<()>, Failure> {
-        let deadline = Instant::now() + MAX_WAIT;
-        let mut turn = self.wait_for_turn(deadline).await?;
+        let (_running, started_at) = (Running::start(&self.window), Instant::now());
+        let posted = timeout(TIMEOUT, self.connect_and_post(change)).await.inspect_err(|_| {
+            self.window.lock().handle_timeout();
+            // A firewall may have forgotten these connections, too.
+            self.idle.lock().clear();
+        });
+        let (response, is_reused) = posted??;
+        self.window.lock().handle_answer(started_at.elapsed(), is_reused);
+        Ok(response)
+    }
+
+    /// Also returns whether the connection has carried an earlier request.
+    async fn connect_and_post(&self, change: &Change) -> Result<(Response<()>, bool), Failure> {
         let idle = self.idle.lock().pop();
-        if let Some(connection) = idle {
-            drop(turn);
-            match timeout(TIMEOUT, self.post_on(connection, change)).await? {
-                Ok(response) => return Ok(response),
-                // The backend may have closed the idle connection. That is no reason to wait for a retry.
-                Err(_) => turn = self.wait_for_turn(deadline).await?,
-            }
+        // The backend may have closed the idle connection. That is no reason to wait for a retry.
+        if let Some(connection) = idle
+            && let Ok(response) = self.post_on(connection, change).await
+        {
+            return Ok((response, true));
         }
         let mut options = ConnectionOptions::default().with_retry(connection::Retry::never());
         options.max_body_bytes = MAX_BODY_BYTES;
         let (connection, _) = Connection::open(&self.origin, options)?;
-        let mut posting = pin!(timeout(TIMEOUT, self.post_on(connection, change)));
-        if let Ok(posted) = timeout(OPENING_TIME, &mut posting).await {
-            return posted?;
-        }
-        drop(turn);
-        posting.await?
-    }
-
-    async fn wait_for_turn(&self, deadline: Instant) -> Result<SemaphorePermit<'_>, Failure> {
-        Ok(timeout_at(deadline, self.openings.acquire())
-            .await
-            .map_err(|_| "the backend is busy with earlier events")??)
+        Ok((self.post_on(connection, change).await?, false))
     }
 
     async fn post_on(&self, connection: Connection, change: &Change) -> Result<Response<()>, Failure> {
@@ -172,6 +178,10 @@ impl Reporter for Webhook {
         };
         tracing::warn!(id = change.id(), why, "the webhook has failed; the server will try again");
         Err(retry)
+    }
+
+    fn max_calls(&self) -> usize {
+        self.window.lock().size()
     }
 }
 

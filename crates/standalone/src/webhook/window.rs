@@ -1,0 +1,102 @@
+//! How many requests the backend gets at a time. A backend that handles one after the other would otherwise answer all
+//! of them too late, and the retries would keep it that busy for ever.
+
+use std::time::Duration;
+
+/// The size at the start. A backend gets more requests only if it keeps its connections open, because a simple one
+/// queues only five new connections.
+const START: usize = 4;
+
+/// The bounds of [`Reporter::max_calls`](wingbeat::online::Reporter::max_calls).
+const MIN: usize = 2;
+const MAX: usize = 64;
+
+/// The window grows only after faster answers. It can double in that time, and so can the wait for the next answers.
+const FAST: Duration = Duration::from_secs(5);
+
+/// See the [module](self).
+pub(super) struct Window {
+    size: usize,
+    running: usize,
+}
+
+impl Window {
+    pub(super) fn new() -> Self {
+        Self { size: START, running: 0 }
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.size
+    }
+
+    pub(super) fn handle_start(&mut self) {
+        self.running += 1;
+    }
+
+    pub(super) fn handle_end(&mut self) {
+        self.running -= 1;
+    }
+
+    /// Call this before [`handle_end`](Self::handle_end). Answers say nothing about a window that is hardly used.
+    pub(super) fn handle_answer(&mut self, after: Duration, is_connection_reused: bool) {
+        if after >= FAST {
+            self.size -= usize::from(self.size > START);
+        } else if 2 * self.running > self.size && self.size < if is_connection_reused { MAX } else { START } {
+            self.size += 1;
+        }
+    }
+
+    pub(super) fn handle_timeout(&mut self) {
+        self.size = MIN.max(self.size / 2);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::super::TIMEOUT;
+    use super::*;
+
+    /// Sends 1,000 requests to a backend with this many threads. Returns the number of timeouts and the last size.
+    fn run(threads: usize, millis: u64, keeps_alive: bool) -> (usize, usize) {
+        let (mut window, mut free_at) = (Window::new(), vec![Duration::ZERO; threads]);
+        let (mut now, mut ends, mut timeouts) = (Duration::ZERO, BTreeSet::<(Duration, Duration, usize)>::new(), 0);
+        for request in 0..1_000 {
+            while ends.len() >= window.size() {
+                let (end, took, _) = ends.pop_first().unwrap();
+                now = end;
+                if took < TIMEOUT {
+                    window.handle_answer(took, keeps_alive);
+                } else {
+                    timeouts += 1;
+                    window.handle_timeout();
+                }
+                window.handle_end();
+            }
+            // The backend also handles a request that has timed out.
+            let thread = free_at.iter_mut().min().unwrap();
+            *thread = now.max(*thread) + Duration::from_millis(millis);
+            let took = TIMEOUT.min(*thread - now);
+            window.handle_start();
+            ends.insert((now + took, took, request));
+        }
+        (timeouts, window.size())
+    }
+
+    #[test]
+    fn the_window_fits_the_backend() {
+        for (threads, millis, keeps_alive, max_timeouts, sizes) in [
+            (1, 10, false, 0, 4..=4),
+            (1, 1_000, false, 0, 4..=4),
+            (1, 700, true, 0, 4..=15),
+            (8, 2_000, true, 0, 8..=40),
+            (100, 1_000, true, 0, 64..=64),
+            (100, 8_000, true, 0, 4..=4),
+            (1, 6_000, false, 5, 2..=2),
+        ] {
+            let (timeouts, size) = run(threads, millis, keeps_alive);
+            assert!(timeouts <= max_timeouts && sizes.contains(&size), "{threads}, {millis} ms: {timeouts}, {size}");
+        }
+    }
+}
