@@ -92,9 +92,9 @@ jobs:
         uses: docker/login-action@v3
         with:
           registry: ${{ vars.IMAGE_REGISTRY }}
-          username: ${{ vars.IMAGE_USER || github.actor }}
-          # A registry with a user of its own must never get the token of this workflow.
-          password: ${{ vars.IMAGE_USER == '' && github.token || secrets.IMAGE_PASSWORD }}
+          # Only GitHub's registry may get the token of this workflow, so a missing variable must not choose it.
+          username: ${{ vars.IMAGE_USER == 'workflow' && github.actor || vars.IMAGE_USER }}
+          password: ${{ vars.IMAGE_USER == 'workflow' && github.token || secrets.IMAGE_PASSWORD }}
       - if: env.PUSH == 'true'
         id: names
         uses: docker/metadata-action@v5
