@@ -496,7 +496,7 @@ async fn ch_c21_the_log_says_how_to_accept_a_refused_origin() {
     log.take();
     started.connecting::<UserSocket>().header("origin", origin).await.expect_err("refused");
     log.expect(&[
-        r#"WARN [] refused a page of another origin, "http://localhost:5173". To serve it: with_check_origin(CheckOrigin::List(vec!["http://localhost:5173".parse()?])). A proxy must pass on Host with its port host="localhost" check_origin=SameHost"#,
+        r#"WARN [] refused a page of another origin, "http://localhost:5173". To serve it: with_check_origin(CheckOrigin::List(vec!["http://localhost:5173".parse()?])), or the option --origin of `wingbeat serve`. A proxy must pass on Host with its port host="localhost" check_origin=SameHost"#,
     ]);
     // Do what the log line says.
     let options = MountOptions::new().with_check_origin(CheckOrigin::List(vec![origin.parse().expect("an origin")]));

@@ -35,6 +35,7 @@ pub(crate) fn read(input: &[u8]) -> Result<Vec<Key>, String> {
         // The console of Keycloak shows a key without BEGIN and END lines.
         Err(PemError::Missing) if decode(&text).is_some_and(|der| parse(&der).is_some()) => vec![text],
         Err(PemError::Missing) if text.trim().is_empty() => return Err(found("an empty text")),
+        Err(PemError::Missing) if text.trim().contains('\n') || text.contains('{') => return Err(found("other text")),
         Err(PemError::Missing) => return Err(found("none; pass the content of a PEM file, not its name")),
         Err(error) => return Err(found(&error.to_string())),
     };

@@ -89,6 +89,7 @@ fn the_error_of_an_unusable_pem_names_the_cause_and_quotes_nothing() {
         (include_str!("keys/secp256k1.pem").to_owned(), "RSA, P-256, P-384 or Ed25519, found another type"),
         (RSA_PEM[..200].to_owned(), "without its END line"),
         (STANDARD.encode(RSA_PEM), "encoded in base64 once more"),
+        (r#"{"keys": []}"#.to_owned(), "found other text"),
         ("keys/public.pem".to_owned(), "the content of a PEM file, not its name"),
         (String::new(), "found an empty text"),
     ] {

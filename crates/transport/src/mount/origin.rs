@@ -21,7 +21,8 @@ impl CheckOrigin {
                 host,
                 check_origin = ?self,
                 "refused a page of another origin, {origin:?}. To serve it: \
-                 with_check_origin(CheckOrigin::List(vec![{origin:?}.parse()?])). A proxy must pass on Host with its port"
+                 with_check_origin(CheckOrigin::List(vec![{origin:?}.parse()?])), or the option --origin of `wingbeat \
+                 serve`. A proxy must pass on Host with its port"
             );
         }
         is_allowed
