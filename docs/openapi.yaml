@@ -192,7 +192,7 @@ components:
       description: A number counts as its digits.
       anyOf:
         - $ref: "#/components/schemas/Name"
-        - { type: integer, minimum: 0, maximum: 9007199254740991 }
+        - { type: integer, minimum: 0 }
     Message:
       type: object
       required: [topic, event, payload]

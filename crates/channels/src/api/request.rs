@@ -23,8 +23,8 @@ pub(crate) const MAX_NAME_CHARACTERS: usize = 1_024;
 /// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
 pub(crate) const MAX_DEPTH: usize = 100;
 
-/// The largest number that is an id. A caller may have rounded a larger one to the id of another user.
-const MAX_NUMERIC_ID: f64 = 9_007_199_254_740_991.0;
+/// The largest id with a fraction or an exponent, such as `7.0`. A larger one may have been rounded to that of another user.
+const MAX_FLOAT_ID: f64 = 9_007_199_254_740_991.0;
 
 /// The prefix of the topics that nodes use among themselves.
 const PROTOCOL: &str = "phx_";
@@ -164,12 +164,13 @@ impl Field<'_> {
     /// Many backends have numbers as the ids of their users.
     fn id(&self) -> Result<String, Invalid> {
         match self.json.parse::<f64>() {
-            Ok(number) if number.fract() == 0.0 && (0.0..=MAX_NUMERIC_ID).contains(&number) => {
+            Ok(_) if self.json.bytes().all(|byte| byte.is_ascii_digit()) => {
+                check_name(self.json).map(|()| self.json.into()).map_err(|why| self.invalid(why))
+            }
+            Ok(number) if number.fract() == 0.0 && (0.0..=MAX_FLOAT_ID).contains(&number) => {
                 Ok((number as u64).to_string())
             }
-            Ok(_) => Err(self.invalid(format!(
-                "expected a string, or a whole number from 0 to {MAX_NUMERIC_ID}, found another number"
-            ))),
+            Ok(_) => Err(self.invalid("expected a string, or a number of only digits, found another number".into())),
             Err(_) => self.name(check_name),
         }
     }

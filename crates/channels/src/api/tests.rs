@@ -39,7 +39,8 @@ fn an_error_names_its_field() {
     assert!(refusal(b"\xFF\xFE{\0}\0").starts_with("body: expected JSON in UTF-8"));
     assert_eq!(disconnect(br#"{"id":7}"#).unwrap(), "7");
     assert_eq!(disconnect(br#"{"id":7.0}"#).unwrap(), "7");
-    assert_eq!(disconnect(br#"{"id":9007199254740993}"#).unwrap_err().field, "id");
+    assert_eq!(disconnect(br#"{"id":9007199254740993}"#).unwrap(), "9007199254740993");
+    assert_eq!(disconnect(br#"{"id":9007199254740993.0}"#).unwrap_err().field, "id");
     assert_eq!(disconnect(br#"{"id":7.5}"#).unwrap_err().field, "id");
     assert_eq!(kick(br#"{"id":"7"}"#).unwrap_err().field, "topic");
 }
