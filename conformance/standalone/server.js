@@ -45,10 +45,11 @@ export async function serve(...args) {
   return server.until(async () => (await fetch(`${server.url}/ready`)).ok);
 }
 
-/** Calls the HTTP API. @param {{ url: string }} server @param {string} route @param {object} [body] */
+/** Calls the HTTP API. @param {{ url: string }} server @param {string} route @param {object | string} [body] */
 export function call({ url }, route, body) {
   const headers = { authorization: `Bearer ${API_KEY}` };
-  return fetch(`${url}/api/${route}`, body ? { method: "POST", headers, body: JSON.stringify(body) } : { headers });
+  const json = typeof body === "string" ? body : JSON.stringify(body);
+  return fetch(`${url}/api/${route}`, body ? { method: "POST", headers, body: json } : { headers });
 }
 
 /** Calls the HTTP API, and expects 200. @param {Parameters<typeof call>} args @returns {Promise<any>} */

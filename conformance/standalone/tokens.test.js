@@ -76,6 +76,8 @@ test("a number as sub keeps its digits, and the API takes it as it is", limit, a
   const server = await serve(t, "--allow inbox:{sub}");
   const large = await User.connect(server, sign(`{"sub": 123456789012345678901234, "exp": ${now() + 600}}`));
   assert.equal((await large.join("inbox:123456789012345678901234")).status, "ok");
+  await api(server, "disconnect", '{"id": 123456789012345678901234}');
+  assert.equal(await large.closed, 1001);
   const token = sign({ sub: 7 });
   for (const id of [7, "7"]) {
     const user = await User.connect(server, token);
@@ -184,5 +186,26 @@ for (const { name, skip } of brokersFor(["nats", "redis", "postgres"])) {
     relay.restore();
     await eventually("the node accepts a new token", () => User.connect(late, sign({ sub: "7" })));
     await assert.rejects(User.connect(late, token), /token is revoked/);
+  });
+}
+
+for (const { name, skip } of brokersFor(["nats", "redis"])) {
+  test(`a node that has missed a revocation in the shared log closes its clients: ${name}`, { ...limit, skip }, async (t) => {
+    const broker = await Broker.start(t, name);
+    const relay = await FaultyProxy.start(broker.url, t);
+    const start = (url) => serve(t, `${optionOf(name)} ${url} --history inbox:*=1/1m/1MiB`);
+    const [first, second] = [await start(broker.url), await start(relay.reroute(broker.url))];
+    const token = sign({ sub: "7" });
+    relay.refuse();
+    await api(first, "revoke", { id: "7" });
+    // This is more than the log holds.
+    const message = JSON.stringify({ topic: "inbox:1", event: "note", payload: { text: "x".repeat(400_000) } });
+    for (let count = 0; count < 400; count++) await api(first, "broadcast", message);
+    const user = await User.connect(second, token);
+    // No node is left that could repeat the logout.
+    await first.stop();
+    relay.restore();
+    assert.equal(await user.closed, 1013);
+    await eventually("the token is refused", () => User.connect(second, token).then(() => false, ({ message }) => /revoked/.test(message)));
   });
 }

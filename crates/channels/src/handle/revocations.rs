@@ -40,7 +40,9 @@ impl Revocation {
     /// The history that keeps revocations for `max_age`.
     pub(crate) fn history(max_age: Duration) -> (TopicPattern, History) {
         let pattern = TopicPattern::parse(&format!("{TOPIC_PREFIX}*")).expect("the star is at the end");
-        (pattern, History::new().with_max_messages(1).with_max_age(max_age).with_max_bytes(MAX_BYTES + SPARE_BYTES))
+        let mut history = History::new().with_max_messages(1).with_max_age(max_age);
+        history.has_logouts = true;
+        (pattern, history.with_max_bytes(MAX_BYTES + SPARE_BYTES))
     }
 
     /// The batch that revokes the tokens of `id`. The logout follows the revocation in the shared log, so a node closes

@@ -19,13 +19,21 @@ pub struct History {
     pub(super) max_age: Duration,
     pub(super) max_bytes: usize,
     pub(super) without_events: &'static [&'static str],
+    /// In the shared log, a logout follows each message. No history keeps it, and no node may miss it.
+    pub(crate) has_logouts: bool,
 }
 
 impl History {
     /// The default limits: 100 messages for each topic, for 5 minutes, and 64 MiB for all topics of the pattern.
     #[must_use]
     pub const fn new() -> Self {
-        Self { max_messages: 100, max_age: Duration::from_secs(300), max_bytes: 64 << 20, without_events: &[] }
+        Self {
+            max_messages: 100,
+            max_age: Duration::from_secs(300),
+            max_bytes: 64 << 20,
+            without_events: &[],
+            has_logouts: false,
+        }
     }
 
     /// Sets how many messages of one topic are kept. Default: 100. Beyond it the oldest of the topic is dropped.

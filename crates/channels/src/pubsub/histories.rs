@@ -34,7 +34,8 @@ impl Histories {
         cluster: Option<&Cluster>,
         local: Arc<Local>,
     ) -> Result<Self, NoSharedLog> {
-        let has_unkept = cluster.is_some_and(|cluster| cluster.adapter().has_messages_in_log());
+        let has_logouts = histories.iter().any(|(_, history)| history.has_logouts);
+        let has_unkept = cluster.is_some_and(|cluster| has_logouts || cluster.adapter().has_messages_in_log());
         let source = match cluster {
             Some(_) => Source::Shared { min_window: MIN_WINDOW },
             // The mark is random, so positions of an earlier run are not valid.
