@@ -189,7 +189,7 @@ for (const { name, skip } of brokersFor(["nats", "redis", "postgres"])) {
   });
 }
 
-for (const { name, skip } of brokersFor(["nats", "redis"])) {
+for (const { name, skip } of brokersFor(["redis"], ["nats", "redis"])) {
   test(`a node that has missed a revocation in the shared log closes its clients: ${name}`, { ...limit, skip }, async (t) => {
     const broker = await Broker.start(t, name);
     const relay = await FaultyProxy.start(broker.url, t);
@@ -200,7 +200,7 @@ for (const { name, skip } of brokersFor(["nats", "redis"])) {
     await api(first, "revoke", { id: "7" });
     // This is more than the log holds.
     const message = JSON.stringify({ topic: "inbox:1", event: "note", payload: { text: "x".repeat(400_000) } });
-    for (let count = 0; count < 400; count++) await api(first, "broadcast", message);
+    for (let count = 0; count < 500; count++) await api(first, "broadcast", message);
     const user = await User.connect(second, token);
     // No node is left that could repeat the logout.
     await first.stop();
