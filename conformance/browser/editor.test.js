@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -11,13 +11,17 @@ import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { WebSocket } from "ws";
 
+import { EditorState } from "../../examples/editor/node_modules/@codemirror/state/dist/index.js";
 import * as encoding from "../../examples/editor/node_modules/lib0/encoding.js";
 import { Socket } from "../../examples/editor/node_modules/phoenix/priv/static/phoenix.mjs";
 import { PhoenixChannelProvider } from "../../examples/editor/node_modules/y-phoenix-channel/dist/y-phoenix-channel.js";
 import * as Y from "../../examples/editor/node_modules/yjs/dist/yjs.mjs";
+import { wholeCharacters } from "../../examples/editor/page/unicode.js";
 import { allOrOnly, Broker } from "../kit/brokers.js";
 import { chromiumForFile } from "../kit/chromium.js";
+import { skipWithoutPostgres } from "../kit/postgres.js";
 import { Program } from "../kit/program.js";
+import { FaultyProxy } from "../kit/proxy.js";
 import { eventually } from "../kit/wait.js";
 import { Character, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
@@ -64,17 +68,27 @@ function seeded(seed) {
   };
 }
 
-/** Inserts or deletes some whole characters. @param {Y.Text} text @param {(bound: number) => number} random */
+/** Inserts or deletes at any index, also inside an emoji. @param {Y.Text} text @param {(bound: number) => number} random */
 function edit(text, random) {
-  const content = text.toString();
-  const whole = (/** @type {number} */ index) => index + Number(/[\udc00-\udfff]/.test(content[index] ?? ""));
-  const start = whole(random(content.length + 1));
-  if (start < content.length && random(5) < 2) {
-    text.delete(start, whole(Math.min(content.length, start + 1 + random(6))) - start);
-  } else {
-    text.insert(start, ["a", "to ", "\n", "ß", "é", "日本語", "🦋", "x🐝y", "שלום"][random(9)]);
-  }
+  const start = random(text.length + 1);
+  if (start < text.length && random(5) < 2) text.delete(start, Math.min(text.length - start, 1 + random(6)));
+  else text.insert(start, ["a", "to ", "\n", "ß", "é", "日本語", "🦋", "x🐝y", "שלום"][random(9)]);
 }
+
+/** Returns an update that leaves no text, but about this much history. @param {number} mebibytes */
+function corrections(mebibytes) {
+  // With an id of this size, each letter leaves 13 bytes.
+  const author = Object.assign(new Y.Doc(), { clientID: 2 ** 50 + Math.floor(Math.random() * 2 ** 32) });
+  const text = author.getText("text");
+  author.transact(() => {
+    for (let bytes = 0; bytes < mebibytes * 2 ** 20; bytes += 13) text.insert(0, "x");
+    text.delete(0, text.length);
+  });
+  return Y.encodeStateAsUpdate(author);
+}
+
+/** @param {string} file */
+const storedBytes = (file) => Number(query(file, "SELECT length(content) FROM documents"));
 
 /** A message of the protocol. @param {number[]} kind @param {Iterable<number>} body */
 function message(kind, body) {
@@ -99,6 +113,8 @@ class Client {
   text = this.doc.getText("text");
   /** @type {string[]} */
   refusals = [];
+  /** @type {Uint8Array[]} the updates of others that the room has passed on */
+  updates = [];
 
   /** @param {TestContext} t @param {Server} server @param {string} [name] */
   static async join(t, server, name = "Guest") {
@@ -117,6 +133,10 @@ class Client {
     this.provider = new PhoenixChannelProvider(socket, TOPIC, this.doc, { disableBc: true });
     this.provider.awareness.setLocalStateField("name", name);
     this.provider.channel.on("refused", ({ reason }) => this.refusals.push(reason));
+    this.provider.channel.on("yjs", (data) => {
+      const bytes = new Uint8Array(data);
+      if (bytes[0] === 0 && bytes[1] === 2) this.updates.push(bytes);
+    });
   }
 
   synced() {
@@ -278,7 +298,7 @@ test("a full text disconnects a client that adds to it, and takes a repeated upd
   ada.text.insert(0, "b".repeat(100_000));
   ada.text.insert(ada.text.length, "c");
   await eventually("the provider reports it", () => !ada.provider.synced);
-  assert.match(`${ada.refusals}`, /^the text is full: expected at most 1048576 bytes, found 1100\d+$/);
+  assert.match(`${ada.refusals}`, /^the text is full: expected at most 1048576 characters, found 1100000$/);
 
   await reply(bert.provider.channel.push("yjs", message([0, 1], Y.encodeStateAsUpdate(bert.doc)).buffer));
   bert.text.delete(1, 999_999);
@@ -287,21 +307,63 @@ test("a full text disconnects a client that adds to it, and takes a repeated upd
   assert.deepEqual(bert.refusals, []);
 });
 
-test("a small update whose deletions split the text beyond the limit is refused", async (t) => {
+test("after a rejoin, the others get only the edits that are new", async (t) => {
   const server = await Server.start(t, [EDITOR, newFile()]);
   const ada = await Client.join(t, server);
-  // Each piece of the text stores its author's id, which has five bytes here.
-  const [words, author] = [110_000, Object.assign(new Y.Doc(), { clientID: 2 ** 32 - 1 })];
-  author.getText("text").insert(0, "a ".repeat(words));
-  await ada.send(Y.encodeStateAsUpdate(author));
-  const spaces = encoding.encode((output) => {
-    for (const number of [0, 1, author.clientID, words]) encoding.writeVarUint(output, number);
-    for (let word = 0; word < words; word += 1) for (const number of [2 * word + 1, 1]) encoding.writeVarUint(output, number);
+  ada.doc.transact(() => {
+    ada.text.insert(0, "ax".repeat(1000));
+    for (let index = 1; index <= 1000; index += 1) ada.text.delete(index, 1);
   });
-  ada.provider.channel.push("yjs", message([0, 2], spaces).buffer);
-  await eventually("the update is refused", () => ada.refusals.length > 0);
-  assert.match(`${ada.refusals}`, /^the text is full: expected at most 2097152 bytes/);
-  await (await Client.join(t, server)).reads("a ".repeat(words));
+  await ada.flush();
+  const bert = await Client.join(t, server);
+  for (const deleted of [0, 1]) {
+    ada.provider.disconnect();
+    await eventually("a client has left", () => !ada.provider.synced);
+    ada.text.delete(0, deleted);
+    ada.provider.connect();
+    await ada.synced();
+    await ada.flush();
+    await bert.flush();
+    assert.equal(bert.updates.length, deleted);
+  }
+  await bert.reads("a".repeat(999));
+  assert.ok(bert.updates[0].length < 20, `${bert.updates[0].length} bytes`);
+});
+
+test("a cursor that has not changed is not passed on", async (t) => {
+  const server = await Server.start(t, [EDITOR, newFile()]);
+  const [sender, watcher] = [connect(t, server).channel(TOPIC), connect(t, server).channel(TOPIC)];
+  const clocks = [];
+  watcher.on("yjs", (data) => clocks.push(new Uint8Array(data)[4]));
+  await Promise.all([reply(sender.join()), reply(watcher.join())]);
+  for (const clock of [1, 1, 2]) sender.push("yjs", message([1], [1, 7, clock, 2, ...Buffer.from("{}")]).buffer);
+  await eventually("the last cursor arrives", () => clocks.includes(2));
+  assert.deepEqual(clocks, [1, 2]);
+});
+
+test("the page widens each edit to whole characters, so Yjs has the text that CodeMirror shows", () => {
+  const random = seeded(Number(process.env.SEED ?? 1));
+  const text = new Y.Doc().getText("text");
+  let state = EditorState.create({ extensions: wholeCharacters });
+  const change = (/** @type {import("@codemirror/state").ChangeSpec} */ changes) => {
+    const transaction = state.update({ changes });
+    transaction.changes.iterChanges((from, to, newFrom, _, inserted) => {
+      text.delete(newFrom, to - from);
+      text.insert(newFrom, inserted.toString());
+    });
+    state = transaction.state;
+    assert.equal(text.toString(), state.doc.toString());
+    assert.doesNotMatch(text.toString(), /\p{Surrogate}/u);
+    return text.toString();
+  };
+  change({ from: 0, insert: "😀😀" });
+  assert.equal(change([{ from: 1, to: 2, insert: "\ude01" }, { from: 2, to: 3, insert: "\ud83e" }]), "😁\u{1fa00}");
+  assert.equal(change({ from: 1, insert: "\ude02\ud83d" }), "😂😁\u{1fa00}");
+  assert.equal(change({ from: 1, to: 3 }), "😁\u{1fa00}");
+  for (let count = 0; count < 2000; count += 1) {
+    const from = random(text.length + 1);
+    change({ from, to: Math.min(text.length, from + random(4)), insert: "a😀🦋".slice(random(4), random(6)) });
+  }
 });
 
 test("malformed and damaged messages never end the room", async (t) => {
@@ -366,11 +428,16 @@ test("malformed and damaged messages never end the room", async (t) => {
   await eventually("the watcher gets an edit", () => watcher.text.toString().includes("still here"));
 });
 
-test("the 101st member is refused", async (t) => {
+test("the 101st member is refused, and a page says why and joins later", async (t) => {
   const server = await Server.start(t, [EDITOR, newFile()]);
-  const join = () => reply(connect(t, server).channel(TOPIC).join());
-  await Promise.all(Array.from({ length: 100 }, join));
-  await assert.rejects(join(), { reason: "too many people" });
+  const channels = Array.from({ length: 100 }, () => connect(t, server).channel(TOPIC));
+  await Promise.all(channels.map((channel) => reply(channel.join())));
+  const ada = await Character.arrive(browser, server.url);
+  const alert = ada.page.getByRole("alert").getByText("Too many people are here.");
+  await alert.waitFor();
+  channels[0].leave();
+  await ada.connected();
+  assert.equal(await alert.count(), 0);
 });
 
 test("a save does not replace the text of a later generation", async (t) => {
@@ -408,7 +475,7 @@ test("a late joiner sees the cursors, a leave removes one, and they cause no sav
 });
 
 /**
- * @param {Server} server
+ * @param {{ url: string }} server
  * @param {string} name
  * @param {import("playwright-core").BrowserContextOptions} [options]
  */
@@ -464,7 +531,7 @@ for (const { name, skip } of allOrOnly("nats").slice(0, 1)) {
   });
 }
 
-test("a page survives a malformed cursor, and says so when its edit is refused", async (t) => {
+test("a page survives a malformed cursor, and says so when the text is too long", async (t) => {
   const server = await Server.start(t, [EDITOR, newFile()]);
   const [ada, other] = [await arrive(server, "Ada"), await Client.join(t, server)];
   const selection = [{ item: { client: other.doc.clientID, clock: -1 } }, 7];
@@ -473,11 +540,183 @@ test("a page survives a malformed cursor, and says so when its edit is refused",
   await ada.page.getByRole("listitem").getByText("Guest", { exact: true }).waitFor();
   await editor(ada).getByText("full").first().waitFor();
   await ada.page.keyboard.insertText("more ".repeat(1000));
-  await ada.page.getByRole("alert").getByText("the text is full").waitFor();
-  await ada.page.getByRole("status").getByText("Disconnected").waitFor();
-  assert.equal(await editor(ada).getAttribute("aria-readonly"), "true");
-  await ada.screenshot("editor-refused");
-  assert.deepEqual([await violations(ada), ada.faults], [[], []]);
+  await ada.page.getByRole("alert").getByText("This would make the text too long.").waitFor();
+  assert.deepEqual(await violations(ada), []);
+  await ada.page.keyboard.insertText("less ");
+  await other.reads(`less ${"full\n".repeat(209_000)}`);
+  assert.deepEqual(ada.faults, []);
+});
+
+test("an input method can go from one emoji to another, and a page sends no cursor but its own", async (t) => {
+  const server = await Server.start(t, [EDITOR, newFile()]);
+  const proxy = await FaultyProxy.start(server.url, t);
+  const [ada, other] = [await arrive({ url: proxy.reroute(server.url) }, "Ada"), await Client.join(t, server)];
+  await ada.page.keyboard.type("Good ");
+  const input = await ada.page.context().newCDPSession(ada.page);
+  for (const text of ["えがお", "😀", "😁"]) {
+    await input.send("Input.imeSetComposition", { text, selectionStart: text.length, selectionEnd: text.length });
+    await other.reads(`Good ${text}`);
+  }
+  await input.send("Input.insertText", { text: "😁" });
+  await ada.page.keyboard.type(" morning");
+  await Promise.all([other.reads("Good 😁 morning"), reads(ada, "Good 😁 morning"), ada.connected()]);
+
+  const before = proxy.sentBytes;
+  for (let count = 1; count <= 200; count += 1) other.provider.awareness.setLocalStateField("name", `Bert ${count}`);
+  await ada.page.getByRole("listitem").getByText("Bert 200").waitFor();
+  await ada.page.keyboard.type("!");
+  await other.reads("Good 😁 morning!");
+  assert.ok(proxy.sentBytes - before < 3000, `${proxy.sentBytes - before} bytes`);
+});
+
+/** Leaves the page for an empty one, as the first half of a reload. It must ask first. @param {Character} person */
+async function leaveDespiteWarning({ page }) {
+  const asked = page.waitForEvent("dialog").then((dialog) => dialog.accept());
+  await Promise.all([asked, page.goto("about:blank")]);
+}
+
+test("two tabs count their unsaved edits, and keep them over a reload and a killed server", async (t) => {
+  const file = newFile();
+  const server = await Server.start(t, [EDITOR, file]);
+  const proxy = await FaultyProxy.start(server.url, t);
+  const ada = await arrive({ url: proxy.reroute(server.url) }, "Ada");
+  await ada.page.keyboard.type("-");
+  await ada.connected();
+  assert.equal(stored(file), "-");
+  const tab = new Character(await ada.page.context().newPage());
+  await tab.page.goto(server.url);
+  await reads(tab, "-");
+
+  // One tab's edits vanish in the network. The room gets the other's, but cannot save them.
+  const unlock = await lock(t, file);
+  proxy.silence();
+  await ada.page.keyboard.type("tunnel");
+  await editor(tab).press("Home");
+  await tab.page.keyboard.type("lock");
+  await ada.page.getByText("6 edits are not saved yet").waitFor();
+  await tab.page.getByText("4 edits are not saved yet").waitFor();
+  for (const { page } of [ada, tab]) assert.equal(await page.getByRole("status").textContent(), "Saving");
+
+  // From now on, only what a tab has stored can bring its edits back.
+  await server.stop("SIGKILL");
+  await unlock();
+  assert.equal(stored(file), "-");
+  await Promise.all([ada, tab].map(leaveDespiteWarning));
+  proxy.restore();
+  await server.start();
+  await Promise.all([ada.page.goto(proxy.reroute(server.url)), tab.page.goto(server.url)]);
+  await Promise.all([ada, tab].map((person) => reads(person, "lock-tunnel").then(() => person.connected())));
+  assert.equal(stored(file), "lock-tunnel");
+  await ada.page.getByText("All your edits are saved.").waitFor();
+  assert.deepEqual([...ada.faults, ...tab.faults], []);
+});
+
+/** @param {Character} person */
+const copy = ({ page }) => page.getByRole("textbox", { name: "Your version" });
+
+test("at a pause, a large history gives way to a new edition on two nodes: postgres", { skip: skipWithoutPostgres }, async (t) => {
+  // A row in the format of the first release, beyond the size at which that took no more text.
+  const [file, old] = [newFile(), new Y.Doc()];
+  old.getText("text").insert(0, "Old 🦋");
+  writeFileSync(`${file}.update`, Y.mergeUpdates([Y.encodeStateAsUpdate(old), corrections(1.1)]));
+  const create = `import sqlite3, sys; db = sqlite3.connect(sys.argv[1], isolation_level=None)
+db.execute("CREATE TABLE documents (topic TEXT PRIMARY KEY, generation INTEGER NOT NULL, content BLOB NOT NULL) STRICT")
+db.execute("INSERT INTO documents VALUES ('${TOPIC}', 0, ?)", [open(sys.argv[1] + ".update", "rb").read()])`;
+  execFileSync("python3", ["-c", create, file]);
+
+  const broker = await Broker.start(t, "postgres");
+  const first = await Server.start(t, [EDITOR, file, broker.url]);
+  const second = await Server.start(t, [EDITOR, file, broker.url]);
+  const proxy = await FaultyProxy.start(first.url, t);
+  const away = await Client.join(t, first);
+  away.provider.disconnect();
+  const [ada, bert] = [await arrive(second, "Ada"), await arrive({ url: proxy.reroute(first.url) }, "Bert", { viewport: NARROW })];
+  proxy.refuse();
+  await bert.lost();
+  await bert.page.keyboard.type("Offline. ");
+  await ada.page.keyboard.press("End");
+  await ada.page.keyboard.type(" and new");
+  await eventually("the history is gone", () => storedBytes(file) < 100);
+
+  // Ada had nothing unsaved, and writes on where she was.
+  const late = await Client.join(t, first, "Late");
+  await late.sees("Ada", "Late");
+  await ada.connected();
+  await ada.page.keyboard.type("!");
+  await late.reads("Old 🦋 and new!");
+  assert.equal(await copy(ada).isVisible(), false);
+
+  // A client that knows nothing of editions cannot add the text a second time.
+  away.provider.connect();
+  away.provider.channel.on("refused", ({ reason }) => away.refusals.push(reason));
+  await eventually("the old edition is refused", () => /another edition/.test(`${away.refusals}`));
+
+  // Bert comes back with a draft of the old edition. His version stays until he discards it.
+  await leaveDespiteWarning(bert);
+  proxy.restore();
+  for (const leave of [leaveDespiteWarning, () => {}]) {
+    await bert.page.goto(proxy.reroute(first.url));
+    await reads(bert, "Old 🦋 and new!");
+    assert.equal(await copy(bert).inputValue(), "Offline. Old 🦋");
+    await leave(bert);
+  }
+  await bert.screenshot("editor-copy");
+  assert.deepEqual(await violations(bert), []);
+  await bert.page.getByRole("button", { name: "Discard my version" }).click();
+  await copy(bert).waitFor({ state: "hidden" });
+  await ada.connected();
+  assert.equal(stored(file), "Old 🦋 and new!");
+  assert.deepEqual([...ada.faults, ...bert.faults], []);
+});
+
+test("a very large history goes without a pause, and no client gets an edition that is not stored", async (t) => {
+  const file = newFile();
+  const server = await Server.start(t, [EDITOR, file]);
+  const ada = await Client.join(t, server);
+  const unlock = await lock(t, file);
+  ada.text.insert(0, "kept");
+  await ada.send(corrections(2.1));
+  await eventually("the room waits for its save", () => Promise.race([ada.flush().then(() => false), pause(1000, true)]));
+  assert.deepEqual(ada.refusals, []);
+  await server.stop("SIGKILL");
+  await unlock();
+  await server.start();
+  await eventually("the edit is saved", () => stored(file) === "kept");
+
+  await ada.send(corrections(2.1));
+  // Edits that cancel each other leave no pause.
+  await eventually("the edition ends", () => {
+    ada.doc.transact(() => [ada.text.insert(0, "x"), ada.text.delete(0, 1)]);
+    return ada.refusals.length > 0;
+  });
+  assert.ok(storedBytes(file) < 100);
+  await (await Client.join(t, server)).reads("kept");
+});
+
+test("right-to-left text runs from the right, and neither accents nor names paint over other lines", async (t) => {
+  const server = await Server.start(t, [EDITOR, newFile()]);
+  const stack = `e${"\u0301\u0316".repeat(20)}`;
+  const [ada, other] = [await arrive(server, "Ada", { viewport: NARROW }), await Client.join(t, server)];
+  other.text.insert(0, "First line\nשלום עולם!\n\n\nLast line");
+  await reads(ada, "שלום עולם!");
+  await ada.page.getByLabel("Your name").focus();
+  const lines = ada.page.locator(".cm-line");
+  const directions = await lines.evaluateAll((all) => all.map((line) => getComputedStyle(line).direction));
+  assert.deepEqual(directions.slice(0, 2), ["ltr", "rtl"]);
+
+  const above = () => lines.nth(1).screenshot();
+  const before = await above();
+  other.text.insert(23, `${stack} `);
+  const selection = [23, 23].map((index) => Y.createRelativePositionFromTypeIndex(other.text, index));
+  for (const name of [`e${"\u0301".repeat(23)}`, "﷽".repeat(24)]) {
+    other.provider.awareness.setLocalState({ name, selection });
+    await caret(ada, name).waitFor({ state: "attached" });
+    assert.ok(before.equals(await above()), name);
+    const width = await caret(ada, name).evaluate((it) => getComputedStyle(it, "::after").width);
+    assert.ok(Number.parseFloat(width) < NARROW.width / 2, width);
+    assert.equal(await ada.page.evaluate(() => document.documentElement.scrollWidth), NARROW.width);
+  }
+  await ada.screenshot("editor-scripts");
 });
 
 const NOTES = "Launch on Friday\n\nAda writes the post, and Bert fixes the login on phones.\nAsk three customers what they miss.\n\nCake at four.";
@@ -502,6 +741,7 @@ for (const [size, viewport] of Object.entries({ wide: { width: 880, height: 560 
         other.provider.awareness.setLocalStateField("selection", selection);
         await caret(ada, name).waitFor({ state: "attached" });
       }
+      await ada.connected();
       await check("text");
       assert.deepEqual(ada.faults, []);
     });

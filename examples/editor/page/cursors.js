@@ -4,9 +4,8 @@
 // content security policy forbids.
 
 import { Decoration, EditorView, ViewPlugin, WidgetType } from "@codemirror/view";
+import { Awareness } from "@y/protocols/awareness.js";
 import * as Y from "yjs";
-
-/** @typedef {import("y-phoenix-channel").PhoenixChannelProvider["awareness"]} Awareness */
 
 const theme = EditorView.theme({
   ".selection": { background: "oklch(65% 0.15 var(--hue) / 25%)" },
@@ -15,9 +14,15 @@ const theme = EditorView.theme({
     content: "attr(data-name)",
     position: "absolute",
     bottom: "100%",
-    left: "-2px",
+    insetInlineStart: "-2px",
+    // A name can have very wide letters, stacked accents, or characters that change the direction.
+    maxWidth: "10em",
+    overflow: "clip",
+    textOverflow: "ellipsis",
+    unicodeBidi: "plaintext",
     padding: "0 5px",
-    borderRadius: "5px 5px 5px 0",
+    borderRadius: "5px",
+    borderEndStartRadius: "0",
     font: "600 11px / 14px system-ui, sans-serif",
     whiteSpace: "nowrap",
     pointerEvents: "none",
@@ -26,10 +31,27 @@ const theme = EditorView.theme({
   },
 });
 
+/** The cursors of all pages. With a plain `Awareness`, the provider sends back each cursor that it receives. */
+export class QuietAwareness extends Awareness {
+  /** The provider sends the cursors that the event `update` names. @param {string} name @param {any[]} values */
+  emit(name, values) {
+    if (name !== "update" || Object.values(values[0]).flat().includes(this.clientID)) super.emit(name, values);
+  }
+
+  /**
+   * A client that has removed a cursor ignores it until its clock grows. So after each join, this page forgets the
+   * clocks of the others, and advances its own.
+   */
+  refresh() {
+    for (const client of this.meta.keys()) if (client !== this.clientID) this.meta.delete(client);
+    this.setLocalState(this.getLocalState());
+  }
+}
+
 /** Returns everybody who is here. @param {Awareness} awareness */
 export function people(awareness) {
   return [...awareness.getStates()].map(([client, { name, selection }]) => ({
-    name: (typeof name === "string" && name.slice(0, 24)) || "Guest",
+    name: (typeof name === "string" && [...name].slice(0, 24).join("")) || "Guest",
     hue: client % 360,
     isLocal: client === awareness.clientID,
     selection,

@@ -1,99 +1,125 @@
-// Connects CodeMirror to a Yjs document, and the document to the room.
+// Connects a Yjs document to the room, and keeps its edits until the room has saved them.
 
-import { standardKeymap } from "@codemirror/commands";
-import { Compartment, EditorState } from "@codemirror/state";
-import { EditorView, keymap, placeholder } from "@codemirror/view";
 import { Socket } from "phoenix";
-import { yCollab, yUndoManagerKeymap } from "y-codemirror.next";
 import { PhoenixChannelProvider } from "y-phoenix-channel";
 import * as Y from "yjs";
-import { cursors, people } from "./cursors.js";
+import { QuietAwareness } from "./cursors.js";
+import { hasCopy, keepCopy, keepDraft, readDraft, showCopies } from "./drafts.js";
+import { edit, freeze, showAlert, showPeople, showStatus } from "./view.js";
 
 /** The close code for a message that is too large for the server to read (RFC 6455, §7.4.1). */
 const TOO_LARGE = 1009;
 
-const find = (/** @type {string} */ selector) => /** @type {HTMLInputElement} */ (document.querySelector(selector));
-
-const doc = new Y.Doc();
-const text = doc.getText("text");
-const socket = new Socket("/socket");
+// The page notices a silent network after two heartbeats. A large text must be able to arrive between two.
+const socket = new Socket("/socket", { heartbeatIntervalMs: 15_000 });
 socket.connect();
-// With BroadcastChannel, tabs would also exchange edits that the room has refused.
-const provider = new PhoenixChannelProvider(socket, "text:team", doc, { disableBc: true });
-const { awareness } = provider;
 
-const theme = EditorView.theme({
-  "&": { height: "100%", fontSize: "17px" },
-  "&.cm-focused": { outline: "none" },
-  ".cm-scroller": { fontFamily: "inherit", lineHeight: "1.9" },
-  ".cm-content": { padding: "24px min(32px, 4vw)", caretColor: "var(--ink) !important" },
-  ".cm-placeholder": { color: "var(--faint)" },
-});
+/** One document and its channel. It lasts through lost connections, until the room refuses it. */
+class Session {
+  doc = new Y.Doc();
+  text = this.doc.getText("text");
+  /** The number of edits that the user has made, and how many of them the room has saved. */
+  edits = 0;
+  saved = 0;
+  isEditable = false;
 
-const readOnly = new Compartment();
-const view = new EditorView({
-  // In a shadow root, CodeMirror needs no <style> element, which the content security policy forbids.
-  parent: find("#editor").attachShadow({ mode: "open" }),
-  extensions: [
-    yCollab(text, null),
-    cursors(text, awareness),
-    keymap.of([...yUndoManagerKeymap, ...standardKeymap]),
-    placeholder("Write something, then open this page in a second window."),
-    readOnly.of([]),
-    theme,
-    // By default, CodeMirror counts "\r\n" as one character. Yjs counts two, so their positions would differ.
-    EditorState.lineSeparator.of("\n"),
-    EditorView.clipboardInputFilter.of((pasted) => pasted.replace(/\r\n?/g, "\n")),
-    EditorView.lineWrapping,
-    EditorView.contentAttributes.of({ "aria-label": "Shared text", tabindex: "0" }),
-  ],
-});
+  /** @param {import("./drafts.js").Draft} [draft] the document from before a reload */
+  constructor(draft) {
+    const { doc } = this;
+    const awareness = new QuietAwareness(doc);
+    if (draft) Y.applyUpdate(doc, draft.update);
+    // With BroadcastChannel, tabs would also exchange edits that the room has refused.
+    const provider = new PhoenixChannelProvider(socket, "text:team", doc, { awareness, disableBc: true });
+    this.provider = provider;
+    this.edits = draft?.unsaved ?? 0;
+    showPeople(awareness);
+    // An empty document must first get the room's text. With edits of its own, it would pass for another edition.
+    if (draft) this.#startEditing();
 
-/** @param {string} status */
-function showStatus(status) {
-  find("#status").textContent = status;
-  find("#status").dataset.text = status;
+    doc.on("update", (_, origin) => origin !== provider && this.#handleEdit());
+    provider.on("status", ({ status }) => status === "connected" && awareness.refresh());
+    provider.on("sync", (isSynced) => this.#handleSync(isSynced));
+    provider.channel?.on("saved", ({ edits }) => this.#handleSaved(edits));
+    provider.channel?.on("refused", startOver);
+    provider.channel?.on("phx_reply", ({ response }) => {
+      if (response?.reason === "too many people") showAlert("Too many people are here. You can join when one leaves.");
+    });
+    this.#showStatus();
+  }
+
+  get unsaved() {
+    return this.edits - this.saved;
+  }
+
+  /** Stores the document for the next load of this tab, if it has unsaved edits. */
+  keep() {
+    keepDraft(this.unsaved > 0 ? { unsaved: this.unsaved, update: Y.encodeStateAsUpdate(this.doc) } : undefined);
+  }
+
+  close() {
+    freeze();
+    this.provider.destroy();
+    this.doc.destroy();
+  }
+
+  #startEditing() {
+    this.isEditable = true;
+    edit(this.text, this.provider.awareness);
+    showCopies(this.text.toString());
+  }
+
+  #handleEdit() {
+    this.edits += 1;
+    // With earlier unsaved edits, the page already waits for `saved`, and asks again then.
+    if (this.unsaved === 1) this.#askToConfirm();
+    this.#showStatus();
+  }
+
+  /** @param {boolean} isSynced */
+  #handleSync(isSynced) {
+    if (isSynced) showAlert("");
+    if (isSynced && !this.isEditable) this.#startEditing();
+    this.#askToConfirm();
+    this.#showStatus();
+  }
+
+  /** @param {number} edits */
+  #handleSaved(edits) {
+    this.saved = edits;
+    if (this.unsaved === 0) this.keep();
+    this.#askToConfirm();
+    this.#showStatus();
+  }
+
+  #askToConfirm() {
+    // Without a connection, the push would be queued, and reach the room before the edits that it is about.
+    const isOnline = this.provider.synced && socket.isConnected();
+    if (isOnline && this.unsaved > 0) this.provider.channel?.push("confirm", { edits: this.edits });
+  }
+
+  #showStatus() {
+    if (this.provider.synced) showStatus(this.unsaved > 0 ? "Saving" : "Connected", this.unsaved);
+    else showStatus(this.isEditable ? "Reconnecting" : "Connecting", this.unsaved);
+  }
 }
 
-/** Ends the editing, because this page has an edit that the others will never get. @param {string} reason */
-function stop(reason) {
-  provider.disconnect();
-  socket.disconnect();
-  view.dispatch({ effects: readOnly.reconfigure(EditorState.readOnly.of(true)) });
-  showStatus("Disconnected");
-  find("#alert").textContent = `Your last edit was not shared (${reason}). Copy what you need, then reload the page.`;
+let session = new Session(readDraft());
+
+/** Replaces a document that the room does not take. If it has unsaved edits, the user gets a copy of its text. */
+function startOver() {
+  if (session.unsaved > 0) keepCopy(session.text.toString());
+  keepDraft(undefined);
+  session.close();
+  session = new Session();
 }
 
-provider.channel?.on("refused", ({ reason }) => stop(reason));
 socket.onClose(({ code }) => {
-  if (code === TOO_LARGE) stop("it is too large");
+  if (code === TOO_LARGE) startOver();
 });
 
-provider.on("sync", (isSynced) => isSynced && showStatus("Connected"));
-provider.on("status", ({ status }) => {
-  if (status === "disconnected" && provider.shouldConnect) showStatus("Reconnecting");
-  if (status !== "connected") return;
-  // A client that has removed a cursor ignores it until its clock grows. So after each join, this page forgets the
-  // clocks of the others, and advances its own.
-  for (const client of awareness.meta.keys()) if (client !== awareness.clientID) awareness.meta.delete(client);
-  awareness.setLocalState(awareness.getLocalState());
+// Browsers hide a page before they reload it, and before they drop it from memory.
+document.addEventListener("visibilitychange", () => document.hidden && session.keep());
+window.addEventListener("pagehide", () => session.keep());
+window.addEventListener("beforeunload", (event) => {
+  if (session.unsaved > 0 || hasCopy()) event.preventDefault();
 });
-
-awareness.on("change", () => {
-  const items = people(awareness).map(({ name, hue }) => {
-    const item = document.createElement("li");
-    item.textContent = name;
-    item.style.setProperty("--hue", `${hue}`);
-    return item;
-  });
-  find("#people").replaceChildren(...items);
-});
-
-const name = find("#name");
-const shareName = () => awareness.setLocalStateField("name", name.value.trim());
-name.value = sessionStorage.getItem("name") ?? `Guest ${Math.ceil(Math.random() * 99)}`;
-name.addEventListener("input", () => {
-  sessionStorage.setItem("name", name.value);
-  shareName();
-});
-shareName();

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 /// The state of a client that has no cursor.
 const NONE: &str = "null";
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub(crate) struct Cursor {
     /// The Yjs id of the client. Unlike the id of a member, it stays the same when the client joins again.
     pub(crate) client: u64,
@@ -24,8 +24,8 @@ impl Cursors {
         self.0.values().cloned().collect()
     }
 
-    /// Keeps and returns the member's own cursor, if it is among those that it has sent. The others are ignored: a
-    /// client sends back each cursor that it receives.
+    /// Keeps and returns the member's own cursor, if it is among those that it has sent and has changed. The others are
+    /// ignored: by default, a client sends back each cursor that it receives.
     pub(crate) fn update(&mut self, member: u64, sent: Vec<Cursor>) -> Option<Cursor> {
         let cursor = sent.into_iter().find(|cursor| self.belongs_to(member, cursor))?;
         // A client can be back before the room knows that its former node has died. Its cursor must outlast that leave.
@@ -43,7 +43,7 @@ impl Cursors {
     fn belongs_to(&self, member: u64, cursor: &Cursor) -> bool {
         let is_known = |known: &Cursor| known.client == cursor.client && known.clock >= cursor.clock;
         match self.0.get(&member) {
-            Some(own) => own.client == cursor.client,
+            Some(own) => own.client == cursor.client && own != cursor,
             None => cursor.state != NONE && !self.0.values().any(is_known),
         }
     }

@@ -4,8 +4,8 @@
 //!     (cd examples/editor && npm ci && npm run build)
 //!     cargo run -p editor -- editor.sqlite
 //!
-//! Several nodes share the file and a NATS or Redis server. Stop or kill one of them while you type: each page has the
-//! whole text, and sends what the next owner of the room lacks.
+//! Several nodes share the file and a broker: NATS, Redis or PostgreSQL. Stop or kill one of them while you type: each
+//! page has the whole text, and sends what the next owner of the room lacks.
 //!
 //!     PORT=4001 cargo run -p editor -- editor.sqlite redis://127.0.0.1
 //!     PORT=4002 cargo run -p editor -- editor.sqlite redis://127.0.0.1
@@ -68,11 +68,12 @@ fn page() -> Result<Router, String> {
 }
 
 fn with_broker(endpoint: Endpoint<Store>, url: Option<String>) -> Result<Endpoint<Store>, &'static str> {
-    match url {
-        None => Ok(endpoint),
-        Some(url) if url.starts_with("nats:") => Ok(endpoint.with_adapter(wingbeat::nats::Nats::connect(url))),
-        Some(url) if url.starts_with("redis:") => Ok(endpoint.with_adapter(wingbeat::redis::Redis::connect(url))),
-        Some(_) => Err("expected a broker URL such as nats://HOST or redis://HOST"),
+    let Some(url) = url else { return Ok(endpoint) };
+    match url.split_once("://").map(|(scheme, _)| scheme) {
+        Some("nats" | "tls") => Ok(endpoint.with_adapter(wingbeat::nats::Nats::connect(url))),
+        Some("redis" | "rediss") => Ok(endpoint.with_adapter(wingbeat::redis::Redis::connect(url))),
+        Some("postgres" | "postgresql") => Ok(endpoint.with_adapter(wingbeat::postgres::Postgres::connect(url))),
+        _ => Err("expected a broker URL such as nats://HOST, redis://HOST or postgres://USER@HOST/DATABASE"),
     }
 }
 

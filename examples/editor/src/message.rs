@@ -9,7 +9,7 @@ use yrs::encoding::write::Write as _;
 use crate::cursors::Cursor;
 
 /// The name of the text in the document. `page/editor.js` has the same one.
-const TEXT_NAME: &str = "text";
+pub(crate) const TEXT_NAME: &str = "text";
 
 const MAX_MESSAGE_BYTES: usize = 4 << 20;
 const MAX_CURSOR_BYTES: usize = 1024;
