@@ -1,4 +1,4 @@
-// Keeps what the room has not saved over a reload. Each tab has its own `sessionStorage`, so tabs never mix their edits.
+// Keeps what the room has not saved over a reload. Each tab has its own `sessionStorage`, so tabs do not interfere.
 //
 // A draft is a whole Yjs document, which the page merges with the room's. A copy is the plain text of a document that
 // the room has refused. Only the user can merge that.

@@ -70,8 +70,8 @@ export function showStatus(status, unsaved) {
   // A screen reader announces each new text, even if it is the same.
   if (find("#status").textContent !== status) find("#status").textContent = status;
   find("#status").dataset.text = status;
-  const edits = unsaved === 1 ? "1 edit is" : `${unsaved} edits are`;
-  find("#unsaved").textContent = unsaved > 0 ? `${edits} not saved yet. Keep this tab open.` : "All your edits are saved.";
+  const warning = `${unsaved} ${unsaved === 1 ? "edit is" : "edits are"} not saved yet. Keep this tab open.`;
+  find("#unsaved").textContent = unsaved > 0 ? warning : "You can go on writing while offline.";
 }
 
 /** @param {string} text */
