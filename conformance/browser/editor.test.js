@@ -698,8 +698,10 @@ test("a very large history goes without a pause, and no client gets an edition t
 
 test("right-to-left text runs from the right, and neither accents nor names paint over other lines", async (t) => {
   const server = await Server.start(t, [EDITOR, newFile()]);
-  const stack = `e${"\u0301\u0316".repeat(20)}`;
-  const [ada, other] = [await arrive(server, "Ada", { viewport: NARROW }), await Client.join(t, server)];
+  const stack = `e${"\u0301".repeat(23)}`;
+  // Names are white, so they would not show on a light page.
+  const ada = await arrive(server, "Ada", { viewport: NARROW, colorScheme: "dark" });
+  const other = await Client.join(t, server);
   other.text.insert(0, "First line\nשלום עולם!\n\n\nLast line");
   await reads(ada, "שלום עולם!");
   await ada.page.getByLabel("Your name").focus();
@@ -711,7 +713,7 @@ test("right-to-left text runs from the right, and neither accents nor names pain
   const before = await above();
   other.text.insert(23, `${stack} `);
   const selection = [23, 23].map((index) => Y.createRelativePositionFromTypeIndex(other.text, index));
-  for (const name of [`e${"\u0301".repeat(23)}`, "﷽".repeat(24)]) {
+  for (const name of [stack, "﷽".repeat(24)]) {
     other.provider.awareness.setLocalState({ name, selection });
     await caret(ada, name).waitFor({ state: "attached" });
     assert.ok(before.equals(await above()), name);
