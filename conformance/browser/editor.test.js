@@ -675,15 +675,17 @@ test("a very large history goes without a pause, and no client gets an edition t
   const ada = await Client.join(t, server);
   // On a busy machine, the room can take longer for this update than the call waits.
   const wearOut = () => ada.send(corrections(2.1)).catch((error) => assert.equal(error?.reason, "no answer"));
-  const unlock = await lock(t, file);
   ada.text.insert(0, "kept");
+  await eventually("the edit is saved", () => stored(file) === "kept");
+  const unlock = await lock(t, file);
   await wearOut();
   await eventually("the room waits for its save", () => Promise.race([ada.flush().then(() => false), pause(1000, true)]));
   assert.deepEqual(ada.refusals, []);
   await server.stop("SIGKILL");
   await unlock();
+  ada.text.insert(4, " twice");
   await server.start();
-  await eventually("the edit is saved", () => stored(file) === "kept");
+  await eventually("the offline edit is saved", () => stored(file) === "kept twice");
 
   await wearOut();
   // Edits that cancel each other leave no pause.
@@ -693,7 +695,7 @@ test("a very large history goes without a pause, and no client gets an edition t
   });
   assert.match(`${ada.refusals}`, /another edition/);
   assert.ok(storedBytes(file) < 100);
-  await (await Client.join(t, server)).reads("kept");
+  await (await Client.join(t, server)).reads("kept twice");
 });
 
 test("right-to-left text runs from the right, and neither accents nor names paint over other lines", async (t) => {
