@@ -40,7 +40,8 @@ class Session {
     provider.on("status", ({ status }) => status === "connected" && awareness.refresh());
     provider.on("sync", (isSynced) => this.#handleSync(isSynced));
     provider.channel?.on("saved", ({ edits }) => this.#handleSaved(edits));
-    provider.channel?.on("refused", startOver);
+    // The room kicks a document that it refuses. After an outage, the kick can come without the event `refused`.
+    provider.channel?.onClose(() => provider.shouldConnect && startOver());
     provider.channel?.on("phx_reply", ({ response }) => {
       if (response?.reason === "too many people") showAlert("Too many people are here. You can join when one leaves.");
     });

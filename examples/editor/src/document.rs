@@ -146,8 +146,6 @@ fn count(ids: &IdSet) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, Instant};
-
     use super::*;
 
     fn empty() -> Document {
@@ -185,28 +183,14 @@ mod tests {
     }
 
     #[test]
-    fn a_keystroke_and_a_sync_without_news_cost_far_less_than_the_whole_document() {
-        let doc = new_doc(ClientID::new(1));
-        let text = doc.get_or_insert_text(TEXT_NAME);
-        let mut transaction = doc.transact_mut();
-        (0..100_000).for_each(|_| text.insert(&mut transaction, 0, "a"));
-        let mut document = Document::decode(&transaction.encode_update_v1()).unwrap();
-        drop(transaction);
-
-        // A busy machine can slow down some rounds, but not the fastest.
-        let (mut small, mut whole) = (Duration::MAX, Duration::MAX);
-        for _ in 0..10 {
-            let mut transaction = doc.transact_mut();
-            text.insert(&mut transaction, 0, "b");
-            let (keystroke, start) = (transaction.encode_update_v1(), Instant::now());
-            document.apply(&keystroke).unwrap().unwrap();
-            document.diff(&document.state_vector()).unwrap();
-            small = small.min(start.elapsed());
-            let start = Instant::now();
-            document.encode();
-            whole = whole.min(start.elapsed());
-        }
-        assert!(50 * small < whole, "{small:?} and {whole:?}");
+    fn a_client_that_has_all_edits_gets_only_the_deletions() {
+        let mut document = empty();
+        replace(&mut document, 0, 0, &"a".repeat(1_000)).unwrap();
+        let (known, deletion) = (document.state_vector(), edit(&mut document, 3, 6, ""));
+        document.apply(&deletion).unwrap();
+        // Without its Yjs document, the answer cannot come from a pass over the text.
+        document.doc = new_doc(ClientID::random());
+        assert_eq!(document.diff(&known).unwrap(), deletion);
     }
 
     #[test]
