@@ -10,6 +10,8 @@ import { chromiumForFile } from "../kit/chromium.js";
 import { skipWithout } from "../kit/installed.js";
 import { Session, skipWithoutPostgres } from "../kit/postgres.js";
 import { FaultyProxy } from "../kit/proxy.js";
+import { checkUserText } from "../kit/text.js";
+import { eventually } from "../kit/wait.js";
 import { Character, NARROW, violations } from "./character.js";
 import { Server } from "./server.js";
 
@@ -18,11 +20,18 @@ const DASHBOARD =
 const DIRECT = { skip: skipWithoutPostgres, timeout: 120_000 };
 const POOLED = { ...DIRECT, skip: DIRECT.skip || skipWithout("pgbouncer") };
 
-/** More changes than the history keeps. The first one is lost, and no later one repairs it. */
-const BEYOND_HISTORY = `
-  DELETE FROM dashboard.orders WHERE id = (SELECT min(id) FROM dashboard.orders);
-  INSERT INTO dashboard.orders SELECT -id, 'Many', 1 FROM generate_series(1, 110) id;
-  DELETE FROM dashboard.orders WHERE id < 0`;
+/** The triggers of an earlier version of the example, which sent each row. */
+const ROW_TRIGGERS = `
+  DROP FUNCTION dashboard.announce_change CASCADE;
+  CREATE FUNCTION dashboard.broadcast_change() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    PERFORM wingbeat.broadcast('orders', 'changed', json_build_object('operation', TG_OP, 'old_id', OLD.id, 'order', NEW));
+    RETURN NULL;
+  END $$;
+  CREATE TRIGGER changed AFTER INSERT OR UPDATE OR DELETE ON dashboard.orders
+    FOR EACH ROW EXECUTE FUNCTION dashboard.broadcast_change();
+  CREATE TRIGGER truncated AFTER TRUNCATE ON dashboard.orders EXECUTE FUNCTION dashboard.broadcast_change()`;
+
+const insertMany = (count) => `INSERT INTO dashboard.orders (customer, total) SELECT n, n % 900 FROM generate_series(1, ${count}) n`;
 
 const browser = await chromiumForFile();
 
@@ -81,22 +90,24 @@ class Tab extends EventEmitter {
   }
 }
 
-/** Inserts a last row, waits until the pages show it, and compares them with the table. */
+/** Waits until the pages show the totals and the newest rows of the table. It changes nothing, which could hide a lost change. */
 async function assertEqual(database, ...tabs) {
-  const last = await database.sql(
-    "INSERT INTO dashboard.orders (customer, total) VALUES (gen_random_uuid(), 1) RETURNING customer",
-  );
-  const table = await database.sql("SELECT id, customer, state, '$' || total FROM dashboard.orders ORDER BY id DESC");
+  const totals = await database.sql(`
+    SELECT count(*), count(*) FILTER (WHERE state = 'new'), '$' || coalesce(sum(total), 0.00) FROM dashboard.orders`);
+  const rows = await database.sql("SELECT id, customer, state, '$' || total FROM dashboard.orders ORDER BY id DESC LIMIT 100");
+  const read = (all) => all.map((one) => Array.from(one.querySelectorAll("dd, td"), (cell) => cell.textContent).join("|"));
   for (const { page, user } of tabs) {
-    await page.getByText(last).waitFor();
+    await eventually("the page is equal to the table", async () => {
+      const [shownTotals, ...shownRows] = await page.locator("dl, tbody tr").evaluateAll(read);
+      assert.deepEqual([shownTotals.replaceAll(",", ""), shownRows.join("\n")], [totals, rows]);
+      return true;
+    });
     await user.connected();
-    const read = (rows) => rows.map(({ cells }) => Array.from(cells, (cell) => cell.textContent).join("|"));
-    assert.deepEqual(await page.locator("tbody tr").evaluateAll(read), table.split("\n"));
     assert.deepEqual(user.faults, []);
   }
 }
 
-/** Changes one row. Writers compete for the newest rows, and leave older ones alone, so a lost change stays visible. */
+/** Changes one row. Writers compete for the newest rows. */
 function randomTransaction() {
   const pick = (choices) => choices[Math.floor(Math.random() * choices.length)];
   const where = `WHERE id = (SELECT id FROM dashboard.orders ORDER BY id DESC OFFSET ${pick([0, 1, 2])} LIMIT 1)`;
@@ -137,21 +148,82 @@ async function openDuringChanges(t, database, nodes) {
   return tabs;
 }
 
-test("a page recovers a short absence from the history, and loads a snapshot after a long one", DIRECT, async (t) => {
+test("a page that was away loads what it has missed, also from another node", DIRECT, async (t) => {
   const { database, nodes } = await start(t);
   const [away, present] = await openDuringChanges(t, database, nodes);
   away.relay.target = nodes[1].url;
   await away.isAwayDuring(() => withChanges(database));
   await assertEqual(database, away, present);
-  assert.deepEqual([away.count("recovered"), away.count("snapshot")], [1, 1]);
+});
 
-  await away.isAwayDuring(async () => {
-    await database.sql(BEYOND_HISTORY);
-    await assertEqual(database, present);
+test("a page shows 100 rows of a large table, and a bulk change is one message, also in an older database", DIRECT, async (t) => {
+  const { database, nodes } = await start(t);
+  await Promise.all(nodes.map((node) => node.stop("SIGKILL")));
+  await database.sql(ROW_TRIGGERS);
+  await Promise.all(nodes.map((node) => node.start()));
+  const tabs = [await Tab.open(t, nodes[0]), await Tab.open(t, nodes[1])];
+  await assertEqual(database, ...tabs);
+  const changes = [
+    insertMany(20_000),
+    "UPDATE dashboard.orders SET state = 'paid' WHERE id % 2 = 0",
+    // Older rows take the places of deleted ones.
+    "DELETE FROM dashboard.orders WHERE id > 19950",
+    // Only the totals show this one.
+    "UPDATE dashboard.orders SET total = 1 WHERE id = 1",
+    "DO $$ BEGIN FOR n IN 1..500 LOOP DELETE FROM dashboard.orders WHERE id = n; END LOOP; END $$",
+    `BEGIN; SAVEPOINT start; ${insertMany(1)}; ROLLBACK TO start; ${insertMany(2)}; COMMIT`,
+    "TRUNCATE dashboard.orders",
+  ];
+  // One connection runs them all, because the trigger must not remember an earlier transaction.
+  const session = new Session(database.url);
+  t.after(() => session.close());
+  for (const change of changes) {
+    await session.sql(change);
+    await assertEqual(database, ...tabs);
+    if (change !== changes[0]) continue;
+    await tabs[0].page.getByText("These are the newest 100 orders.").waitFor();
+    await tabs[0].user.screenshot("dashboard-large");
+  }
+  for (const tab of tabs) assert.equal(tab.count("changed"), changes.length);
+});
+
+test("all pages of a node share a query, but none gets one that began before it asked", DIRECT, async (t) => {
+  const { database, nodes } = await start(t);
+  // A query of this view reads the table, and then waits for a lock. Its `total` tells it apart from other queries.
+  await database.sql(`
+    ALTER TABLE dashboard.orders RENAME TO stored;
+    CREATE FUNCTION gate() RETURNS numeric LANGUAGE sql AS 'SELECT pg_advisory_xact_lock_shared(7); SELECT pg_backend_pid()';
+    CREATE VIEW dashboard.orders AS SELECT id, customer, gate() AS total, state FROM dashboard.stored`);
+  const tab = await Tab.open(t, nodes[0]);
+  await tab.user.connected();
+  const crowd = await tab.page.evaluateHandle(async () => {
+    const { Socket } = await import("/wingbeat.js");
+    const join = async () => {
+      const socket = new Socket("/socket", { timeout: 60_000 });
+      socket.connect();
+      const channel = socket.channel("orders");
+      await channel.join().answer();
+      return channel;
+    };
+    return Promise.all(Array.from({ length: 30 }, join));
   });
-  await withChanges(database, () => away.user.connected());
-  await assertEqual(database, away, present);
-  assert.deepEqual([away.count("gap"), away.count("snapshot")], [1, 2]);
+  const load = (channels) => Promise.all(channels.map((channel) => channel.push("load").answer()));
+
+  const session = new Session(database.url);
+  t.after(() => session.close());
+  await session.sql("SELECT pg_advisory_lock(7); DELETE FROM dashboard.stored WHERE id = 1");
+  const waiting = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 7 AND NOT granted";
+  await eventually("the page's query waits", async () => (await session.sql(waiting)) === "1");
+  await session.sql("DELETE FROM dashboard.stored WHERE id = 2");
+  const began = performance.now();
+  const loading = crowd.evaluate(load);
+  // The answer to a ping shows that the server has read the request before it.
+  await crowd.evaluate((channels) => Promise.all(channels.map(({ socket }) => new Promise((pong) => socket.ping(pong)))));
+  await session.sql("SELECT pg_advisory_unlock(7)");
+  const snapshots = await loading;
+  assert.deepEqual(snapshots.map(({ count }) => count), Array(30).fill(1));
+  const queries = new Set(snapshots.map(({ sum }) => sum)).size;
+  assert.ok(queries < 10 && queries <= 1 + (performance.now() - began) / 500, `${queries} queries`);
 });
 
 test("pages stay equal when a node is killed, and when PostgreSQL restarts or crashes", DIRECT, async (t) => {
@@ -173,30 +245,22 @@ test("pages stay equal when a node is killed, and when PostgreSQL restarts or cr
   await withChanges(database);
   await database.kill();
   const late = await Tab.open(t, nodes[1]);
-  await late.receives("error");
+  await late.page.getByRole("status").getByText("Cannot load the orders. Trying again").waitFor();
+  await late.user.screenshot("dashboard-failed");
   await database.start();
   await withChanges(database);
   await assertEqual(database, ...tabs, late);
 });
 
-test("changes may overtake a snapshot, or arrive after one that has them; through PgBouncer", POOLED, async (t) => {
+test("a page loads again if changes overtake its snapshot; through PgBouncer", POOLED, async (t) => {
   const { database, nodes } = await start(t, "pgbouncer");
-  const overtaken = await Tab.open(t, nodes[0], { snapshot: [] });
-  const lagging = await Tab.open(t, nodes[1], { new: [], changed: [] });
-  await Promise.all([overtaken.receives("snapshot"), lagging.receives("new")]);
-  await database.sql(`
-    UPDATE dashboard.orders SET total = 5 WHERE id = 1;
-    TRUNCATE dashboard.orders;
-    INSERT INTO dashboard.orders VALUES (101, 'Deleted', 1), (102, 'Moved', 2);
-    UPDATE dashboard.orders SET state = 'paid';
-    DELETE FROM dashboard.orders WHERE id = 101;
-    UPDATE dashboard.orders SET id = 103`);
-  await overtaken.receives("changed", 8);
-  overtaken.release("snapshot");
-  lagging.release("new");
-  await lagging.page.getByText("Moved").waitFor();
-  lagging.release("changed");
-  await assertEqual(database, overtaken, lagging);
+  const tab = await Tab.open(t, nodes[0], { snapshot: [] });
+  await tab.receives("snapshot");
+  for (const id of [1, 2]) await database.sql(`UPDATE dashboard.orders SET total = 5 WHERE id = ${id}`);
+  await tab.receives("changed", 2);
+  tab.release("snapshot");
+  await assertEqual(database, tab);
+  assert.equal(tab.count("snapshot"), 2);
 });
 
 test("a page ignores a snapshot from before a gap, and replaces one that was lost", DIRECT, async (t) => {
@@ -237,6 +301,8 @@ test("the page's commands work, text stays text, and axe finds no fault", DIRECT
   await database.sql("UPDATE dashboard.orders SET customer = '<img src=x> & \"Zoë\" ' || repeat('W', 60) WHERE id = 1");
   await assertEqual(database, tab);
   await check("narrow", NARROW, "dark");
+  const rename = (text) => database.sql(`UPDATE dashboard.orders SET customer = '${text}' WHERE id = 3`);
+  await checkUserText(page, rename, { maxLength: 100 });
 
   await database.sql("TRUNCATE dashboard.orders");
   await page.getByText("The table is empty.").waitFor();

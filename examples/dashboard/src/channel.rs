@@ -4,19 +4,19 @@ use serde::Deserialize;
 use wingbeat::prelude::*;
 
 use crate::BoxError;
-use crate::database::Database;
+use crate::snapshots::Snapshots;
 
 pub(crate) struct Viewer;
 
 impl Socket for Viewer {
-    type State = Database;
+    type State = Snapshots;
 
     fn channels(routes: &mut Routes<Self>) {
-        routes.channel::<Orders>("orders").with_rate_limit(Rate::per_second(1).with_burst(5));
+        routes.channel::<Orders>("orders").with_rate_limit(Rate::per_second(2).with_burst(5));
     }
 
     /// **This admits everybody.** A real application verifies a session or a token here; see `docs/guide/login.md`.
-    async fn connect(_: &Params, _: &ConnectInfo<Database>) -> Result<Self, Refusal> {
+    async fn connect(_: &Params, _: &ConnectInfo<Snapshots>) -> Result<Self, Refusal> {
         Ok(Self)
     }
 }
@@ -40,7 +40,6 @@ impl TryChannel for Orders {
     }
 
     async fn handle_in(&mut self, Event::Load: Event, cx: &mut Context<Self>) -> Result<Outcome, BoxError> {
-        let orders = cx.state().orders().await?;
-        Ok(Outcome::ok(json!({ "orders": orders })))
+        Ok(Outcome::ok(cx.state().next().await?))
     }
 }

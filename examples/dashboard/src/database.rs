@@ -4,61 +4,57 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, Error, NoTls};
+use wingbeat::Payload;
 
 use crate::BoxError;
 
-/// After a gap, all pages may ask for a snapshot at once. Those beyond this limit wait.
-const MAX_CONNECTIONS: usize = 4;
 /// A page whose snapshot takes longer gets an error, and asks again.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(crate) struct Database {
-    config: Config,
-    connections: Semaphore,
-}
+/// The errors of a file that has run before. The last means that another node has run it at the same time.
+const HAS_RUN: [SqlState; 3] = [SqlState::DUPLICATE_SCHEMA, SqlState::DUPLICATE_FUNCTION, SqlState::UNIQUE_VIOLATION];
+
+pub(crate) struct Database(Config);
 
 impl Database {
     pub(crate) fn new(url: &str) -> Result<Self, Error> {
         let mut config: Config = url.parse()?;
-        // A snapshot from a replica could lack a change that was broadcast before the page joined.
+        // A snapshot from a replica could lack a change that was already announced.
         config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        Ok(Self { config, connections: Semaphore::new(MAX_CONNECTIONS) })
+        Ok(Self(config))
     }
 
-    /// Runs `schema.sql` as one transaction, unless the schema exists.
-    pub(crate) async fn create_schema(&self) -> Result<(), Error> {
-        match self.connect().await?.batch_execute(include_str!("schema.sql")).await {
-            // The second code means that another node has created it at the same time.
-            Err(error) if matches!(error.code(), Some(&SqlState::DUPLICATE_SCHEMA | &SqlState::UNIQUE_VIOLATION)) => {
-                Ok(())
+    /// Creates the table and its trigger, unless they exist. Each file is one transaction.
+    pub(crate) async fn migrate(&self) -> Result<(), Error> {
+        for file in [include_str!("schema.sql"), include_str!("trigger.sql")] {
+            match self.connect().await?.batch_execute(file).await {
+                Err(error) if error.code().is_some_and(|code| HAS_RUN.contains(code)) => {}
+                result => result?,
             }
-            result => result,
         }
+        Ok(())
     }
 
-    /// Returns all rows, in the same JSON as the trigger sends.
-    pub(crate) async fn orders(&self) -> Result<Value, BoxError> {
+    /// Returns the totals and the newest orders.
+    pub(crate) async fn snapshot(&self) -> Result<Payload, BoxError> {
         let read = async {
-            let _permit = self.connections.acquire().await?;
             let client = self.connect().await?;
             // Without this limit, each retry would leave another query waiting while the table is locked.
             client.batch_execute("BEGIN; SET LOCAL statement_timeout = '4s'").await?;
-            let query = "SELECT coalesce(json_agg(orders), '[]')::text FROM dashboard.orders";
             // Unlike `query_one`, this prepares no named statement, so it works through PgBouncer.
-            let row = client.query_typed_one(query, &[]).await?;
+            let row = client.query_typed_one(include_str!("snapshot.sql"), &[]).await?;
             client.batch_execute("COMMIT").await?;
-            Ok(serde_json::from_str(row.get(0))?)
+            Ok(Payload::json(&serde_json::from_str::<Value>(row.get(0))?)?)
         };
         timeout(TIMEOUT, read).await?
     }
 
     async fn connect(&self) -> Result<Client, Error> {
-        let (client, connection) = self.config.connect(NoTls).await?;
+        let (client, connection) = self.0.connect(NoTls).await?;
         tokio::spawn(timeout(TIMEOUT, connection));
         Ok(client)
     }

@@ -4,11 +4,12 @@
 //!
 //! It creates the schemas `dashboard` and `wingbeat`. For a second node, run the same command with `PORT=4001`.
 //!
-//! Start reading at `schema.sql`, whose trigger broadcasts each change, and at `page/orders.js`, which applies the changes
-//! to a snapshot. There is no login: everybody can see all orders.
+//! Start reading at `trigger.sql`, which announces each change, and at `page/orders.js`, which then loads a new
+//! snapshot. There is no login: everybody can see all orders.
 
 mod channel;
 mod database;
+mod snapshots;
 
 use axum::Router;
 use axum::http::header;
@@ -20,6 +21,7 @@ use wingbeat::prelude::*;
 
 use channel::Viewer;
 use database::Database;
+use snapshots::Snapshots;
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
@@ -54,12 +56,12 @@ async fn main() -> Result<(), BoxError> {
         _ => return Err("expected the arguments --postgres URL".into()),
     };
     let database = Database::new(url)?;
-    database.create_schema().await?;
+    database.migrate().await?;
     let running = Endpoint::new(Config::from_env()?)
-        .with_state(database)
+        .with_state(Snapshots::start(database))
         .with_adapter(Postgres::connect(url))
-        // A page that has missed more changes than this loads a new snapshot.
-        .with_history("orders", History::new().with_max_messages(200))
+        // With a history, the server tells a page when it may have missed a message.
+        .with_history("orders", History::new())
         .socket::<Viewer>("/socket")
         .start(router())?;
     let address = running.local_addr();

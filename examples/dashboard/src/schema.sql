@@ -10,17 +10,3 @@ CREATE TABLE dashboard.orders (
 
 INSERT INTO dashboard.orders (customer, total, state)
 VALUES ('Grace Hopper', 129.00, 'shipped'), ('Alan Turing', 64.50, 'paid'), ('Barbara Liskov', 18.90, 'new');
-
--- Sends the whole row, so a page can apply a change that its snapshot already has. Each role that changes the table
--- needs the right to call `wingbeat.broadcast`.
-CREATE FUNCTION dashboard.broadcast_change() RETURNS trigger LANGUAGE plpgsql AS $$
-BEGIN
-    PERFORM wingbeat.broadcast('orders', 'changed', json_build_object('operation', TG_OP, 'old_id', OLD.id, 'order', NEW));
-    RETURN NULL;
-END $$;
-
--- An AFTER trigger runs while its transaction has the lock, so the changes of one id are sent in the order of their commits.
-CREATE TRIGGER changed AFTER INSERT OR UPDATE OR DELETE ON dashboard.orders
-    FOR EACH ROW EXECUTE FUNCTION dashboard.broadcast_change();
-CREATE TRIGGER truncated AFTER TRUNCATE ON dashboard.orders
-    EXECUTE FUNCTION dashboard.broadcast_change();

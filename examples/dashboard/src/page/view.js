@@ -1,45 +1,45 @@
-// Draws the orders. Values go into `textContent`, so the browser never reads them as HTML.
+// Draws a snapshot. Values go into `textContent`, so the browser never reads them as HTML.
 
 /** @typedef {{ id: number, customer: string, total: number, state: string }} Order */
 
+const number = new Intl.NumberFormat("en");
 const money = new Intl.NumberFormat("en", { style: "currency", currency: "USD" });
 const find = (/** @type {string} */ selector) => /** @type {HTMLElement} */ (document.querySelector(selector));
 
-/** @type {Map<Order, HTMLElement>} */
+/** @type {Map<string, HTMLElement>} the rows of the page, by their order as JSON */
 const rows = new Map();
-let frame = 0;
 
 /** @param {string} text */
 export function showStatus(text) {
+  // A screen reader would announce the same text again.
+  if (find("#status").textContent === text) return;
   find("#status").textContent = text;
   find("#status").classList.toggle("connected", text === "Connected");
 }
 
-/** Draws once per frame, however many changes arrive. @param {Map<number, Order>} orders */
-export function showOrders(orders) {
-  cancelAnimationFrame(frame);
-  frame = requestAnimationFrame(() => {
-    drawRows(orders);
-    const all = [...orders.values()];
-    find("#count").textContent = `${all.length}`;
-    find("#unpaid").textContent = `${all.filter(({ state }) => state === "new").length}`;
-    find("#sum").textContent = money.format(all.reduce((sum, { total }) => sum + total, 0));
-    find("#empty").hidden = all.length > 0;
-  });
+/** @param {{ count: number, unpaid: number, sum: number, orders: Order[] }} snapshot */
+export function showSnapshot({ count, unpaid, sum, orders }) {
+  find("#count").textContent = number.format(count);
+  find("#unpaid").textContent = number.format(unpaid);
+  find("#sum").textContent = money.format(sum);
+  find("#note").textContent = count > 0 ? `These are the newest ${orders.length} orders.` : "The table is empty.";
+  find("#note").hidden = count > 0 && count === orders.length;
+  drawRows(orders);
 }
 
-/** Leaves unchanged rows alone, so a selection or a screen reader keeps its place. @param {Map<number, Order>} orders */
+/** Leaves unchanged rows alone, so a selection or a screen reader keeps its place. @param {Order[]} orders */
 function drawRows(orders) {
-  for (const [order, row] of rows) {
-    if (orders.get(order.id) === order) continue;
+  const wanted = new Map(orders.map((order) => [JSON.stringify(order), order]));
+  for (const [key, row] of rows) {
+    if (wanted.has(key)) continue;
     row.remove();
-    rows.delete(order);
+    rows.delete(key);
   }
   /** @type {HTMLElement | null} */
   let below = null;
-  for (const order of [...orders.values()].sort((a, b) => a.id - b.id)) {
-    if (!rows.has(order)) rows.set(order, find("tbody").insertBefore(rowOf(order), below));
-    below = rows.get(order) ?? null;
+  for (const [key, order] of [...wanted].reverse()) {
+    if (!rows.has(key)) rows.set(key, find("tbody").insertBefore(rowOf(order), below));
+    below = rows.get(key) ?? null;
   }
 }
 
