@@ -8,10 +8,12 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
 
-import { Broker, BROKERS } from "../kit/brokers.js";
+import { ALL_BROKERS, Broker } from "../kit/brokers.js";
 import { chromiumForFile } from "../kit/chromium.js";
+import { FaultyProxy } from "../kit/proxy.js";
+import { checkField, checkUserText } from "../kit/text.js";
 import { Character, NARROW, violations } from "./character.js";
-import { Server } from "./server.js";
+import { checkBrokerUrls, Server } from "./server.js";
 
 const BOARD = process.env.BOARD_EXAMPLE ?? fileURLToPath(new URL("../../target/debug/examples/board", import.meta.url));
 
@@ -40,7 +42,7 @@ function post(server, id, { text = id, colour = "yellow", at = [0, 0] }) {
 }
 
 /**
- * @param {Server} server
+ * @param {{ url: string }} server
  * @param {string} name
  * @param {import("playwright-core").BrowserContextOptions} [options]
  */
@@ -87,9 +89,9 @@ function shown({ page }) {
   });
 }
 
-for (const { name, skip } of BROKERS) {
+for (const { name, skip } of ALL_BROKERS.filter(({ name }) => name !== "pgbouncer")) {
   test(`two pages move cards while their nodes are replaced, and end alike: ${name}`, { skip }, async (t) => {
-    const [file, broker] = [newFile(), await Broker.start(t, /** @type {"nats" | "redis"} */ (name))];
+    const [file, broker] = [newFile(), await Broker.start(t, /** @type {"nats" | "redis" | "postgres"} */ (name))];
     const first = await Server.start(t, [BOARD, file, broker.url]);
     const second = await Server.start(t, [BOARD, file, broker.url]);
     // The first node loads the room, so the first replacement is that of its owner.
@@ -144,6 +146,89 @@ for (const { name, skip } of BROKERS) {
   });
 }
 
+test("each scheme of a broker is accepted, and another is refused with examples", (t) => checkBrokerUrls(t, [BOARD, newFile()]));
+
+test("on a silent network, a page marks its unconfirmed edits, asks before it is left, and sends them later", async (t) => {
+  const server = await Server.start(t, [BOARD, newFile()]);
+  for (const id of ["edited", "deleted", "untouched"]) await post(server, id, {});
+  const relay = await FaultyProxy.start(server.url, t);
+  const ada = await arrive({ url: `http://${relay.address}` }, "Ada", { viewport: NARROW });
+  const { page } = ada;
+  const warning = page.getByText("Some changes are not confirmed yet.");
+  await confirmed(ada);
+
+  relay.silence();
+  // A deleted card cannot be marked, so the warning must come without one.
+  await card(ada, "deleted").getByRole("button", { name: "Delete" }).click();
+  await warning.waitFor();
+  assert.equal(await page.getByRole("status").textContent(), "Waiting");
+  await card(ada, "edited").getByRole("textbox").fill("offline");
+  await card(ada, "offline").getByText("Not confirmed").waitFor();
+  assert.equal(await card(ada, "untouched").getByText("Not confirmed").isVisible(), false);
+  await ada.screenshot("board-unconfirmed-narrow");
+  assert.deepEqual(await violations(ada), []);
+  const [question] = await Promise.all([page.waitForEvent("dialog"), page.close({ runBeforeUnload: true })]);
+  assert.equal(question.type(), "beforeunload");
+  await question.dismiss();
+
+  relay.restore();
+  await confirmed(ada);
+  assert.equal(await page.getByText(/not confirmed/i).filter({ visible: true }).count(), 0);
+  page.on("dialog", (dialog) => {
+    ada.faults.push("the page has asked, although all edits are confirmed");
+    dialog.accept();
+  });
+  await page.reload();
+  await ada.connected();
+  assert.deepEqual(Object.values(await shown(ada)).map(({ text }) => text), ["offline", "untouched"]);
+  assert.deepEqual(ada.faults, []);
+});
+
+test("a phone shows every card without scrolling sideways, adds cards at free places, and can arrange them", async (t) => {
+  const server = await Server.start(t, [BOARD, newFile()]);
+  await post(server, "far", { at: [2100, 1400] });
+  const ada = await arrive(server, "Ada", { viewport: NARROW, isMobile: true, hasTouch: true });
+  const bert = await arrive(server, "Bert");
+  for (let count = 0; count < 6; count += 1) {
+    await ada.page.getByRole("button", { name: "Add card" }).tap();
+    await ada.page.keyboard.type(`Card ${count}`);
+  }
+  await card(bert, "Card 5").waitFor();
+  await ada.screenshot("board-phone");
+  for (const { at } of Object.values(await shown(ada))) assert.equal(at[0], 12);
+  assert.equal(await ada.page.locator("main").evaluate((main) => main.scrollWidth), NARROW.width);
+  const places = Object.values(await shown(bert)).map(({ at }) => at);
+  for (const [x, y] of places) {
+    assert.equal(places.filter((other) => Math.abs(other[0] - x) < 208 && Math.abs(other[1] - y) < 152).length, 1);
+  }
+
+  await ada.page.getByLabel("Arrange the cards").tap();
+  await handle(ada, "Card 0").scrollIntoViewIfNeeded();
+  await drag(ada, "Card 0", [30, 10]);
+  await ada.screenshot("board-phone-arranged");
+  await confirmed(ada);
+  await post(server, "last", {});
+  await Promise.all([card(ada, "last").waitFor(), card(bert, "last").waitFor()]);
+  assert.deepEqual(await shown(ada), await shown(bert));
+  assert.deepEqual(Object.values(await shown(bert)).find(({ text }) => text === "Card 0")?.at, [66, 46]);
+});
+
+test("cards and names have their own direction, and stay in their place", async (t) => {
+  const server = await Server.start(t, [BOARD, newFile()]);
+  await post(server, "card", {});
+  const [ada, bert] = [await arrive(server, "Ada"), await arrive(server, "Bert")];
+  await checkField(ada.page.getByLabel("Text"));
+  await checkField(bert.page.getByLabel("Your name"));
+  await bert.page.mouse.move(400, 300);
+  const rename = async (/** @type {string} */ name) => {
+    await bert.page.getByLabel("Your name").fill(name);
+    await bert.page.keyboard.press("Enter");
+  };
+  // While Ada's clock stands, her page hides no cursor, so it changes only when a new name arrives.
+  await ada.stopClock();
+  await checkUserText(ada.page, rename);
+});
+
 test("a card is added, written, painted, moved and deleted by keyboard alone; texts stay text", async (t) => {
   const server = await Server.start(t, [BOARD, newFile()]);
   const [bert, ada] = [await arrive(server, "<i>Bert</i>"), await arrive(server, "Ada")];
@@ -189,7 +274,7 @@ test("a full board and a bad card are refused with a reason", async (t) => {
   assert.deepEqual([refused.status, await refused.text()], [409, "the board is full"]);
   const ada = await arrive(server, "Ada");
   await ada.page.getByRole("button", { name: "Add card" }).click();
-  await ada.page.getByRole("alert").getByText("the board is full").waitFor();
+  await ada.page.getByRole("alert").getByText("The board is full. Delete a card first.").waitFor();
   assert.equal(await ada.page.getByRole("article").count(), 200);
 });
 

@@ -1,6 +1,7 @@
 // Runs the program under test, by default the chat, on a free port. After a stop it starts again at the same port,
 // because open pages reconnect there.
 
+import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 
 import { holdAddress } from "../kit/port.js";
@@ -11,6 +12,22 @@ const SECRET = "a secret of the tests, long enough to be taken, and known to nob
 
 /** The server refuses settings that it does not know, such as the variables that name programs for the tests. */
 const ENVIRONMENT = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("WINGBEAT_")));
+
+/**
+ * Checks that an example starts with each scheme of a broker's URL as its last argument, and refuses another scheme.
+ * @param {import("node:test").TestContext} t
+ * @param {string[]} command
+ */
+export async function checkBrokerUrls(t, command) {
+  // No broker listens there, so the nodes serve alone.
+  const address = await holdAddress();
+  for (const scheme of ["nats", "tls", "redis", "rediss", "postgres", "postgresql"]) {
+    const server = await Server.start(t, [...command, `${scheme}://user@${address}`]);
+    await server.stop("SIGKILL");
+  }
+  const expected = "expected a broker URL such as nats://HOST, redis://HOST or postgres://USER@HOST/DATABASE";
+  await assert.rejects(Server.start(t, [...command, `mysql://${address}`]), new RegExp(expected));
+}
 
 export class Server {
   /** @type {Program | undefined} */

@@ -2,7 +2,8 @@
 //!
 //!     cargo run -p wingbeat --example board --features rooms -- board.sqlite
 //!
-//! Several nodes share the file and a NATS or Redis server. Stop one of them: its cards stay, and the others go on.
+//! Several nodes share the file and a broker, which needs the feature `nats`, `redis` or `postgres`. Stop one of the
+//! nodes: its cards stay, and the others go on.
 //!
 //!     PORT=4001 cargo run -p wingbeat --example board --features rooms,redis -- board.sqlite redis://127.0.0.1
 //!     PORT=4002 cargo run -p wingbeat --example board --features rooms,redis -- board.sqlite redis://127.0.0.1
@@ -85,13 +86,16 @@ async fn add_card(
 }
 
 fn with_broker(endpoint: Endpoint<Store>, url: Option<String>) -> Result<Endpoint<Store>, &'static str> {
-    match url {
-        None => Ok(endpoint),
+    let Some(url) = url else { return Ok(endpoint) };
+    match url.split(':').next() {
         #[cfg(feature = "nats")]
-        Some(url) if url.starts_with("nats:") => Ok(endpoint.with_adapter(wingbeat::nats::Nats::connect(url))),
+        Some("nats" | "tls") => Ok(endpoint.with_adapter(wingbeat::nats::Nats::connect(url))),
         #[cfg(feature = "redis")]
-        Some(url) if url.starts_with("redis:") => Ok(endpoint.with_adapter(wingbeat::redis::Redis::connect(url))),
-        Some(_) => Err("expected nats://HOST with the feature `nats`, or redis://HOST with the feature `redis`"),
+        Some("redis" | "rediss") => Ok(endpoint.with_adapter(wingbeat::redis::Redis::connect(url))),
+        #[cfg(feature = "postgres")]
+        Some("postgres" | "postgresql") => Ok(endpoint.with_adapter(wingbeat::postgres::Postgres::connect(url))),
+        _ => Err("expected a broker URL such as nats://HOST, redis://HOST or postgres://USER@HOST/DATABASE, \
+            and a build with that broker's feature: nats, redis or postgres"),
     }
 }
 

@@ -2,13 +2,17 @@
 // Phoenix client joins again by itself after any error.
 
 import { Socket } from "/wingbeat.js";
-import { COLOURS, drawCards, find, focusCard, onBoard } from "./cards.js";
+import { BOARD, COLOURS, drawCards, find, focusCard, isList, onBoard, textOf } from "./cards.js";
 import { drawCursor, hideCursors, watchPointer } from "./cursors.js";
 import { Replica } from "./replica.js";
 
 const replica = new Replica(draw, (reason) => {
-  find("#alert").textContent = `Not changed: ${reason}.`;
+  console.warn("the server has refused an edit:", reason);
+  const isFull = reason === "the board is full";
+  find("#alert").textContent = isFull ? "The board is full. Delete a card first." : "A change was refused and undone.";
 });
+/** What the page says about its connection. */
+let connection = "Connecting";
 
 const name = find("#name");
 name.value = sessionStorage.getItem("name") ?? `Guest ${Math.ceil(Math.random() * 99)}`;
@@ -18,47 +22,73 @@ socket.connect();
 let channel = join();
 
 function join() {
-  const channel = socket.channel("board:team", { name: name.value.trim() || "Guest" });
+  const channel = socket.channel("board:team", { name: textOf(name).trim() || "Guest" });
   let you = 0;
   channel.on("edited", ({ edit, member, person }) => {
     if (edit.event !== "cursor") replica.handleBroadcast(edit);
     else if (member !== you) drawCursor(member, person.name, edit.payload.at);
   });
-  channel.onError(() => showStatus("Reconnecting"));
+  channel.onError(() => showConnection("Reconnecting"));
   channel
     .join()
     .receive("ok", (snapshot) => {
       you = snapshot.you;
       hideCursors();
       replica.handleSnapshot(channel, snapshot.cards);
-      showStatus("Connected");
+      showConnection("Connected");
     })
-    .receive("error", ({ reason }) => showStatus(`Reconnecting: ${reason}`));
+    .receive("error", ({ reason }) => {
+      console.warn("the server has refused the join:", reason);
+      showConnection("Reconnecting");
+    });
   return channel;
 }
 
 /** @param {string} text */
-function showStatus(text) {
-  find("#status").textContent = text;
-  find("#status").classList.toggle("connected", text === "Connected");
+function showConnection(text) {
+  connection = text;
+  draw();
 }
 
 function draw() {
   drawCards(replica);
-  find("#empty").hidden = replica.cards.size > 0;
+  find("#empty").hidden = replica.cards.size > 0 || connection === "Connecting";
   find("#cards").ariaBusy = `${replica.hasUnconfirmedEdits}`;
+  const isLate = replica.lateCards.size > 0;
+  const status = isLate && connection === "Connected" ? "Waiting" : connection;
+  say(find("#status"), status);
+  find("#status").classList.toggle("connected", status === "Connected");
+  say(find("#warning"), isLate ? "Some changes are not confirmed yet. Keep this page open, or they may be lost." : "");
 }
 
-/** Returns a free place in the visible part of the board, or a random one if that part is full. */
+/** Leaves an unchanged text alone: a screen reader would announce it again. @param {Node} node @param {string} text */
+function say(node, text) {
+  if (node.textContent !== text) node.textContent = text;
+}
+
+// An edit becomes late without any event.
+setInterval(() => replica.hasUnconfirmedEdits && draw(), 250);
+
+// Only this page has its unconfirmed edits, so the browser asks before it leaves.
+addEventListener("beforeunload", (event) => {
+  if (replica.hasUnconfirmedEdits) event.preventDefault();
+});
+
+/** Returns the free place that is nearest to the top left of the visible part, or a random place if none is free. */
 function freePlace() {
   const { scrollLeft, scrollTop, clientWidth, clientHeight } = find("main");
+  const [left, top] = isList() ? [0, 0] : [scrollLeft, scrollTop];
   const cards = [...replica.cards.values()];
-  for (let y = scrollTop + 36; y + 152 < scrollTop + clientHeight; y += 24) {
-    for (let x = scrollLeft + 36; x + 208 < scrollLeft + clientWidth; x += 24) {
-      if (cards.every(({ at }) => Math.abs(at[0] - x) >= 232 || Math.abs(at[1] - y) >= 176)) return onBoard(x, y);
+  let best = { at: onBoard(left + Math.random() * 200, top + Math.random() * 200), distance: Infinity };
+  for (let y = top + 36; y + 152 < BOARD.height; y += 24) {
+    for (let x = left + 36; x + 208 < BOARD.width; x += 24) {
+      const distance = Math.max((x - left + 208) / clientWidth, (y - top + 152) / clientHeight);
+      if (distance >= best.distance) break;
+      const isFree = cards.every(({ at }) => Math.abs(at[0] - x) >= 232 || Math.abs(at[1] - y) >= 176);
+      if (isFree) best = { at: onBoard(x, y), distance };
     }
   }
-  return onBoard(scrollLeft + Math.random() * (clientWidth - 208), scrollTop + Math.random() * (clientHeight - 152));
+  return best.at;
 }
 
 find("#add").addEventListener("click", () => {

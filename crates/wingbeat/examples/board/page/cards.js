@@ -6,7 +6,7 @@
 export const COLOURS = ["yellow", "pink", "green", "blue", "violet"];
 
 /** The size of the board in pixels, and of a card. */
-const BOARD = { width: 2400, height: 1600 };
+export const BOARD = { width: 2400, height: 1600 };
 const CARD = { width: 208, height: 152 };
 
 /** @type {Record<string, Point | undefined>} */
@@ -41,6 +41,19 @@ export function onBoard(x, y, { width, height } = CARD) {
   return [clamp(Math.round(x), BOARD.width - width), clamp(Math.round(y), BOARD.height - height)];
 }
 
+/**
+ * Returns a field's text as the server accepts it: whole characters within `maxlength`, which an input method can exceed.
+ * @param {HTMLInputElement} field
+ */
+export function textOf(field) {
+  return field.value.slice(0, field.maxLength).replace(/\p{Surrogate}/gu, "");
+}
+
+/** Whether the cards are a list, as on a phone, and not at their places. */
+export function isList() {
+  return !find("#cursors").checkVisibility();
+}
+
 /** Puts the focus into the text of a card. @param {string} id */
 export function focusCard(id) {
   elements.get(id)?.querySelector("textarea")?.focus();
@@ -48,7 +61,7 @@ export function focusCard(id) {
 
 /** Makes the page show these cards. Elements that stay keep their focus and selection. @param {Replica} replica */
 export function drawCards(replica) {
-  const { cards } = replica;
+  const { cards, lateCards } = replica;
   for (const [id, element] of elements) {
     if (cards.has(id)) continue;
     if (element.contains(document.activeElement)) find("#add").focus();
@@ -61,7 +74,8 @@ export function drawCards(replica) {
     if (field.value !== text) field.value = text;
     element.ariaLabel = text || "Empty card";
     element.dataset.colour = colour;
-    element.style.translate = `${at[0]}px ${at[1]}px`;
+    element.style.setProperty("--at", `${at[0]}px ${at[1]}px`);
+    find(".late", element).hidden = !lateCards.has(id);
     find(".paint", element).ariaLabel = `Colour: ${colour}`;
   }
 }
@@ -73,10 +87,7 @@ export function drawCards(replica) {
 function createCard(id, replica) {
   const element = copy("#card");
   const field = find("textarea", element);
-  field.addEventListener("input", () => {
-    // An input method can exceed `maxlength`. A longer text, or half a character, would end the channel.
-    replica.edit("write", { id, text: field.value.slice(0, field.maxLength).replace(/\p{Surrogate}/gu, "") });
-  });
+  field.addEventListener("input", () => replica.edit("write", { id, text: textOf(field) }));
   find(".delete", element).addEventListener("click", () => replica.edit("delete", { id }));
   find(".paint", element).addEventListener("click", () => {
     const next = COLOURS.indexOf(element.dataset.colour ?? "") + 1;

@@ -1,6 +1,6 @@
 // Live cursors. The room only passes them on, so each page repeats its position, and hides cursors that fall silent.
 
-import { copy, find, onBoard } from "./cards.js";
+import { copy, find, isList, onBoard } from "./cards.js";
 
 /** @typedef {import("./replica.js").Point} Point */
 
@@ -22,7 +22,7 @@ export function watchPointer(send) {
   let due = Infinity;
   board.addEventListener("pointermove", ({ clientX, clientY }) => {
     const { left, top } = board.getBoundingClientRect();
-    at = onBoard(clientX - left, clientY - top, { width: 0, height: 0 });
+    at = isList() ? null : onBoard(clientX - left, clientY - top, { width: 0, height: 0 });
     due = 0;
   });
   board.addEventListener("pointerleave", () => {

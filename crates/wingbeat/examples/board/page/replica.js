@@ -6,10 +6,12 @@
 /** @typedef {{ event: string, payload: { id: string, card?: Card } & Partial<Card> }} Edit */
 
 /** After these errors the page sends an edit again. That is safe: an edit that runs twice has no further effect. */
-const PASSING_ERRORS = ["room unavailable", "room busy", "room crashed", "no answer", "timeout"];
+const PASSING_ERRORS = ["room unavailable", "room busy", "room crashed", "no answer", "busy", "rate_limited", "timeout"];
 const RETRY_MS = 500;
 /** The pause between two edits. A drag sends only its newest position after each. */
 const PAUSE_MS = 25;
+/** An edit is late if the room has not confirmed it in this time. A lost connection can take far longer to notice. */
+const LATE_MS = 1000;
 
 /**
  * Changes `cards` as `handle_call` in room.rs does.
@@ -26,7 +28,7 @@ function apply(cards, { event, payload: { id, card: added, ...fields } }) {
 export class Replica {
   /** @type {Map<string, Card>} */
   #confirmed = new Map();
-  /** @type {Map<string, Edit>} the newest edit of each kind and card */
+  /** @type {Map<string, Edit & { since: number }>} the newest edit of each kind and card, and since when one waits */
   #unconfirmed = new Map();
   /** @type {import("/wingbeat.js").Channel | undefined} */
   #channel;
@@ -53,6 +55,12 @@ export class Replica {
     return this.#unconfirmed.size > 0;
   }
 
+  /** The ids of the cards that have a late edit. */
+  get lateCards() {
+    const late = [...this.#unconfirmed.values()].filter(({ since }) => performance.now() - since >= LATE_MS);
+    return new Set(late.map(({ payload }) => payload.id));
+  }
+
   /**
    * Starts again from the reply to a join.
    * @param {import("/wingbeat.js").Channel} channel
@@ -77,7 +85,8 @@ export class Replica {
    * @param {Edit["payload"]} payload
    */
   edit(event, payload) {
-    this.#unconfirmed.set(`${event} ${payload.id}`, { event, payload });
+    const key = `${event} ${payload.id}`;
+    this.#unconfirmed.set(key, { event, payload, since: this.#unconfirmed.get(key)?.since ?? performance.now() });
     if (!this.#attempt) this.#sendNext();
     this.onChange();
   }
@@ -112,6 +121,6 @@ export class Replica {
   #forget(key, edit) {
     const newest = this.#unconfirmed.get(key);
     this.#unconfirmed.delete(key);
-    if (newest && newest !== edit) this.#unconfirmed.set(key, newest);
+    if (newest && newest !== edit) this.#unconfirmed.set(key, { ...newest, since: performance.now() });
   }
 }
