@@ -7,7 +7,8 @@ import { fileURLToPath } from "node:url";
 
 import { chromiumForFile } from "../kit/chromium.js";
 import { Program } from "../kit/program.js";
-import { Character } from "./character.js";
+import { checkField, checkUserText } from "../kit/text.js";
+import { Character, NARROW } from "./character.js";
 
 const inProject = (/** @type {string} */ path) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 const HELLO = process.env.HELLO_EXAMPLE ?? inProject("target/debug/examples/hello");
@@ -30,10 +31,13 @@ test("two windows read each other's messages", async (t) => {
     await speaker.message.press("Enter");
     await speaker.page.getByText(text).waitFor();
   };
-  const [ada, bert] = [await Character.arrive(browser, url), await Character.arrive(browser, url)];
+  const [ada, bert] = [await Character.arrive(browser, url, { viewport: NARROW, isMobile: true }), await Character.arrive(browser, url)];
   // Ada's own message shows that she has joined.
   await shout(ada, "Anybody here?");
   await shout(bert, "Yes, Bert.");
   await ada.page.getByText("Yes, Bert.").waitFor();
+  await checkUserText(ada.page, (text) => shout(bert, text), { maxLength: 200 });
+  await ada.screenshot("hello-narrow");
+  await checkField(bert.message);
   assert.deepEqual([...ada.faults, ...bert.faults], []);
 });
