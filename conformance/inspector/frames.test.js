@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { chromiumForFile } from "../kit/chromium.js";
+import { checkUserText } from "../kit/text.js";
 import { Onlooker } from "./onlooker.js";
 import { RecordingBuilder } from "./script.js";
 
@@ -25,6 +26,22 @@ test("cl_in2_in3_messages_or_the_frames_that_they_came_in", async () => {
     ["text", "continuation", "ping", "continuation"],
   );
   assert.deepEqual(onlooker.faults, []);
+});
+
+test("the names and strings of a payload have their own direction, and stay in their place", async () => {
+  const { onlooker, server, page } = await Onlooker.arrive(browser);
+  // DejaVu Sans Mono stacks no accents, but other fonts of that kind do.
+  await page.locator("html").evaluate((html) => html.style.setProperty("--mono", "sans-serif"));
+  await onlooker.counts("25 lines");
+  const builder = new RecordingBuilder();
+  const open = async (/** @type {string} */ text) => {
+    builder.frame(9, "client", "text", JSON.stringify({ first: "field", [text]: "a value", text, last: "field" }));
+    server.say(builder.rows.slice(-1));
+    await onlooker.counts(`${25 + builder.rows.length} lines`);
+    await onlooker.grid.press("End");
+    await onlooker.grid.press("Enter");
+  };
+  await checkUserText(page.locator(".tree"), open, { maxLength: 200 });
 });
 
 test("cl_in2_times_since_open_and_since_the_one_before", async () => {

@@ -35,8 +35,18 @@ export function element(tag, first = {}, ...rest) {
     else if (value === true) made.setAttribute(name, "");
     else if (value !== false && value !== undefined) made.setAttribute(name, `${value}`);
   }
-  made.append(...children);
+  // The text of a field is sent as it is.
+  made.append(...children.map((child) => (typeof child === "string" && tag !== "textarea" ? escaped(child) : child)));
   return made;
+}
+
+/**
+ * Writes the characters that set the direction of text as JSON escapes. They are invisible, and would reorder the text
+ * after them.
+ * @param {string} text
+ */
+export function escaped(text) {
+  return text.replace(/[\u202a-\u202e\u2066-\u2069]/g, (control) => `\\u${control.charCodeAt(0).toString(16)}`);
 }
 
 /**

@@ -2,7 +2,7 @@
 // lines while the user scrolls, so each drawing must set everything that can differ.
 
 import { cells, COLUMNS, FLAGS_LEGEND, spoken, TIME_HEADINGS } from "./cells.js";
-import { element, find } from "./element.js";
+import { element, escaped, find } from "./element.js";
 import { List } from "./list.js";
 
 /** @typedef {import("./address.js").View} View */
@@ -185,7 +185,7 @@ export class Grid {
     const { raw, time } = this.#view;
     const said = { ...cells(line, time, raw), ...spoken(line, raw) };
     for (const [name, text] of this.#texts.get(row) ?? []) {
-      const wanted = said[/** @type {keyof typeof said} */ (name)];
+      const wanted = escaped(said[/** @type {keyof typeof said} */ (name)]);
       if (text.data !== wanted) text.data = wanted;
     }
     const isChosen = line === this.chosen;

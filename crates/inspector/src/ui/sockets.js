@@ -2,7 +2,7 @@
 // their connection.
 
 import { stateOf } from "./connection.js";
-import { element, find } from "./element.js";
+import { element, escaped, find } from "./element.js";
 import { bytes, count, counted, duration } from "./figures.js";
 import { List } from "./list.js";
 
@@ -162,7 +162,8 @@ export class Sockets {
     const texts = connection ? describe(connection, Date.now() / 1000) : this.#summary();
     for (const [at, text] of texts.entries()) {
       const part = line.children[at];
-      if (part && part.textContent !== text) part.textContent = text;
+      const shown = escaped(text);
+      if (part && part.textContent !== shown) part.textContent = shown;
     }
     line.id = `socket-${connection?.id ?? "all"}`;
     line.dataset.index = `${index}`;
