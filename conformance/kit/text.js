@@ -84,29 +84,42 @@ async function wrongDirections(found, word) {
   return first.flatMap(({ left }, index) => ((last[index]?.left ?? left) < left ? [] : [`place ${index} ends at the right`]));
 }
 
-/** Covers the lines of the text, and looks whether the page changes if the text has no colour. @param {Locator} found @param {string} word */
+/** Looks whether a pixel above or below the text changes with the colour of the text. @param {Locator} found @param {string} word */
 async function strayInk(found, word) {
   const page = found.page();
-  const lines = (await rectangles(found, word)).map(({ top, height }) => [top - MARGIN, height + 2 * MARGIN]);
-  const covers = await page.evaluateHandle((lines) => {
-    return lines.map(([top, height]) => {
-      const cover = document.documentElement.appendChild(document.createElement("div"));
-      cover.style.cssText = `position: fixed; z-index: 99; inset: ${top}px 0 auto; height: ${height}px; background: black`;
-      return cover;
-    });
-  }, lines);
   const paint = (/** @type {string} */ colour) =>
     found.evaluateAll((all, colour) => {
       for (const one of all) one.style.setProperty("-webkit-text-fill-color", colour);
     }, colour);
-  const withInk = await page.screenshot({ animations: "disabled" });
-  await paint("transparent");
-  const withoutInk = await page.screenshot({ animations: "disabled" });
+  const pictures = [];
+  for (const colour of ["transparent", "magenta"]) {
+    await paint(colour);
+    pictures.push((await page.screenshot({ animations: "disabled", scale: "css" })).toString("base64"));
+  }
   await paint("");
-  await covers.evaluate((all) => {
-    for (const one of all) one.remove();
-  });
-  return withInk.equals(withoutInk) ? [] : ["there is ink above or below the text"];
+  const rows = await page.evaluate(changedRows, pictures);
+  const lines = await rectangles(found, word);
+  if (rows.length === 0) return ["the text has no ink"];
+  const stray = rows.filter((y) => lines.every(({ top, height }) => y < top - MARGIN || y > top + height + MARGIN));
+  return stray.length === 0 ? [] : [`there is ink in the rows ${stray}`];
+}
+
+/** Runs in the page. Returns the rows of pixels in which two PNG files differ. @param {string[]} pictures as base64 */
+async function changedRows(pictures) {
+  const decode = async (/** @type {string} */ picture) => {
+    const image = await createImageBitmap(new Blob([Uint8Array.from(atob(picture), (byte) => byte.charCodeAt(0))]));
+    const canvas = /** @type {OffscreenCanvasRenderingContext2D} */ (new OffscreenCanvas(image.width, image.height).getContext("2d"));
+    canvas.drawImage(image, 0, 0);
+    return canvas.getImageData(0, 0, image.width, image.height);
+  };
+  const [one, other] = [await decode(pictures[0] ?? ""), await decode(pictures[1] ?? "")];
+  /** @type {Set<number>} */
+  const rows = new Set();
+  for (let at = 0; at < one.data.length; at += 1) {
+    // A rounded corner that is painted again can differ by 1 of 255.
+    if (Math.abs((one.data[at] ?? 0) - (other.data[at] ?? 0)) > 16) rows.add(Math.floor(at / 4 / one.width));
+  }
+  return [...rows];
 }
 
 /** Returns the texts of the page in which ASCII characters run from right to left. @param {Page} page */
