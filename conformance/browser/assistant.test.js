@@ -9,12 +9,13 @@ import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
-import { Broker, BROKERS } from "../kit/brokers.js";
+import { ALL_BROKERS, Broker, BROKERS } from "../kit/brokers.js";
 import { chromiumForFile } from "../kit/chromium.js";
 import { FaultyProxy } from "../kit/proxy.js";
+import { checkField, checkUserText } from "../kit/text.js";
 import { eventually } from "../kit/wait.js";
 import { Character, NARROW, violations } from "./character.js";
-import { Server } from "./server.js";
+import { checkBrokerUrls, Server } from "./server.js";
 
 const ASSISTANT =
   process.env.ASSISTANT_EXAMPLE ?? fileURLToPath(new URL("../../target/debug/assistant", import.meta.url));
@@ -36,7 +37,7 @@ with sqlite3.connect(sys.argv[1]) as db: print(*db.execute(sys.argv[2]).fetchone
 
 /** @param {import("node:test").TestContext} t @param {string} name of the broker */
 async function startTwoNodes(t, name) {
-  const [file, broker] = [newFile(), await Broker.start(t, /** @type {"nats" | "redis"} */ (name))];
+  const [file, broker] = [newFile(), await Broker.start(t, /** @type {"nats" | "redis" | "postgres"} */ (name))];
   const start = () => Server.start(t, [ASSISTANT, file, broker.url]);
   return [await start(), await start()];
 }
@@ -135,6 +136,15 @@ test("the model asks a question, and its tab is closed", { skip: broker.skip }, 
   await tab.page.context().close();
   minute = pause(60_000);
 });
+
+test("the nodes also meet through PostgreSQL", { skip: ALL_BROKERS.find(({ name }) => name === "postgres").skip }, async (t) => {
+  const [first, second] = await startTwoNodes(t, "postgres");
+  const [tab, other] = [await open(first), await open(second)];
+  await other.say("Count to 3");
+  await counts(tab, 0, 3);
+});
+
+test("each scheme of a broker is accepted, and another is refused with examples", (t) => checkBrokerUrls(t, [ASSISTANT, newFile()]));
 
 for (const { name, skip } of BROKERS) {
   test(`a reload and a tab on the other node show an answer whole and once; either stops one: ${name}`, { skip }, async (t) => {
@@ -245,7 +255,7 @@ test("a user cannot enter the conversation of another", async (t) => {
   await ada.say("Count to 1");
   await reaches(ada, 0, "done");
   const bert = await Character.arrive(browser, `${server.url}/?user=bert${new URL(ada.page.url()).hash}`);
-  await bert.page.getByRole("status").getByText("this conversation belongs to another user").waitFor();
+  await bert.page.getByRole("alert").getByText("This conversation belongs to another user.").waitFor();
   assert.deepEqual(await shown(bert), []);
   for (const topic of ["ada:new", "guest", "guest:", `guest:${"a".repeat(33)}`]) {
     assert.match((await replies(bert, `conversation:${topic}`))[0], /another user|expected USER:ID/);
@@ -280,10 +290,12 @@ test("late and malformed calls change nothing, and each limit is refused with a 
     await tab.say(`Repeat ${"\u0001".repeat(3990)}`);
     await reaches(tab, index, "failed");
   }
-  await tab.log.getByText("The answer failed: it has reached the limit of 32000 bytes.").last().waitFor();
+  await tab.log.getByText("The answer failed: it has become too long.").last().waitFor();
   await tab.say("One more");
-  await tab.page.getByRole("alert").getByText("the conversation has reached the limit of 256000 bytes").waitFor();
+  await tab.page.getByRole("alert").getByText("This conversation is full. Please start a new chat.").waitFor();
   assert.equal(await tab.message.inputValue(), "One more");
+  await tab.say("é".repeat(2001));
+  await tab.page.getByRole("alert").getByText("Your message is too long. Please shorten it.").waitFor();
   assert.equal((await shown(tab)).length, 3);
 });
 
@@ -305,6 +317,22 @@ test("the page works by keyboard alone, and texts stay text", async (t) => {
   assert.deepEqual((await shown(tab)).slice(0, 2), [ASKED, DELETED]);
   assert.equal(await tab.page.evaluate(() => document.activeElement?.id), "prompt");
   assert.deepEqual([await tab.page.locator("img").count(), await button(tab, "Yes").count(), tab.faults], [0, 0, []]);
+});
+
+test("messages and answers have their own direction, and stay in their place", async (t) => {
+  const file = newFile();
+  const server = await Server.start(t, [ASSISTANT, file]);
+  const tab = await open(server, "#guest:0", { viewport: NARROW });
+  await checkField(tab.message);
+  // The mock never answers with only the user's text, so the conversations come from the database.
+  let id = 0;
+  const write = async (text) => {
+    const turns = JSON.stringify([{ prompt: text, answer: text, status: { kind: "question", text, choices: [text] } }]);
+    sql(file, `INSERT INTO conversations VALUES ('conversation:guest:${++id}', 0, '${turns}')`);
+    await tab.page.goto(`${server.url}/?${id}#guest:${id}`);
+    await tab.connected();
+  };
+  await checkUserText(tab.page, write, { maxLength: 100 });
 });
 
 test("axe finds no fault, and nothing scrolls sideways: wide and narrow, light and dark", async (t) => {

@@ -3,7 +3,7 @@
 //!
 //!     cargo run -p assistant -- assistant.sqlite
 //!
-//! Several nodes share the file and a NATS or Redis server. Stop one with Ctrl-C: it finishes its answers first.
+//! Several nodes share the file and a broker: NATS, Redis or PostgreSQL. Stop one with Ctrl-C: it finishes its answers first.
 //!
 //!     PORT=4001 cargo run -p assistant -- assistant.sqlite redis://127.0.0.1
 //!     PORT=4002 cargo run -p assistant -- assistant.sqlite redis://127.0.0.1
@@ -62,11 +62,12 @@ fn router() -> Router {
 }
 
 fn with_broker(endpoint: Endpoint<Store>, url: Option<String>) -> Result<Endpoint<Store>, &'static str> {
-    match url {
-        None => Ok(endpoint),
-        Some(url) if url.starts_with("nats:") => Ok(endpoint.with_adapter(wingbeat::nats::Nats::connect(url))),
-        Some(url) if url.starts_with("redis:") => Ok(endpoint.with_adapter(wingbeat::redis::Redis::connect(url))),
-        Some(_) => Err("expected nats://HOST or redis://HOST as the URL of the broker"),
+    let Some(url) = url else { return Ok(endpoint) };
+    match url.split(':').next() {
+        Some("nats" | "tls") => Ok(endpoint.with_adapter(wingbeat::nats::Nats::connect(url))),
+        Some("redis" | "rediss") => Ok(endpoint.with_adapter(wingbeat::redis::Redis::connect(url))),
+        Some("postgres" | "postgresql") => Ok(endpoint.with_adapter(wingbeat::postgres::Postgres::connect(url))),
+        _ => Err("expected a broker URL such as nats://HOST, redis://HOST or postgres://USER@HOST/DATABASE"),
     }
 }
 

@@ -44,7 +44,7 @@ impl Turn {
     /// Adds `text` to the answer, or returns why it does not fit.
     pub(crate) fn append(&mut self, text: &str) -> Result<(), String> {
         if self.answer.len() + text.len() > MAX_ANSWER_BYTES {
-            return Err(format!("it has reached the limit of {MAX_ANSWER_BYTES} bytes"));
+            return Err("it has become too long".into());
         }
         self.answer.push_str(text);
         Ok(())
@@ -55,7 +55,7 @@ impl Turn {
     }
 }
 
-/// Checks that a turn with `prompt` may follow `turns`. The error is a reason for the user.
+/// Checks that a turn with `prompt` may follow `turns`. `page/assistant.js` words each error for the user.
 pub(crate) fn check_space(turns: &[Turn], prompt: &str) -> Result<(), String> {
     if !(1..=MAX_PROMPT_BYTES).contains(&prompt.len()) {
         return Err(format!("expected a message of 1 to {MAX_PROMPT_BYTES} bytes, found {}", prompt.len()));

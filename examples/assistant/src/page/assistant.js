@@ -4,6 +4,17 @@
 import { Socket } from "/wingbeat.js";
 import { find, Transcript } from "./transcript.js";
 
+/** What the user reads when the server's reason begins with these words. */
+const SENTENCES = Object.entries({
+  "expected a message": "Your message is too long. Please shorten it.",
+  "expected USER:ID": "This address names no conversation. Please start a new chat.",
+  "not saved": "This is not saved yet, and may be lost.",
+  rate_limited: "That was too fast. Please wait a moment.",
+  "the conversation has changed": "The conversation has changed meanwhile. Please try again.",
+  "the conversation has reached": "This conversation is full. Please start a new chat.",
+  "this conversation belongs": "This conversation belongs to another user. Please start a new chat.",
+});
+
 // The address names the conversation, as `#USER:ID`, so a reload or a second tab finds it.
 const user = new URLSearchParams(location.search).get("user") ?? "guest";
 if (!location.hash) history.replaceState(null, "", `#${user}:${randomId()}`);
@@ -14,6 +25,7 @@ const field = find("#prompt");
 const transcript = new Transcript(send, (index) => call("retry", { index }));
 const socket = new Socket("/socket", { params: { user } });
 const channel = socket.channel(`conversation:${location.hash.slice(1)}`);
+let wasRefused = false;
 
 channel.on("turn", ({ index, turn }) => draw(() => transcript.setTurn(index, turn)));
 channel.on("text", ({ index, text }) => draw(() => transcript.append(index, text)));
@@ -23,9 +35,15 @@ channel
   .join()
   .receive("ok", ({ turns }) => {
     draw(() => transcript.replace(turns));
+    if (wasRefused) showAlert("");
+    wasRefused = false;
     showStatus("Connected");
   })
-  .receive("error", ({ reason }) => showStatus(`Not connected: ${reason}`));
+  .receive("error", ({ reason }) => {
+    wasRefused = true;
+    showStatus("Not connected");
+    showError(reason, "The conversation is not available at the moment. The page keeps trying.");
+  });
 socket.connect();
 
 function randomId() {
@@ -37,6 +55,18 @@ function randomId() {
 function showStatus(text) {
   find("#status").textContent = text;
   find("#status").classList.toggle("connected", text === "Connected");
+}
+
+/** @param {string} text */
+function showAlert(text) {
+  // A refused join is repeated, and a screen reader would announce the same text again.
+  if (find("#alert").textContent !== text) find("#alert").textContent = text;
+}
+
+/** @param {string} reason from the server @param {string} otherwise the sentence for all other reasons */
+function showError(reason, otherwise) {
+  console.warn("the server has refused:", reason);
+  showAlert(SENTENCES.find(([start]) => reason.startsWith(start))?.[1] ?? otherwise);
 }
 
 /** Changes the transcript, and follows its end unless the user has scrolled up. @param {() => void} change */
@@ -57,14 +87,12 @@ function draw(change) {
  * @param {{ index: number, prompt?: string }} payload
  */
 function call(event, payload) {
-  const alert = (/** @type {string} */ text) => {
-    find("#alert").textContent = text;
-  };
-  alert("");
+  const unconfirmed = "The server has not confirmed this. Please try again.";
+  showAlert("");
   return channel
     .push(event, payload)
-    .receive("error", ({ reason }) => alert(`Not confirmed: ${reason}.`))
-    .receive("timeout", () => alert("Not confirmed: the server did not answer."));
+    .receive("error", ({ reason }) => showError(reason, unconfirmed))
+    .receive("timeout", () => showAlert(unconfirmed));
 }
 
 /** @param {string} prompt */
