@@ -33,7 +33,7 @@ pub(crate) struct Character {
     pub(crate) name: String,
 }
 
-/// Why a name is not valid.
+/// Why a name is not valid. The page shows the text to the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NameError {
     Empty,
@@ -44,9 +44,9 @@ pub(crate) enum NameError {
 impl std::fmt::Display for NameError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Empty => f.write_str("a name has at least one letter"),
-            Self::TooLong => write!(f, "a name has at most {MAX_NAME_CHARS} letters"),
-            Self::Unprintable => f.write_str("a name has no invisible letters"),
+            Self::Empty => f.write_str("Please enter your name."),
+            Self::TooLong => write!(f, "Please enter a name of at most {MAX_NAME_CHARS} characters."),
+            Self::Unprintable => f.write_str("Please enter a name without invisible characters."),
         }
     }
 }

@@ -104,13 +104,15 @@ fn check_room(name: &str) -> Result<(), String> {
 fn check_message(message: &str) -> Result<&str, String> {
     let message = message.trim();
     if message.is_empty() {
-        return Err("a message says something".into());
+        return Err("the message is empty".into());
     }
     if message.chars().count() > MAX_MESSAGE_CHARS {
-        return Err(format!("a message has at most {MAX_MESSAGE_CHARS} letters"));
+        return Err(format!("the message is longer than {MAX_MESSAGE_CHARS} characters"));
     }
-    if message.chars().any(|letter| is_unprintable(letter) && !matches!(letter, '\n' | '\t')) {
-        return Err("a message has no invisible letters".into());
+    // Right-to-left text often has the marks U+200E and U+200F, which affect only the characters beside them.
+    if message.chars().any(|letter| is_unprintable(letter) && !matches!(letter, '\n' | '\t' | '\u{200e}' | '\u{200f}'))
+    {
+        return Err("the message contains invisible characters".into());
     }
     Ok(message)
 }
@@ -150,6 +152,7 @@ mod tests {
             (" \n ", None),
             ("a\u{0}b", None),
             ("a\u{202e}b", None),
+            ("\u{200f}C++\u{200e} שלום", Some("\u{200f}C++\u{200e} שלום")),
         ] {
             assert_eq!(check_message(message).ok(), expected, "{message:?}");
         }

@@ -45,7 +45,7 @@ function complain(field, reason) {
 }
 
 /** @param {unknown} error */
-const wordsOf = (error) => (error instanceof Refused ? error.message : "The server cannot be reached.");
+const wordsOf = (error) => (error instanceof Refused ? error.message : "The server cannot be reached. Please try again.");
 
 /** @param {Refused} error the server's error about the token */
 const refusal = (error) => `Login failed: ${error.message}. Enter your name to log in again.`;
@@ -183,9 +183,10 @@ function showRoom(unread) {
 
 /** Shows above the message field who else is typing. */
 function showTyping() {
-  const [typing, words] = [find("typing"), rooms?.shown?.typing.words ?? ""];
+  const [typing, words] = [find("typing"), new DocumentFragment()];
+  words.append(...(rooms?.shown?.typing.words ?? []));
   // The event is repeated while somebody types, but screen readers must announce it only once.
-  if (typing.textContent !== words) typing.textContent = words;
+  if (typing.textContent !== words.textContent) typing.replaceChildren(words);
 }
 
 /** @param {string} news who has joined or left, for screen readers */
@@ -270,7 +271,8 @@ find("composer").addEventListener("submit", async (event) => {
  * @param {string} reason
  */
 function handleUnsent(room, message, reason) {
-  if (room !== rooms?.shown) return room.log.note(`${reason} You wrote: ${message}`);
+  // The two characters around the message give it its own direction, as `<bdi>` does.
+  if (room !== rooms?.shown) return room.log.note(`${reason} You wrote: \u2068${message}\u2069`);
   complain(messageField, reason);
   messageField.value = messageField.value === "" ? message : `${message}\n${messageField.value}`;
   fitMessage();

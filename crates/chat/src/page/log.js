@@ -110,7 +110,7 @@ export class Log {
  */
 function byline(from, at, mine, unseen) {
   const line = paragraph(unseen ? "by unseen" : "by", "");
-  const who = document.createElement("span");
+  const who = document.createElement("bdi");
   who.className = mine ? "who" : `who hue-${hueOf(from.name)}`;
   who.textContent = from.name;
   const when = document.createElement("time");

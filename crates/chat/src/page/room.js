@@ -38,8 +38,16 @@ export function showCount(element, unread) {
   element.replaceChildren(`${unread}`, unit);
 }
 
-/** @param {string} reason the server's reason for an error */
-const wordsOf = (reason) => (reason === "rate_limited" ? "too many requests at once" : reason);
+/**
+ * Words the server's reason for the user. The reasons in `room.rs` need no change; those of Wingbeat are for programs.
+ * @param {string} reason
+ */
+function wordsOf(reason) {
+  if (/^(the message|a room's name) /.test(reason)) return reason;
+  console.warn("the server has refused:", reason);
+  if (reason === "rate_limited") return "that was too fast, so please wait a moment";
+  return reason === "too many presences" ? "the room is full" : "the server is not available at the moment";
+}
 
 export class Room {
   log = new Log();
@@ -105,7 +113,7 @@ export class Room {
       .receive("ok", () => this.#handleJoined())
       .receive("error", ({ reason }) => {
         if (this.#entered) this.#handleRefused(reason);
-        else handlers.refused(this, reason);
+        else handlers.refused(this, wordsOf(reason));
       });
   }
 

@@ -36,12 +36,14 @@ export class Typing {
     if (this.#typing.delete(id)) this.#changed();
   }
 
-  /** A sentence about who is typing. Empty if nobody is. */
+  /** The parts of a sentence about who is typing. Empty if nobody is. */
   get words() {
     const who = [...this.#typing.values()].map(({ name }) => name);
-    if (who.length === 0) return "";
-    if (who.length > MAX_NAMES) return `${who.length} people are typing`;
-    return `${names.format(who)} ${who.length === 1 ? "is" : "are"} typing`;
+    if (who.length === 0) return [];
+    if (who.length > MAX_NAMES) return [`${who.length} people are typing`];
+    const isolated = (/** @type {string} */ textContent) => Object.assign(document.createElement("bdi"), { textContent });
+    const parts = names.formatToParts(who).map(({ type, value }) => (type === "element" ? isolated(value) : value));
+    return [...parts, ` ${who.length === 1 ? "is" : "are"} typing`];
   }
 }
 
