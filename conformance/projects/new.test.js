@@ -9,6 +9,7 @@ import axe from "axe-core";
 import { NARROW, WIDE } from "../browser/character.js";
 import { chromiumForFile } from "../kit/chromium.js";
 import { variable } from "../kit/program.js";
+import { checkField, checkUserText } from "../kit/text.js";
 import { Project } from "./program.js";
 import { enter, outlastLogin, reads, say, shows } from "./user.js";
 
@@ -99,6 +100,25 @@ if (process.env.ONLY !== "talk") {
       assert.equal(sockets, 1);
     });
   }
+
+  test("messages and names have their own direction, and stay in their place", async (t) => {
+    const program = await Project.start(t, FOLDER);
+    const [ada, bob] = [await open(program, { viewport: NARROW }), await open(program)];
+    await checkField(ada.getByRole("textbox"));
+    await enter(ada, "Ada");
+    await shows(ada, "Connected");
+    await checkField(ada.getByRole("textbox"));
+    await checkUserText(ada, async (text) => {
+      if (await bob.getByRole("log").isVisible()) await bob.getByRole("button", { name: "Log out" }).click();
+      await ada.getByRole("listitem").nth(1).waitFor({ state: "detached" });
+      await enter(bob, text);
+      await shows(bob, "Connected");
+      await say(bob, text);
+      await ada.getByRole("log").getByText(text).nth(1).waitFor();
+      // The page with TypeScript also lists the people.
+      if ((await ada.locator("#people").count()) > 0) await ada.getByRole("listitem").getByText(text).waitFor();
+    });
+  });
 
   test("axe finds no fault in the page of a new project, on a desk and a phone, light and dark", async (t) => {
     const program = await Project.start(t, FOLDER);

@@ -10,6 +10,7 @@ import { after, describe, test } from "node:test";
 import { launchChromium } from "../kit/chromium.js";
 import { holdPort } from "../kit/port.js";
 import { variable } from "../kit/program.js";
+import { checkField, checkUserText } from "../kit/text.js";
 import { eventually, PATIENCE } from "../kit/wait.js";
 import { Reader } from "./reader.js";
 import { say, shows } from "./user.js";
@@ -141,14 +142,14 @@ async function refuseBadRequests(tutorial) {
     assert.equal(status, expected, `${path} ${JSON.stringify(body)}`);
   }
   const stranger = await open(tutorial, "nobody");
-  await stranger.getByRole("alert").getByText("/token has failed with the status 401").waitFor();
+  await stranger.getByRole("alert").getByText("You could not be logged in.").waitFor();
 }
 
 /** @param {Tutorial} tutorial @param {Page} ann */
 async function restart({ server, startServer }, ann) {
   assert.equal(await server.stop("SIGINT"), 0);
   await say(ann, "Lost");
-  await ann.getByRole("alert").getByText("/notify has failed with the status 500").waitFor();
+  await ann.getByRole("alert").getByText("Your message was not sent. Please try again.").waitFor();
   await startServer();
   await hasInbox(ann, []);
   await shows(ann, "Online: Ann");
@@ -163,6 +164,10 @@ describe("the tutorial of the standalone server", { concurrency: true }, () => {
       await t.test("each step has the result that the page names", () => tryIt(tutorial, ann));
       await t.test("a page reconnects with a new token, and gets what it has missed once", () => reconnect(tutorial, ann));
       await t.test("the backend refuses strangers, bad messages and unsigned events", () => refuseBadRequests(tutorial));
+      await t.test("a notification has its own direction, and stays in its place", async () => {
+        await checkField(ann.getByRole("textbox"));
+        await checkUserText(ann, (text) => notify(ann, "ann", text), { maxLength: 200 });
+      });
       await t.test("a restart of the server empties the inbox", () => restart(tutorial, ann));
     });
   }

@@ -7,6 +7,7 @@ import { test } from "node:test";
 
 import { chromiumForFile } from "../kit/chromium.js";
 import { variable } from "../kit/program.js";
+import { checkUserText } from "../kit/text.js";
 import { Project } from "./program.js";
 
 const browser = await chromiumForFile();
@@ -33,6 +34,14 @@ test("the tutorial's poll: two people vote, and hear what is announced by HTTP",
   const text = /"(.+?)"/.exec(command)?.[1] ?? "";
   execFileSync("sh", ["-c", command]);
   for (const page of [ada, bob]) await page.getByRole("status").getByText(text, { exact: true }).waitFor();
+
+  // A client can vote for any text.
+  const vote = async (/** @type {string} */ text) => {
+    await bob.getByRole("button").first().evaluate((button, text) => button.replaceChildren(text), text);
+    await bob.getByRole("button").first().dispatchEvent("click");
+  };
+  await checkUserText(ada, vote, { maxLength: 200 });
+  await checkUserText(bob.getByRole("status"), (body) => fetch(`${program.url}/announce`, { method: "POST", body }), { maxLength: 200 });
 
   // The tutorial promises a warning in the log, without colour codes in a file.
   assert.match(program.output, / WARN .*secret/);

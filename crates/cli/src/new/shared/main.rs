@@ -20,6 +20,7 @@ async fn main() -> Result<(), Error> {
     let endpoint = endpoint(Config::from_env()?);
     // To connect several servers, enable the feature "nats" of `wingbeat` in Cargo.toml and add:
     // let endpoint = endpoint.with_adapter(wingbeat::nats::Nats::connect("nats://127.0.0.1:4222"));
+    // The features "redis" and "postgres" work in the same way.
     let app = page::router().merge(login::router(endpoint.handle()));
     // At Ctrl-C or SIGTERM, this tells clients to reconnect, and lets callbacks finish.
     endpoint.serve_until_signal(app).await

@@ -70,7 +70,10 @@ function enter() {
       ownName = name;
       showStatus("Connected", true);
     })
-    .receive("error", ({ reason }) => showStatus(`The server refuses to let you in: ${reason}`));
+    .receive("error", ({ reason }) => {
+      console.warn("the server has refused the join:", reason);
+      showStatus("The lobby is not available. Trying again");
+    });
 
   find("shout").onsubmit = (event) => {
     event.preventDefault();

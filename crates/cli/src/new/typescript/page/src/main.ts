@@ -48,14 +48,20 @@ function joinLobby(socket: Socket<Routes>) {
       ownName = name;
       view.showStatus("Connected", true);
     })
-    .receive("error", ({ reason }) => view.showStatus(`The server refuses to let you in: ${reason}`));
+    .receive("error", ({ reason }) => {
+      console.warn("the server has refused the join:", reason);
+      view.showStatus("The lobby is not available. Trying again");
+    });
 
   view.shoutForm.onsubmit = (event) => {
     event.preventDefault();
     lobby
       .push("shout", { message: view.messageInput.value })
       .receive("ok", ({ listeners }) => view.showNote(listeners === 0 ? "Nobody else is here." : ""))
-      .receive("error", ({ reason }) => view.showNote(`Your message was not sent: ${reason}`))
+      .receive("error", ({ reason }) => {
+        console.warn("the server has refused the message:", reason);
+        view.showNote("Your message was not sent. Please try again.");
+      })
       .receive("timeout", () => view.showNote("The server has not confirmed your message."));
     view.messageInput.value = "";
   };
