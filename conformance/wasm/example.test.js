@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 
 import { FaultyProxy } from "../kit/proxy.js";
+import { checkField, checkUserText } from "../kit/text.js";
 import { limit } from "../kit/wait.js";
 import { app, openPage } from "./chromium.js";
 
@@ -20,7 +21,7 @@ async function openExample(t, address) {
     document.write(body);
     document.close();
   }, body);
-  await status(page, "joined");
+  await status(page, "Connected");
   return page;
 }
 
@@ -30,15 +31,18 @@ test("two pages of the example see each other's messages, also after a lost conn
   const relay = await FaultyProxy.start(app.port, t);
   const [ann, bob] = [await openExample(t, relay.address), await openExample(t, app.address)];
   relay.refuse();
-  await status(ann, "the connection was closed");
+  await status(ann, "Reconnecting");
   relay.restore();
-  await status(ann, "joined");
+  await status(ann, "Connected");
   for (const [page, text] of [[ann, "Hello <b>"], [bob, "Hi 🐦"]]) {
     await page.getByLabel("Message").fill(text);
     await page.getByRole("button").click();
     for (const reader of [ann, bob]) await reader.getByText(text).waitFor();
   }
   assert.deepEqual(await ann.getByRole("listitem").allTextContents(), ["Hello <b>", "Hi 🐦"]);
+  await checkField(bob.getByLabel("Message"));
+  const shout = (text) => bob.getByLabel("Message").fill(text).then(() => bob.getByRole("button").click());
+  await checkUserText(ann, shout, { maxLength: 200 });
 });
 
 test("the example is as small as the guide says", async (t) => {

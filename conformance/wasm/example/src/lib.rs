@@ -24,7 +24,7 @@ pub async fn run(url: &str) -> Result<(), JsValue> {
     while let Some(event) = events.recv().await {
         let text = match event {
             Ok(ChatEvent::Shout(Shout { text })) => text,
-            Err(error) => error.to_string(),
+            Err(error) => explain(error, "A message is missing here.").to_owned(),
         };
         list.append_child(&document.create_element("li")?.into())?.set_text_content(Some(&text));
     }
@@ -35,10 +35,16 @@ pub async fn run(url: &str) -> Result<(), JsValue> {
 fn show_status(channel: &Channel, status: Element) {
     let joined = status.clone();
     channel.on_join(move |result| match result {
-        Ok(_) => joined.set_text_content(Some("joined")),
-        Err(error) => joined.set_text_content(Some(&error.to_string())),
+        Ok(_) => joined.set_text_content(Some("Connected")),
+        Err(error) => joined.set_text_content(Some(explain(error, "The chat is not available. Trying again"))),
     });
-    channel.on_error(move |error| status.set_text_content(Some(&error.to_string())));
+    channel.on_error(move |error| status.set_text_content(Some(explain(error, "Reconnecting"))));
+}
+
+/// Writes `error` to the console for developers, and returns `words` for the user.
+fn explain(error: impl ToString, words: &'static str) -> &'static str {
+    web_sys::console::warn_1(&error.to_string().into());
+    words
 }
 
 fn send_input(channel: Channel, document: &Document) -> Result<(), JsValue> {
