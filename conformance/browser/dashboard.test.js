@@ -277,9 +277,17 @@ test("a page ignores a snapshot from before a gap, and replaces one that was los
     BEGIN; DELETE FROM dashboard.orders WHERE id = 1; SELECT wingbeat.reset(); COMMIT`);
   await tab.receives("gap");
   await tab.receives("snapshot", 3);
-  tab.held.snapshot.reverse();
+  const deliverOld = tab.held.snapshot.shift();
   tab.release("snapshot");
   await assertEqual(database, tab);
+
+  // The page's next request shows that it has read the old snapshot. The answer is held, because it would repair the page.
+  tab.held.snapshot = [];
+  deliverOld();
+  const count = tab.count("snapshot");
+  await database.sql(insertMany(1));
+  await tab.receives("snapshot", count + 1);
+  assert.equal(await tab.page.getByText("Grace Hopper").count(), 0);
 });
 
 test("the page's commands work, text stays text, and axe finds no fault", DIRECT, async (t) => {
