@@ -12,7 +12,7 @@ use wingbeat_channels::pubsub::AdapterError;
 use crate::packet::{Outgoing, Packet, pack};
 use crate::routing::TopicKey;
 
-/// A batch takes no more messages once it has this many bytes.
+/// The most bytes of a batch with several messages. So no batch takes longer on a slow link than the largest broadcast.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// Limits of the queue to the broker. A broadcast beyond either limit is refused with [`AdapterError::Full`].
@@ -81,7 +81,7 @@ impl Outbox {
     pub(crate) fn new(limits: QueueLimits) -> (Self, OutboxReceiver) {
         let (queue, items) = mpsc::unbounded_channel();
         let (usage, state) = (Arc::<QueueUsage>::default(), AtomicU8::new(State::Disconnected as u8));
-        (Self { queue, limits, usage: usage.clone(), state }, OutboxReceiver { items, usage })
+        (Self { queue, limits, usage: usage.clone(), state }, OutboxReceiver { items, left_over: None, usage })
     }
 
     pub(crate) fn state(&self) -> State {
@@ -149,6 +149,8 @@ impl Outbox {
 #[derive(Debug)]
 pub(crate) struct OutboxReceiver {
     items: mpsc::UnboundedReceiver<Item>,
+    /// The message that did not fit into the last batch.
+    left_over: Option<Item>,
     usage: Arc<QueueUsage>,
 }
 
@@ -198,31 +200,42 @@ impl Batch {
     }
 }
 
+impl Item {
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Message(_, message) => message.envelope.len(),
+            Self::Foreign(packet) => packet.len(),
+            Self::Flush(_) | Self::End => 0,
+        }
+    }
+}
+
 impl OutboxReceiver {
     /// Waits for a message, and takes the queued ones behind it, up to [`BATCH_BYTES`]. The link cancels this when a
     /// connection ends. Nothing is lost then, because it waits only for the first item.
     pub(crate) async fn next_batch(&mut self) -> Batch {
-        let mut next = self.items.recv().await;
+        let mut next = if self.left_over.is_some() { self.left_over.take() } else { self.items.recv().await };
         let (is_last, usage) = (next.is_none(), self.usage.clone());
         let (messages, keys, foreign) = Default::default();
         let mut batch = Batch { messages, keys, foreign, bytes: 0, flushed: Vec::new(), is_last, usage };
         while let Some(item) = next {
+            if batch.bytes > 0 && batch.bytes + item.bytes() > BATCH_BYTES {
+                self.left_over = Some(item);
+                break;
+            }
+            batch.bytes += item.bytes();
             match item {
                 Item::Message(key, message) => {
-                    batch.bytes += message.envelope.len();
                     batch.messages.push(message);
                     batch.keys.push(key);
                 }
-                Item::Foreign(packet) => {
-                    batch.bytes += packet.len();
-                    batch.foreign.push(packet);
-                }
+                Item::Foreign(packet) => batch.foreign.push(packet),
                 Item::Flush(sender) => batch.flushed.push(sender),
                 // Another thread may have seen the queue open and add a broadcast only now. This refuses it, or `recv`
                 // returns it before `None`.
                 Item::End => self.items.close(),
             }
-            next = if batch.bytes < BATCH_BYTES { self.items.try_recv().ok() } else { None };
+            next = self.items.try_recv().ok();
         }
         batch
     }
@@ -277,8 +290,8 @@ mod tests {
     #[tokio::test]
     async fn a_flush_ends_with_the_batch_that_holds_what_came_before() {
         let (outbox, mut receiver) = open(10, 10 << 20);
-        outbox.push(None, message(BATCH_BYTES), "test").unwrap();
-        outbox.push(None, message(1), "test").unwrap();
+        outbox.push(None, message(BATCH_BYTES - 1), "test").unwrap();
+        outbox.push(None, message(2), "test").unwrap();
         let mut flushed = outbox.flush().unwrap();
         let first = receiver.next_batch().await;
         assert_eq!(first.messages.len(), 1, "a batch has a limit");
