@@ -135,7 +135,10 @@ impl<B: Broker> Adapter for BrokerAdapter<B> {
 
     fn leases(&self, duration: Duration) -> Option<Arc<dyn Leases>> {
         Some(match self.linked() {
-            Ok(linked) => self.broker.leases(linked.link.calls(), duration),
+            Ok(linked) => {
+                linked.link.expect_leases();
+                self.broker.leases(linked.link.calls(), duration)
+            }
             Err(error) => Arc::new(UnusableLog::new(&error)),
         })
     }

@@ -22,6 +22,8 @@ mod packet;
 mod pem_file;
 mod routing;
 mod session;
+#[doc(hidden)]
+pub mod silence;
 mod subscriptions;
 #[cfg(feature = "testing")]
 pub mod testing;

@@ -1,6 +1,7 @@
 //! The endpoint's interface to a broker: it queues broadcasts, and makes other requests over the same connection.
 //! Workers use [`Link`], so none of its functions blocks, except [`Link::start`], which waits for the first connection.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
@@ -35,6 +36,7 @@ pub(crate) struct LinkState<E: Engine> {
     /// `None` if the node receives all broadcasts.
     pub(crate) subscriptions: Option<Arc<Subscriptions>>,
     pub(crate) closed: watch::Sender<bool>,
+    pub(crate) has_leases: AtomicBool,
     current: watch::Sender<Option<OpenConnection<E::Connection>>>,
 }
 
@@ -75,7 +77,7 @@ impl<E: Engine> Link<E> {
         let (outbox, receiver) = Outbox::new(limits);
         let subscriptions = (engine.routing() != Routing::AllNodes).then(|| Arc::new(Subscriptions::new()));
         let (closed, current) = (watch::Sender::new(false), watch::Sender::new(None));
-        let shared = LinkState { engine, outbox, subscriptions, closed, current };
+        let shared = LinkState { engine, outbox, subscriptions, closed, has_leases: false.into(), current };
         Self { shared: Arc::new(shared), receiver: Mutex::new(Some(receiver)) }
     }
 
@@ -192,6 +194,11 @@ impl<E: Engine> Link<E> {
             Some(subscriptions) => Arc::new(OrderedLog { log, subscriptions }),
             None => log,
         }
+    }
+
+    /// Makes later sessions open a connection for leases.
+    pub(crate) fn expect_leases(&self) {
+        self.shared.has_leases.store(true, Ordering::Relaxed);
     }
 
     /// Returns a handle for other requests to the broker, such as those of the shared log.

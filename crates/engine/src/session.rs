@@ -6,6 +6,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
@@ -47,6 +48,7 @@ pub struct Session {
     inbound: Inbound,
     is_closed: Arc<dyn Fn() -> bool + Send + Sync>,
     subscriptions: Option<Arc<Subscriptions>>,
+    has_leases: bool,
     end: watch::Sender<Option<String>>,
 }
 
@@ -72,6 +74,13 @@ impl Session {
     #[must_use]
     pub fn inbound(&self) -> Option<&Inbound> {
         (!(self.is_closed)()).then_some(&self.inbound)
+    }
+
+    /// Whether the node keeps leases. They need a connection of their own, so that no broadcast delays a renewal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_leases(&self) -> bool {
+        self.has_leases
     }
 
     /// Reports that the broker has ended the subscription to a topic. If the node still needs the topic, the link
@@ -156,6 +165,7 @@ impl<E: Engine> Driver<E> {
             inbound: self.inbound.clone(),
             is_closed: Arc::new(is_closed),
             subscriptions: self.shared.subscriptions.clone(),
+            has_leases: self.shared.has_leases.load(Ordering::Relaxed),
             end: watch::Sender::new(None),
         };
         let connected = tokio::select! {

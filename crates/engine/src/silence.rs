@@ -1,0 +1,113 @@
+//! How long a connection to a broker may be silent. All adapters take their times from here.
+//!
+//! A NAT that forgets a connection, or a server that freezes, closes nothing. The node must notice the silence, connect
+//! again and renew its lease while the last renewal still serves:
+//!
+//! ```text
+//! last renewal   next one, no answer             gives up            renews
+//!      |----------------|--------- timeout ----------|-- connects again --|
+//!      |<------------------------- LEASE_SERVES ------------------------->|
+//! ```
+//!
+//! A false alarm loses broadcasts, so a node waits as long as this allows. Connecting takes longer if the broker is far
+//! away, so the timeout must then be shorter. Only the connection of the leases gets the shorter one: on the others, a
+//! large message may be on its way. If any connection is given up, the whole session ends.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use wingbeat_channels::hooks::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES};
+
+/// The time between two checks that an idle connection still answers.
+pub const CHECK_INTERVAL: Duration = LEASE_RENEWAL_INTERVAL;
+
+/// How long a connection may be silent while the node waits for an answer. It is also the time for opening one.
+pub const TIMEOUT: Duration = BUDGET.saturating_sub(NEAR_RECONNECT);
+
+/// The shortest timeout. It is as long as the lease's own margin for delays.
+pub const MIN_TIMEOUT: Duration = LEASE_DURATION.saturating_sub(LEASE_SERVES);
+
+/// The time for noticing the silence and connecting again.
+const BUDGET: Duration = LEASE_SERVES.saturating_sub(LEASE_RENEWAL_INTERVAL).saturating_sub(DELAYS);
+
+/// For the delays before a check, before the next attempt to connect, and before the next attempt to renew.
+const DELAYS: Duration = Duration::from_secs(1);
+
+/// The time for connecting to a broker that is near.
+const NEAR_RECONNECT: Duration = Duration::from_secs(1);
+
+/// The round trips for a new session with TLS and a password, and for a renewal.
+const RECONNECT_ROUND_TRIPS: u32 = 16;
+
+/// The round trip to the broker: the fastest answer of the last seconds. Slower ones have waited for something else.
+#[derive(Debug, Default)]
+pub struct RoundTrip(Mutex<[Option<Period>; 3]>);
+
+/// The answers of one [`CHECK_INTERVAL`].
+#[derive(Clone, Copy, Debug)]
+struct Period {
+    began_at: Instant,
+    fastest: Duration,
+}
+
+impl RoundTrip {
+    /// Notes the answer to a request that was sent at `sent_at`.
+    pub fn handle_answer(&self, sent_at: Instant) {
+        let (mut periods, now) = (self.0.lock(), Instant::now());
+        match &mut periods[0] {
+            Some(period) if now < period.began_at + CHECK_INTERVAL => {
+                period.fastest = period.fastest.min(now - sent_at);
+            }
+            _ => {
+                periods.rotate_right(1);
+                periods[0] = Some(Period { began_at: now, fastest: now - sent_at });
+            }
+        }
+    }
+
+    /// How long the connection of the leases may be silent.
+    #[must_use]
+    pub fn lease_timeout(&self) -> Duration {
+        let fastest = self.0.lock().iter().flatten().map(|period| period.fastest).min().unwrap_or_default();
+        BUDGET.saturating_sub(RECONNECT_ROUND_TRIPS * fastest).clamp(MIN_TIMEOUT, TIMEOUT)
+    }
+}
+
+/// The reason for giving up a connection.
+#[must_use]
+pub fn no_answer(timeout: Duration) -> String {
+    format!("no answer within {} s", timeout.as_secs_f32().round())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the timeout in milliseconds after these answers, which are a second apart.
+    async fn timeout_after(answers: &[u64]) -> u128 {
+        let round_trip = RoundTrip::default();
+        for millis in answers {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let sent_at = Instant::now();
+            tokio::time::advance(Duration::from_millis(*millis)).await;
+            round_trip.handle_answer(sent_at);
+        }
+        round_trip.lease_timeout().as_millis()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_lasting_long_round_trip_shortens_the_timeout() {
+        for (answers, expected) in [
+            (&[][..], 5_000),
+            (&[60], 5_000),
+            (&[200], 2_800),
+            (&[300], 2_000),
+            (&[1, 4_000, 4_000], 5_000),
+            (&[1, 200, 200, 200], 2_800),
+            (&[300, 300, 1], 5_000),
+        ] {
+            assert_eq!(timeout_after(answers).await, expected, "{answers:?}");
+        }
+    }
+}
