@@ -8,17 +8,16 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
+use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 use tokio_postgres::types::{FromSql, ToSql, Type};
 use tokio_postgres::{AsyncMessage, Client, Notification, Row};
 use wingbeat_base::grace::timeout;
+use wingbeat_engine::silence::{RoundTrip, TIMEOUT, no_answer};
 use wingbeat_engine::{ConnectError, Fault, Session};
 
 use crate::dial::{Dialer, describe};
 use crate::schema::Schema;
-
-/// How long the server may take to answer. After that the node connects again.
-const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What each request of a session names, for `check_request` in `schema/session.sql`.
 #[derive(Debug)]
@@ -27,6 +26,8 @@ pub(crate) struct Run {
     pub(crate) began_at: SystemTime,
     /// When the node last asked for the server's time, and the answer.
     pub(crate) clock: Mutex<(Instant, SystemTime)>,
+    /// All connections measure it, so that a slow disk does not look like a distant server.
+    pub(crate) round_trip: RoundTrip,
 }
 
 /// See the [module](self).
@@ -35,6 +36,7 @@ pub(crate) struct Connection {
     client: Arc<tokio::sync::Mutex<Client>>,
     run: Arc<Run>,
     session: Session,
+    is_for_leases: bool,
 }
 
 /// The rows that a function has returned.
@@ -83,7 +85,17 @@ impl From<Duration> for Argument {
 
 impl Connection {
     pub(crate) fn new(client: Client, run: Arc<Run>, session: Session) -> Self {
-        Self { client: Arc::new(client.into()), run, session }
+        Self { client: Arc::new(client.into()), run, session, is_for_leases: false }
+    }
+
+    /// Makes this the connection that carries only the leases.
+    pub(crate) fn for_leases(self) -> Self {
+        Self { is_for_leases: true, ..self }
+    }
+
+    /// Takes the connection, so that all other statements wait.
+    pub(crate) async fn take(&self) -> OwnedMutexGuard<Client> {
+        self.client.clone().lock_owned().await
     }
 
     pub(crate) fn run(&self) -> &Run {
@@ -104,15 +116,20 @@ impl Connection {
     async fn query(&self, call: String, arguments: Vec<Argument>) -> Result<Answer, Fault> {
         let places = Vec::from_iter((1..=arguments.len() + 2).map(|number| format!("${number}")));
         let statement = format!("{call}({})", places.join(", "));
-        let (client, session) = (self.client.clone().lock_owned().await, self.session.clone());
+        let (client, session) = (self.take().await, self.session.clone());
+        let run = self.run.clone();
+        let limit = if self.is_for_leases { run.round_trip.lease_timeout() } else { TIMEOUT };
         let (asked_at, time) = *self.run.clock.lock();
-        let deadline = time + asked_at.elapsed() + TIMEOUT;
+        let deadline = time + asked_at.elapsed() + limit;
         let arguments = Vec::from_iter([self.run.began_at.into(), deadline.into()].into_iter().chain(arguments));
         // A task keeps the connection until the answer has come, even if the caller gives up.
         let answer = tokio::spawn(async move {
             let arguments = Vec::from_iter(arguments.iter().map(|Argument(value, kind)| (&**value as _, kind.clone())));
-            let answer = in_time(client.query_typed(&statement, &arguments)).await;
-            answer.inspect_err(|error| session.end(error))?.map(Answer).map_err(|error| describe(&error))
+            let sent_at = Instant::now();
+            let answer = in_time(limit, client.query_typed(&statement, &arguments)).await;
+            let answer = answer.inspect_err(|error| session.end(error))?;
+            run.round_trip.handle_answer(sent_at);
+            answer.map(Answer).map_err(|error| describe(&error))
         });
         answer.await?
     }
@@ -138,9 +155,9 @@ pub(crate) async fn open(
     Ok(client)
 }
 
-/// Waits for the server, at most for [`TIMEOUT`].
-pub(crate) async fn in_time<T>(answer: impl Future<Output = T>) -> Result<T, Fault> {
-    timeout(TIMEOUT, answer).await.map_err(|_| format!("no answer within {TIMEOUT:?}").into())
+/// Waits for the server, at most for `limit`.
+pub(crate) async fn in_time<T>(limit: Duration, answer: impl Future<Output = T>) -> Result<T, Fault> {
+    timeout(limit, answer).await.map_err(|_| no_answer(limit).into())
 }
 
 /// Tells an error that lasts until somebody mends it from one that passes.

@@ -23,6 +23,7 @@ mod claims;
 mod connection;
 mod dial;
 mod leases;
+mod listener;
 mod log;
 mod mover;
 mod packets;
@@ -32,7 +33,6 @@ mod server;
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use wingbeat_channels::hooks::AdapterWrapper;
@@ -182,7 +182,6 @@ impl Broker for Options {
     }
 
     fn leases(&self, calls: Calls<Database>, duration: Duration) -> Arc<dyn Leases> {
-        calls.engine().has_rooms.store(true, Ordering::Relaxed);
         Arc::new(PostgresLeases { calls, duration })
     }
 }

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, timeout};
 use wingbeat_base::warn_throttled;
 use wingbeat_engine::{Fault, Session};
 
 use crate::connection::Connection;
+use crate::listener::Listener;
 use crate::log::LogSession;
 use crate::packets::PacketCursor;
 
@@ -33,17 +33,10 @@ const MAX_GAP: Duration = Duration::from_millis(20);
 pub(crate) struct Poller {
     pub(crate) connection: Connection,
     pub(crate) session: Session,
+    pub(crate) listener: Arc<Listener>,
     pub(crate) node: Vec<u8>,
     pub(crate) cursor: Arc<Mutex<PacketCursor>>,
     pub(crate) log: Arc<LogSession>,
-}
-
-/// Ends the wait for the next poll.
-#[derive(Debug, Default)]
-pub(crate) struct Wake {
-    pub(crate) for_all_nodes: Notify,
-    /// Only this node polls then, so it keeps no gap. The calls of rooms come this way.
-    pub(crate) for_this_node: Notify,
 }
 
 /// How much a poll has brought from other nodes.
@@ -54,30 +47,16 @@ enum Polled {
     Part,
 }
 
-impl Wake {
-    async fn wait(&self, gap_ends_at: Instant) {
-        let for_all_nodes = async {
-            self.for_all_nodes.notified().await;
-            // Even a timer that is due can take a millisecond.
-            if Instant::now() < gap_ends_at {
-                sleep_until(gap_ends_at).await;
-            }
-        };
-        tokio::select! {
-            () = for_all_nodes => {}
-            () = self.for_this_node.notified() => {}
-        }
-    }
-}
-
 impl Poller {
-    /// Polls until a poll fails, and then ends the session.
-    pub(crate) async fn run(mut self, wake: Arc<Wake>, is_listening: bool) {
-        let Err(error) = self.keep_polling(&wake, if is_listening { INTERVAL } else { BUSY_INTERVAL }).await;
+    /// Waits for `listening`, polls until a poll fails, and then ends the session.
+    pub(crate) async fn run(mut self, listening: impl Future<Output = Result<(), Fault>>) {
+        let Err(error) = self.keep_polling(listening).await;
         self.session.end(error);
     }
 
-    async fn keep_polling(&mut self, wake: &Wake, shortest_wait: Duration) -> Result<Infallible, Fault> {
+    async fn keep_polling(&mut self, listening: impl Future<Output = Result<(), Fault>>) -> Result<Infallible, Fault> {
+        listening.await?;
+        let shortest_wait = if self.listener.is_listening() { INTERVAL } else { BUSY_INTERVAL };
         let mut wait = INTERVAL;
         loop {
             let polled_at = Instant::now();
@@ -87,7 +66,7 @@ impl Poller {
                 Polled::None => {}
             }
             let gap = MAX_GAP.min(GAP_PER_NODE * self.log.nodes().saturating_sub(2));
-            let was_woken = timeout(wait.max(gap), wake.wait(polled_at + gap)).await.is_ok();
+            let was_woken = timeout(wait.max(gap), self.listener.wait(polled_at + gap)).await.is_ok();
             wait = if was_woken { shortest_wait } else { INTERVAL.min(2 * wait) };
         }
     }

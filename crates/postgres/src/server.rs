@@ -1,31 +1,28 @@
 //! The engine: it opens the connections of a session, and sends packets.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Error};
+use wingbeat_engine::silence::{RoundTrip, TIMEOUT};
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Session};
 
 use crate::claims::{Claims, Granted};
 use crate::connection::{Connection, Run, classify, in_time, open};
 use crate::dial::Dialer;
+use crate::listener::Listener;
 use crate::log::LogSession;
 use crate::packets::{self, PacketCursor};
-use crate::poller::{Poller, Wake};
+use crate::poller::Poller;
 use crate::schema::{Installer, Schema, VERSION};
 
 /// The least time between two statements that send, for each pair of nodes, up to [`MAX_SEND_INTERVAL`]. Broadcasts
 /// gather meanwhile, so busy nodes do not fill the database with small transactions.
 const SEND_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_SEND_INTERVAL: Duration = Duration::from_millis(4);
-
-/// Makes the server end a connection whose network has been dead for 10 s. The node gives up earlier.
-const NOTICE_DEAD_NETWORK: &str =
-    "SET tcp_user_timeout = '10s'; SET tcp_keepalives_idle = 5; SET tcp_keepalives_interval = 1";
 
 /// The database of a cluster, and what a node keeps from one session to the next.
 #[derive(Debug)]
@@ -34,7 +31,6 @@ pub(crate) struct Database {
     schema: Schema,
     installer: Installer,
     pub(crate) node: Vec<u8>,
-    pub(crate) has_rooms: AtomicBool,
     pub(crate) granted: Arc<Granted>,
     cursor: Arc<Mutex<PacketCursor>>,
 }
@@ -47,8 +43,7 @@ pub(crate) struct Connections {
     pub(crate) log: Arc<LogSession>,
     pub(crate) leases: Connection,
     pub(crate) claims: Claims,
-    /// Wakes the poller behind a pooler, because answers to packets may come soon.
-    sent: Option<Arc<Wake>>,
+    listener: Arc<Listener>,
 }
 
 /// The answer of `begin_session`.
@@ -62,16 +57,8 @@ struct Beginning {
 
 impl Database {
     pub(crate) fn new(dialer: Dialer, schema: Schema, node: &str) -> Self {
-        let (has_rooms, granted, cursor) = Default::default();
-        Self {
-            dialer,
-            installer: Installer::new(schema.clone()),
-            schema,
-            node: node.into(),
-            has_rooms,
-            granted,
-            cursor,
-        }
+        let (granted, cursor) = Default::default();
+        Self { dialer, installer: Installer::new(schema.clone()), schema, node: node.into(), granted, cursor }
     }
 
     async fn begin(&self, client: &Client) -> Result<Beginning, Error> {
@@ -82,9 +69,10 @@ impl Database {
             let revoke = format!("REVOKE ALL ON ALL FUNCTIONS IN SCHEMA {} FROM PUBLIC", self.schema);
             tracing::warn!("every role that may use the schema can send anything to all clients; run {revoke}");
         }
+        let (clock_at, round_trip) = (Mutex::new((asked_at, clock)), RoundTrip::default());
         let had_leases: bool = row.try_get("had_leases")?;
         Ok(Beginning {
-            run: Run { schema: self.schema.clone(), began_at, clock: Mutex::new((asked_at, clock)) },
+            run: Run { schema: self.schema.clone(), began_at, clock: clock_at, round_trip },
             old_packet: row.try_get("old_packet")?,
             last_packet: row.try_get("last_packet")?,
             restarted_for: had_leases.then(|| clock.duration_since(began_at).unwrap_or_default()),
@@ -98,27 +86,6 @@ impl Database {
         let rights = format!("USAGE ON SCHEMA {0} and EXECUTE ON ALL FUNCTIONS IN SCHEMA {0}", self.schema);
         ConnectError::Refused(format!("{}; grant this user {rights}", classify(error)).into())
     }
-
-    /// Listens for the notifications of other nodes, and returns the server processes of the two connections.
-    ///
-    /// Returns `None` if the connections share or change their processes, as behind a pooler in transaction mode. A
-    /// `LISTEN` or `SET` would stay with the process there, and affect other programs.
-    async fn listen(&self, packets: &Client, log: &Client) -> Result<Option<[i32; 2]>, Error> {
-        let mut processes = [0; 2];
-        for index in [0, 0, 1, 1, 0, 1] {
-            let process = [packets, log][index].query_typed_one("SELECT pg_backend_pid()", &[]).await?.try_get(0)?;
-            if ![0, process].contains(&processes[index]) || processes[1 - index] == process {
-                return Ok(None);
-            }
-            processes[index] = process;
-        }
-        // A server process that cannot send its answer keeps its locks, which would hold up a restore and all nodes behind it.
-        for client in [packets, log] {
-            let _ = client.batch_execute(NOTICE_DEAD_NETWORK).await;
-        }
-        // Some proxies refuse these commands.
-        Ok(packets.batch_execute(&format!("LISTEN {}", self.schema)).await.is_ok().then_some(processes))
-    }
 }
 
 impl Engine for Database {
@@ -127,50 +94,45 @@ impl Engine for Database {
     type Connection = Arc<Connections>;
 
     async fn connect(&self, session: Session) -> Result<Arc<Connections>, ConnectError> {
-        let (wake, own_processes) = (Arc::new(Wake::default()), Arc::new(OnceLock::<[i32; 2]>::new()));
+        let listener = Arc::new(Listener::new(self.node.clone()));
         let open = || {
-            let (wake, own_processes, node) = (wake.clone(), own_processes.clone(), self.node.clone());
-            open(&self.dialer, session.clone(), move |notification| match notification.payload().as_bytes() {
-                _ if own_processes.get().is_none_or(|own| own.contains(&notification.process_id())) => {}
-                [] => wake.for_all_nodes.notify_one(),
-                receiver if receiver == node => wake.for_this_node.notify_one(),
-                _ => {}
-            })
+            let listener = listener.clone();
+            open(&self.dialer, session.clone(), move |notification| listener.handle_notification(notification))
         };
-        let leases = async { if self.has_rooms.load(Ordering::Relaxed) { open().await.map(Some) } else { Ok(None) } };
+        let leases = async { if session.has_leases() { open().await.map(Some) } else { Ok(None) } };
         let (packets, log, leases) = tokio::try_join!(open(), open(), leases)?;
         let prepare = async {
             self.installer.prepare(&packets).await?;
-            if let Some(processes) = self.listen(&packets, &log).await.map_err(classify)? {
-                own_processes.get_or_init(|| processes);
-            }
             self.begin(&packets).await.map_err(|error| self.advise(error))
         };
         let Beginning { run, old_packet, last_packet, restarted_for } =
-            in_time(prepare).await.map_err(ConnectError::Unreachable)??;
+            in_time(TIMEOUT, prepare).await.map_err(ConnectError::Unreachable)??;
         self.cursor.lock().resume(run.began_at, old_packet, last_packet);
 
-        let (run, is_listening) = (Arc::new(run), own_processes.get().is_some());
+        let run = Arc::new(run);
         let connection = |client| Connection::new(client, run.clone(), session.clone());
         let (packets, log) = (connection(packets), connection(log));
-        let leases = leases.map_or_else(|| log.clone(), connection);
+        let leases = leases.map_or_else(|| log.clone(), |client| connection(client).for_leases());
+        // This takes many round trips, for which the renewal of the lease must not wait.
+        let listening = listener.clone().listen(self.schema.clone(), packets.take().await, log.take().await);
         let log = Arc::new(LogSession::new(log));
         let poller = Poller {
             connection: packets.clone(),
             session,
+            listener: listener.clone(),
             node: self.node.clone(),
             cursor: self.cursor.clone(),
             log: log.clone(),
         };
-        tokio::spawn(poller.run(wake.clone(), is_listening));
+        tokio::spawn(poller.run(listening));
         let claims = Claims::start(leases.clone(), self.granted.clone(), restarted_for);
-        Ok(Arc::new(Connections { packets, log, leases, claims, sent: (!is_listening).then_some(wake) }))
+        Ok(Arc::new(Connections { packets, log, leases, claims, listener }))
     }
 
     async fn send(&self, connections: &Arc<Connections>, packets: &[Packet]) -> Result<(), Fault> {
         let next = Instant::now() + MAX_SEND_INTERVAL.min(SEND_INTERVAL * (connections.log.nodes() / 2).max(1));
         packets::send(&connections.packets, &self.node, packets).await?;
-        connections.sent.iter().for_each(|sent| sent.for_all_nodes.notify_one());
+        connections.listener.handle_sent();
         sleep_until(next).await;
         Ok(())
     }

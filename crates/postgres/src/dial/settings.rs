@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use tokio_postgres::Config;
 use tokio_postgres::config::{ChannelBinding, SslNegotiation, TargetSessionAttrs};
+use wingbeat_engine::silence::TIMEOUT;
 
 use super::parameters::{Parameters, expected};
 
 const DEFAULT_PORT: u16 = 5432;
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// All that a connection string says.
 pub(super) struct Settings {
@@ -76,7 +76,7 @@ impl Settings {
             tls,
             password_file: parameters.text("passfile").map(PathBuf::from),
             // For libpq, 0 means no timeout. A node would then never try the next host.
-            timeout: seconds(parameters, "connect_timeout")?.unwrap_or(DEFAULT_TIMEOUT),
+            timeout: seconds(parameters, "connect_timeout")?.unwrap_or(TIMEOUT),
         })
     }
 }
