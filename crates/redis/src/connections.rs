@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use futures_util::future::{Either, select};
 use redis::aio::MultiplexedConnection;
-use redis::{ConnectionInfo, ErrorKind, Pipeline, RedisError, RedisResult, Value};
+use redis::{ConnectionInfo, ErrorKind, Pipeline, PushKind, RedisError, RedisResult, Value};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use wingbeat_base::grace::timeout;
 use wingbeat_engine::Session;
+use wingbeat_engine::silence::no_answer;
 
-use crate::dial::listen_until_lost;
+use crate::dial::listen;
 
 /// The two connections to a shard. Valkey 9.1 garbles the answers of a connection that gets its own large messages.
 #[derive(Clone, Debug)]
@@ -27,8 +28,11 @@ impl Connections {
         let error = watch::Sender::new(None);
         let open = || {
             let error = error.clone();
-            let handle_lost = move || drop(error.send_replace(Some(failure("the connection was lost".into()))));
-            listen_until_lost(address, session, None, handle_lost)
+            listen(address, session, None, move |kind| {
+                if *kind == PushKind::Disconnection {
+                    error.send_replace(Some(failure("the connection was lost".into())));
+                }
+            })
         };
         let opened = timeout(patience, async { tokio::try_join!(open(), open()) }).await;
         let (publisher, subscriber) = opened.map_err(|_| silence(patience))??;
@@ -80,7 +84,7 @@ pub(crate) fn failure(reason: String) -> RedisError {
 }
 
 fn silence(patience: Duration) -> RedisError {
-    failure(format!("no answer within {patience:?}"))
+    failure(no_answer(patience))
 }
 
 /// Whether the server that gave this answer to `CLUSTER NODES` has slots. They follow the eighth field of its own line,

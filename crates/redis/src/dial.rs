@@ -2,58 +2,46 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use redis::aio::MultiplexedConnection;
+use redis::aio::{ConnectionLike, MultiplexedConnection};
 use redis::{
     AsyncConnectionConfig, Client, ConnectionAddr, ConnectionInfo, ErrorKind, FromRedisValue as _, PushInfo, PushKind,
     RedisError, RedisResult, Value,
 };
+use wingbeat_engine::silence::TIMEOUT;
 use wingbeat_engine::{ConnectError, Session};
 
 use crate::names::key_of;
 use crate::phoenix::PhoenixBridge;
 
-/// The timeout for connecting to each server, and for each response.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The time between two checks that a server still answers, and is still the right one.
-pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Connects to one server. `session` gets its published messages, and ends with the connection. `phoenix` gets those
-/// of its channel.
+/// Connects to one server. `session` gets its published messages, and `phoenix` those of its channel. `observe` learns of
+/// each of them, and of the end of the connection.
 pub(crate) async fn listen(
     address: &ConnectionInfo,
     session: &Session,
     phoenix: Option<Arc<PhoenixBridge>>,
-) -> RedisResult<MultiplexedConnection> {
-    let lost = session.clone();
-    listen_until_lost(address, session, phoenix, move || lost.end("the connection was lost")).await
-}
-
-/// As [`listen`], but the end of the connection calls `handle_lost`, and the session goes on.
-pub(crate) async fn listen_until_lost(
-    address: &ConnectionInfo,
-    session: &Session,
-    phoenix: Option<Arc<PhoenixBridge>>,
-    handle_lost: impl Fn() + Send + Sync + 'static,
+    observe: impl Fn(&PushKind) + Send + Sync + 'static,
 ) -> RedisResult<MultiplexedConnection> {
     let session = session.clone();
-    let handle_push = move |push: PushInfo| match (push.kind, &push.data[..]) {
-        (PushKind::Message | PushKind::SMessage, [Value::BulkString(channel), Value::BulkString(payload)]) => {
-            match phoenix.as_ref().filter(|phoenix| phoenix.channel().as_bytes() == channel) {
-                Some(phoenix) => session.inbound().into_iter().for_each(|inbound| phoenix.receive(payload, inbound)),
-                None => session.deliver(payload),
+    let handle_push = move |push: PushInfo| {
+        observe(&push.kind);
+        match (push.kind, &push.data[..]) {
+            (PushKind::Message | PushKind::SMessage, [Value::BulkString(channel), Value::BulkString(payload)]) => {
+                match phoenix.as_ref().filter(|phoenix| phoenix.channel().as_bytes() == channel) {
+                    Some(phoenix) => {
+                        session.inbound().into_iter().for_each(|inbound| phoenix.receive(payload, inbound));
+                    }
+                    None => session.deliver(payload),
+                }
             }
-        }
-        // A shard also sends this by itself, when the slot of the channel moves to another one.
-        (PushKind::SUnsubscribe, [Value::BulkString(channel), ..]) => {
-            if let Some(key) = key_of(channel) {
-                session.handle_unsubscribed(key);
+            // A shard also sends this by itself, when the slot of the channel moves to another one.
+            (PushKind::SUnsubscribe, [Value::BulkString(channel), ..]) => {
+                if let Some(key) = key_of(channel) {
+                    session.handle_unsubscribed(key);
+                }
             }
+            _ => {}
         }
-        (PushKind::Disconnection, _) => handle_lost(),
-        _ => {}
     };
     dial(address, handle_push).await
 }
@@ -92,7 +80,7 @@ pub(crate) enum Mode {
 }
 
 impl Hello {
-    pub(crate) async fn ask(connection: &mut MultiplexedConnection) -> RedisResult<Self> {
+    pub(crate) async fn ask(connection: &mut impl ConnectionLike) -> RedisResult<Self> {
         let fields: HashMap<String, Value> = redis::cmd("HELLO").arg(3).query_async(connection).await?;
         let field = |name: &str| fields.get(name).and_then(|value| String::from_redis_value_ref(value).ok());
         let mode = match field("mode").as_deref() {

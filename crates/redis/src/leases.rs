@@ -68,13 +68,15 @@ impl RedisLeases {
         let is_claim = method == "claim";
         // `granted` is read and raised on the connection's thread. So the first request on a new connection names all
         // that the last one has granted, and no later claim can hide a lost one.
-        let call = self.calls.call(move |mut connection| async move {
+        let call = self.calls.call(move |connection| async move {
             if let Some(reconnected_at) = connection.reconnected_at.filter(|at| is_claim && at.elapsed() < CLAIM_PAUSE)
             {
                 sleep_until(reconnected_at + CLAIM_PAUSE).await;
             }
             command.arg(granted.load(Ordering::Relaxed));
-            let answer = command.query_async::<(String, String)>(&mut connection.commands).await;
+            // A task waits for the answer even if the caller gives up, so that the line notices its silence.
+            let mut line = connection.lines.leases.clone();
+            let answer = tokio::spawn(async move { command.query_async::<(String, String)>(&mut line).await }).await?;
             let (word, value) = answer.map_err(|error| connection.handle_error(error))?;
             if word == "granted" {
                 granted.fetch_max(number(&value)?, Ordering::Relaxed);

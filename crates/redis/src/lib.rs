@@ -13,6 +13,7 @@
 mod connections;
 mod dial;
 mod leases;
+mod line;
 mod log;
 mod names;
 mod owners;
@@ -75,12 +76,12 @@ use crate::settings::Warnings;
 ///   rooms wait.
 /// - **Database numbers** (`redis://10.0.0.5/3`) separate only the shared log and the leases. Give the nodes of one
 ///   cluster the same number.
-/// - **The command `INFO`** must be allowed if you use Sentinel. Without Sentinel, a node needs it only for its
-///   warnings.
+/// - **The command `INFO`** is needed only for the warnings of a node.
 ///
 /// # The leases of rooms
 /// The hash `wingbeat:{CLUSTER}:leases` has a field for each node and for each room. A claim takes one round trip. To
-/// remove what killed nodes have left, each renewal checks about 200 fields.
+/// remove what killed nodes have left, each renewal checks about 200 fields. The leases have a connection of their own,
+/// so that no broadcast delays a renewal.
 ///
 /// All leases end when Redis loses the hash: in a restart without its data, a flush or an eviction. If a restart or a
 /// failover loses only a node's last claims, that node's lease ends at its next claim or renewal. Leases survive any
@@ -245,7 +246,7 @@ impl Broker for Options {
             let url = redis::parse_redis_url(url.trim())?;
             url.query_pairs().find(|(key, _)| key == "sentinel").map(|(_, name)| name.into_owned())
         });
-        let directory = Directory { addresses, sentinel, certificates: tls, learnt: Mutex::default() };
+        let directory = Directory { addresses, sentinel, learnt: Mutex::default() };
         let bridge = |phoenix| PhoenixBridge::new(phoenix, &cluster, node, *max_envelope_bytes).map(Arc::new);
         Ok(Servers {
             phoenix: self.phoenix.clone().map(bridge).transpose()?,

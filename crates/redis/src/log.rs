@@ -12,9 +12,10 @@ use redis::aio::MultiplexedConnection;
 use redis::{Cmd, RedisResult, Value};
 use sha1::{Digest as _, Sha1};
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
+use wingbeat_engine::silence::TIMEOUT;
 use wingbeat_engine::{Calls, Fault};
 
-use crate::dial::TIMEOUT;
+use crate::line::Line;
 use crate::server::Servers;
 
 const APPEND: &str = include_str!("append.lua");
@@ -92,7 +93,7 @@ impl RedisLog {
             command
         };
         let call = self.calls.call(move |mut connection| async move {
-            let answer = run_script(&mut connection.commands, command, &needs_script).await;
+            let answer = run_script(&mut connection.lines.commands, command, &needs_script).await;
             answer.map_err(|error| connection.handle_error(error))
         });
         let (time, is_new): (u64, bool) = call.await?;
@@ -122,7 +123,8 @@ impl SharedLog for RedisLog {
         commands.atomic().cmd("HGET").arg(self.key("state")).arg("offset");
         commands.cmd("XRANGE").arg(self.key("entries")).arg("-").arg("+").arg("COUNT").arg(1);
         Box::pin(self.calls.call(move |mut connection| async move {
-            let (last, oldest): (Option<u64>, Vec<Entry>) = commands.query_async(&mut connection.commands).await?;
+            let (last, oldest): (Option<u64>, Vec<Entry>) =
+                commands.query_async(&mut connection.lines.commands).await?;
             let last = last.unwrap_or(0);
             let first = match oldest.first() {
                 Some((id, _)) => offset(id)?,
@@ -176,7 +178,7 @@ impl SharedLog for RedisLog {
 /// Runs the script by its hash, and sends its text only if Redis does not have it. `command` takes the name of the
 /// command, and the hash or the text.
 async fn run_script(
-    connection: &mut MultiplexedConnection,
+    connection: &mut Line,
     command: impl Fn(&'static str, &str) -> Cmd,
     needs_script: &AtomicBool,
 ) -> RedisResult<(u64, bool)> {

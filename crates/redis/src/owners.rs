@@ -14,20 +14,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
-use redis::cluster::NodeAddress;
-use redis::{ConnectionAddr, ConnectionInfo, Pipeline, RedisError, RedisResult};
+use redis::{ConnectionInfo, Pipeline, RedisError, RedisResult};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use wingbeat_base::OutageCauses;
+use wingbeat_engine::silence::{CHECK_INTERVAL, MIN_TIMEOUT, TIMEOUT};
 use wingbeat_engine::{ConnectError, Session, TopicKey};
 
 use crate::connections::{Connections, failure};
-use crate::dial::{CHECK_INTERVAL, TIMEOUT, connect_error};
+use crate::dial::connect_error;
 use crate::names::{GROUPS, Names, group};
 use crate::slots;
-
-/// How long a shard other than the primary may be silent. All broadcasts of the node wait meanwhile.
-const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The time between two attempts to reach the groups of a shard that is down.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -173,7 +170,8 @@ impl Tender {
     }
 
     async fn open(&self) -> RedisResult<Connections> {
-        let patience = if self.owners.primary.is(&self.server) { TIMEOUT } else { PATIENCE };
+        // All broadcasts of the node wait for a silent shard, so one that the session can do without gets less time.
+        let patience = if self.owners.primary.is(&self.server) { TIMEOUT } else { MIN_TIMEOUT };
         Connections::open(&self.server.address, &self.owners.session, patience).await
     }
 
@@ -271,16 +269,12 @@ impl Tender {
 pub(crate) fn redirect(from: &ConnectionInfo, error: &RedisError) -> Option<ConnectionInfo> {
     let (address, _) = error.redirect_node().filter(|_| error.code() == Some("MOVED"))?;
     let (host, port) = address.rsplit_once(':')?;
-    let host = match (host, from.addr()) {
-        ("", ConnectionAddr::Tcp(host, _) | ConnectionAddr::TcpTls { host, .. }) => host,
-        _ => host.trim_matches(['[', ']']),
-    };
-    Some(slots::moved(from, &NodeAddress::new(host, port.parse().ok()?)))
+    Some(slots::moved(from, host.trim_matches(['[', ']']), port.parse().ok()?))
 }
 
 #[cfg(test)]
 mod tests {
-    use redis::IntoConnectionInfo as _;
+    use redis::{ConnectionAddr, IntoConnectionInfo as _};
 
     use super::*;
 

@@ -2,11 +2,11 @@
 //! a replica does not reach the other servers.
 
 use parking_lot::Mutex;
-use redis::aio::MultiplexedConnection;
-use redis::{ConnectionInfo, RedisError, TlsCertificates};
+use redis::{ConnectionInfo, RedisError, RedisResult};
 use wingbeat_engine::{ConnectError, Fault};
 
 use crate::dial::{Hello, Mode, connect_error, dial};
+use crate::line::{Line, Lines};
 use crate::{sentinel, slots};
 
 /// The servers that a node can ask for the primary.
@@ -14,21 +14,31 @@ pub(crate) struct Directory {
     pub(crate) addresses: Vec<ConnectionInfo>,
     /// The name of the primary, if the addresses are those of Sentinels.
     pub(crate) sentinel: Option<String>,
-    pub(crate) certificates: Option<TlsCertificates>,
     /// The servers of a Redis Cluster, as the last one that answered has listed them.
     pub(crate) learnt: Mutex<Vec<ConnectionInfo>>,
 }
 
+/// The primary, and the connections to it.
+pub(crate) struct Primary {
+    pub(crate) address: ConnectionInfo,
+    pub(crate) lines: Lines,
+    pub(crate) hello: Hello,
+}
+
 impl Directory {
-    /// Asks one server after the other for the primary that has `key`. The error has the reason of each, and is a
-    /// refusal if one has refused.
-    pub(crate) async fn primary(&self, key: &str) -> Result<ConnectionInfo, ConnectError> {
+    /// Asks one server after the other for the primary that has `key`, and connects to it with `open`. The error has
+    /// the reason of each, and is a refusal if one has refused.
+    pub(crate) async fn primary(
+        &self,
+        key: &str,
+        open: impl AsyncFn(&ConnectionInfo) -> RedisResult<Lines>,
+    ) -> Result<Primary, ConnectError> {
         let mut addresses = self.addresses.clone();
         let learnt = self.learnt.lock().clone();
         addresses.extend(learnt.into_iter().filter(|new| self.addresses.iter().all(|old| old.addr() != new.addr())));
         let (mut reasons, mut is_refused) = (Vec::new(), false);
         for address in &addresses {
-            match self.ask(address, key).await {
+            match self.ask(address, key, &open).await {
                 Ok(primary) => return Ok(primary),
                 Err(error) => {
                     is_refused |= matches!(error, ConnectError::Refused(_));
@@ -40,41 +50,48 @@ impl Directory {
         Err(if is_refused { ConnectError::Refused(reasons) } else { ConnectError::Unreachable(reasons) })
     }
 
-    async fn ask(&self, address: &ConnectionInfo, key: &str) -> Result<ConnectionInfo, ConnectError> {
-        let primary = if let Some(name) = &self.sentinel {
-            sentinel::primary(address, name, self.certificates.as_ref()).await?
-        } else {
-            let mut connection = dial(address, drop).await.map_err(connect_error)?;
-            let hello = Hello::ask(&mut connection).await.map_err(connect_error)?;
-            match hello.mode {
-                Mode::Standalone if hello.is_replica => {
-                    return Err(ConnectError::Unreachable("expected a primary, it is a replica".into()));
-                }
-                Mode::Standalone => return Ok(address.clone()),
-                Mode::Sentinel => {
-                    let error = "it is a Sentinel: add ?sentinel=NAME to the URL, with the name of the primary";
-                    return Err(ConnectError::Refused(error.into()));
-                }
-                Mode::Cluster => {
-                    let (primary, all) = slots::owner(address, key, self.certificates.as_ref()).await?;
-                    *self.learnt.lock() = all;
-                    primary
-                }
-            }
-        };
+    async fn ask(
+        &self,
+        address: &ConnectionInfo,
+        key: &str,
+        open: &impl AsyncFn(&ConnectionInfo) -> RedisResult<Lines>,
+    ) -> Result<Primary, ConnectError> {
+        let address = self.locate(address, key).await?;
+        let mut lines = open(&address).await.map_err(connect_error)?;
         // A server that is cut off from the others names a former primary. Then the next server may know better.
-        let checked = async {
-            let mut connection = dial(&primary, drop).await.map_err(connect_error)?;
-            check(&mut connection, key).await.map_err(|error| {
-                ConnectError::Unreachable(format!("it names {} as the primary: {error}", primary.addr()).into())
-            })
-        };
-        checked.await.map(|_| primary)
+        let hello = check(&mut lines.commands, key).await.map_err(|error| {
+            ConnectError::Unreachable(format!("it names {} as the primary: {error}", address.addr()).into())
+        })?;
+        Ok(Primary { address, lines, hello })
+    }
+
+    /// Returns the server that the one at `address` takes for the primary.
+    async fn locate(&self, address: &ConnectionInfo, key: &str) -> Result<ConnectionInfo, ConnectError> {
+        if let Some(name) = &self.sentinel {
+            return sentinel::primary(address, name).await;
+        }
+        let mut connection = dial(address, drop).await.map_err(connect_error)?;
+        let hello = Hello::ask(&mut connection).await.map_err(connect_error)?;
+        match hello.mode {
+            Mode::Standalone if hello.is_replica => {
+                Err(ConnectError::Unreachable("expected a primary, it is a replica".into()))
+            }
+            Mode::Standalone => Ok(address.clone()),
+            Mode::Sentinel => {
+                let error = "it is a Sentinel: add ?sentinel=NAME to the URL, with the name of the primary";
+                Err(ConnectError::Refused(error.into()))
+            }
+            Mode::Cluster => {
+                let (primary, all) = slots::owner(&mut connection, address, key).await?;
+                *self.learnt.lock() = all;
+                Ok(primary)
+            }
+        }
     }
 }
 
 /// Checks that the server answers, and is the primary that has `key`.
-pub(crate) async fn check(connection: &mut MultiplexedConnection, key: &str) -> Result<Hello, Fault> {
+pub(crate) async fn check(connection: &mut Line, key: &str) -> Result<Hello, Fault> {
     let hello = Hello::ask(connection).await?;
     if hello.is_replica {
         return Err("the server has become a replica".into());

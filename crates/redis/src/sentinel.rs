@@ -1,57 +1,27 @@
 //! Asks a Sentinel for the primary, and listens for a failover.
 
-use std::time::Duration;
+use std::collections::HashMap;
 
 use redis::aio::MultiplexedConnection;
-use redis::sentinel::{SentinelClientBuilder, SentinelServerType};
-use redis::{
-    ConnectionAddr, ConnectionInfo, ErrorKind, ProtocolVersion, PushInfo, RedisConnectionInfo, TlsCertificates,
-    TlsMode, Value,
-};
+use redis::{ConnectionAddr, ConnectionInfo, ProtocolVersion, PushInfo, RedisConnectionInfo, Value};
 use tokio::time::sleep;
+use wingbeat_engine::silence::CHECK_INTERVAL;
 use wingbeat_engine::{ConnectError, Session};
 
 use crate::dial::{connect_error, dial};
-
-/// The time between two pings to a Sentinel, and between two attempts to connect to it.
-const PING_INTERVAL: Duration = Duration::from_secs(5);
+use crate::slots::moved;
 
 /// Returns the primary that the Sentinel at `address` knows by this name. It has the credentials, the database and the
 /// TLS settings of `address`.
-pub(crate) async fn primary(
-    address: &ConnectionInfo,
-    name: &str,
-    certificates: Option<&TlsCertificates>,
-) -> Result<ConnectionInfo, ConnectError> {
-    let (_, login) = log_in(address, drop).await?;
-    let settings = address.redis_settings();
-    let mut builder = SentinelClientBuilder::new([address.addr().clone()], name, SentinelServerType::Master)
-        .map_err(connect_error)?;
-    if let Some(user) = login.username() {
-        builder = builder.set_client_to_sentinel_username(user);
-    }
-    if let Some(password) = login.password() {
-        builder = builder.set_client_to_sentinel_password(password);
-    }
-    if let Some(user) = settings.username() {
-        builder = builder.set_client_to_redis_username(user);
-    }
-    if let Some(password) = settings.password() {
-        builder = builder.set_client_to_redis_password(password);
-    }
-    if let ConnectionAddr::TcpTls { .. } = address.addr() {
-        builder = builder.set_client_to_redis_tls_mode(TlsMode::Secure);
-    }
-    if let Some(certificates) = certificates {
-        builder = builder.set_client_to_redis_certificates(certificates.clone());
-    }
-    match builder.build().map_err(connect_error)?.async_get_client().await {
-        Ok(client) => Ok(address.clone().set_addr(client.get_connection_info().addr().clone())),
-        Err(error) if error.kind() == ErrorKind::MasterNameNotFoundBySentinel => {
-            Err(ConnectError::Unreachable(format!("the Sentinel knows no primary {name:?} that is up").into()))
-        }
-        Err(error) => Err(connect_error(error)),
-    }
+pub(crate) async fn primary(address: &ConnectionInfo, name: &str) -> Result<ConnectionInfo, ConnectError> {
+    let answer = redis::cmd("SENTINEL").arg("MASTERS").query_async(&mut log_in(address, drop).await?).await;
+    let primaries: Vec<HashMap<String, String>> = answer.map_err(connect_error)?;
+    let found = primaries.iter().find_map(|fields| {
+        let is_down = fields.get("flags")?.split(',').any(|flag| ["s_down", "o_down"].contains(&flag));
+        let primary = moved(address, fields.get("ip")?, fields.get("port")?.parse().ok()?);
+        (fields.get("name")? == name && !is_down).then_some(primary)
+    });
+    found.ok_or_else(|| ConnectError::Unreachable(format!("the Sentinel knows no primary {name:?} that is up").into()))
 }
 
 /// Ends the session when the Sentinel announces another primary. The old one may not know that yet, and would accept
@@ -65,14 +35,14 @@ pub(crate) async fn watch(address: ConnectionInfo, name: String, primary: Connec
         }
     };
     loop {
-        if let Ok((mut connection, _)) = log_in(&address, handle_push.clone()).await
+        if let Ok(mut connection) = log_in(&address, handle_push.clone()).await
             && connection.subscribe("+switch-master").await.is_ok()
         {
             while redis::cmd("PING").exec_async(&mut connection).await.is_ok() {
-                sleep(PING_INTERVAL).await;
+                sleep(CHECK_INTERVAL).await;
             }
         }
-        sleep(PING_INTERVAL).await;
+        sleep(CHECK_INTERVAL).await;
     }
 }
 
@@ -87,14 +57,13 @@ fn replacement(message: &str, name: &str, primary: &ConnectionAddr) -> Option<St
     (switched == name && (host != our_host || port.parse() != Ok(*our_port))).then(|| format!("{host}:{port}"))
 }
 
-/// Connects to a Sentinel without credentials, or else with those for Redis. Returns the ones that it has accepted.
+/// Connects to a Sentinel without credentials, or else with those for Redis.
 async fn log_in(
     address: &ConnectionInfo,
     handle_push: impl Fn(PushInfo) + Clone + Send + Sync + 'static,
-) -> Result<(MultiplexedConnection, RedisConnectionInfo), ConnectError> {
+) -> Result<MultiplexedConnection, ConnectError> {
     let attempt = async |login: RedisConnectionInfo| {
-        let connection = dial(&address.clone().set_redis_settings(login.clone()), handle_push.clone()).await;
-        connection.map(|connection| (connection, login)).map_err(connect_error)
+        dial(&address.clone().set_redis_settings(login), handle_push.clone()).await.map_err(connect_error)
     };
     let anonymous = RedisConnectionInfo::default().set_protocol(ProtocolVersion::RESP3).set_skip_set_lib_name();
     match attempt(anonymous).await {

@@ -11,12 +11,14 @@ use parking_lot::Mutex;
 use redis::aio::MultiplexedConnection;
 use redis::{ConnectionInfo, RedisError, RedisResult};
 use tokio::time::{Instant, sleep};
+use wingbeat_engine::silence::CHECK_INTERVAL;
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
-use crate::dial::{CHECK_INTERVAL, Mode, connect_error, dial, listen};
+use crate::dial::{Mode, connect_error, dial};
+use crate::line::Lines;
 use crate::names::Names;
 use crate::phoenix::PhoenixBridge;
-use crate::primary::{self, Directory};
+use crate::primary::{self, Directory, Primary};
 use crate::sentinel;
 use crate::settings::{Warnings, is_before};
 use crate::shards::Shards;
@@ -52,30 +54,22 @@ impl Engine for Servers {
 
     async fn connect(&self, session: Session) -> Result<Connection, ConnectError> {
         let key = self.names.log("state");
-        let address = self.directory.primary(&key).await?;
-        let open = async || listen(&address, &session, self.phoenix.clone()).await.map_err(connect_error);
-        let mut commands = open().await?;
-        let hello = primary::check(&mut commands, &key).await.map_err(ConnectError::Unreachable)?;
-        self.warnings.check(&mut commands, &hello.version).await;
+        let open = async |address: &ConnectionInfo| Lines::open(address, &session, self.phoenix.as_ref()).await;
+        let Primary { address, lines, hello } = self.directory.primary(&key, open).await?;
         let is_sharded = hello.mode == Mode::Cluster && self.routing != Routing::AllNodes;
         if is_sharded && is_before(&hello.version, SHARDED_VERSION) {
             let error = format!("expected Redis 7.0 or later to route by topic in a Cluster, got {}", hello.version);
             return Err(ConnectError::Refused(error.into()));
         }
-        // Not the connection that publishes: Valkey 9.1 garbles its answers when it gets a large message of its own.
-        let mut subscriber = open().await?;
-        // One connection for all channels keeps the order in which their messages were sent.
-        let mut channels = vec![self.names.all_nodes(), self.names.node(&self.node)];
-        if let Some(phoenix) = &self.phoenix {
-            phoenix.check_name(&mut commands).await;
-            channels.push(phoenix.channel().into());
-        }
-        subscriber.subscribe(&channels[..]).await.map_err(|error| match connect_error(error) {
-            ConnectError::Refused(error) => ConnectError::Refused(format!("{error}: {}", channels.join(", ")).into()),
-            error => error,
-        })?;
-        self.phoenix.iter().for_each(|phoenix| phoenix.handle_subscribed());
-        tokio::spawn(watch(commands.clone(), subscriber.clone(), key, session.clone()));
+        // The lease is waiting, so these share their round trip.
+        let mut commands = lines.commands.clone();
+        let ((), subscribed, probed) =
+            tokio::join!(self.warnings.check(&mut commands, &hello.version), self.listen(&lines), self.probe(&lines));
+        subscribed?;
+        probed.map_err(
+            |error| if error.is_io_error() { connect_error(error) } else { ConnectError::Refused(error.into()) },
+        )?;
+        tokio::spawn(watch(lines.clone(), key, session.clone()));
         if let Some(name) = &self.directory.sentinel {
             for sentinel in &self.directory.addresses {
                 tokio::spawn(sentinel::watch(sentinel.clone(), name.clone(), address.addr().clone(), session.clone()));
@@ -84,9 +78,7 @@ impl Engine for Servers {
         let shards = is_sharded.then(|| Arc::new(Shards::new(address.clone(), self.names.clone(), session.clone())));
         let (reconnected_at, reader) =
             (self.has_connected.swap(true, Ordering::Relaxed).then(Instant::now), Arc::default());
-        let connection = Connection { commands, reconnected_at, subscriber, shards, address, session, reader };
-        self.confirm(&connection).await.map_err(ConnectError::Refused)?;
-        Ok(connection)
+        Ok(Connection { lines, reconnected_at, shards, address, session, reader })
     }
 
     async fn send(&self, connection: &Connection, packets: &[Packet]) -> Result<(), Fault> {
@@ -94,9 +86,7 @@ impl Engine for Servers {
     }
 
     async fn confirm(&self, connection: &Connection) -> Result<(), Fault> {
-        let mut command = redis::cmd("PUBLISH");
-        command.arg(self.names.probe_channel()).arg("");
-        Ok(command.exec_async(&mut connection.commands.clone()).await?)
+        Ok(self.probe(&connection.lines).await?)
     }
 
     async fn send_foreign(&self, connection: &Connection, packets: &[Bytes]) -> Result<(), Fault> {
@@ -105,7 +95,7 @@ impl Engine for Servers {
         for packet in packets {
             commands.cmd("PUBLISH").arg(phoenix.channel()).arg(&packet[..]).ignore();
         }
-        Ok(commands.exec_async(&mut connection.commands.clone()).await?)
+        Ok(commands.exec_async(&mut connection.lines.commands.clone()).await?)
     }
 
     fn routing(&self) -> Routing {
@@ -130,19 +120,19 @@ impl Engine for Servers {
     }
 
     async fn subscribe(&self, connection: &Connection, changes: &TopicChanges) -> Result<(), ConnectError> {
-        let mut subscriber = connection.subscriber.clone();
+        let subscriber = &connection.lines.subscriber;
         let channels = |keys: &[TopicKey]| Vec::from_iter(keys.iter().map(|key| self.names.topic(*key)));
         for keys in changes.removed.chunks(BATCH_TOPICS) {
             let removed = match &connection.shards {
                 Some(shards) => shards.unsubscribe(keys).await,
-                None => subscriber.unsubscribe(channels(keys)).await,
+                None => subscriber.unsubscribe(&channels(keys)).await,
             };
             removed.map_err(connect_error)?;
         }
         for keys in changes.added.chunks(BATCH_TOPICS) {
             let added = match &connection.shards {
                 Some(shards) => shards.subscribe(keys).await,
-                None => subscriber.subscribe(channels(keys)).await,
+                None => subscriber.subscribe(&channels(keys)).await,
             };
             added.map_err(connect_error)?;
         }
@@ -151,6 +141,27 @@ impl Engine for Servers {
 }
 
 impl Servers {
+    /// Subscribes to the messages for this node and for all nodes, and to those of Phoenix.
+    async fn listen(&self, lines: &Lines) -> Result<(), ConnectError> {
+        // One connection for all channels keeps the order in which their messages were sent.
+        let mut channels = vec![self.names.all_nodes(), self.names.node(&self.node)];
+        if let Some(phoenix) = &self.phoenix {
+            phoenix.check_name(&mut lines.commands.clone()).await;
+            channels.push(phoenix.channel().into());
+        }
+        lines.subscriber.subscribe(&channels).await.map_err(|error| match connect_error(error) {
+            ConnectError::Refused(error) => ConnectError::Refused(format!("{error}: {}", channels.join(", ")).into()),
+            error => error,
+        })?;
+        self.phoenix.iter().for_each(|phoenix| phoenix.handle_subscribed());
+        Ok(())
+    }
+
+    /// Publishes a message that nobody gets.
+    async fn probe(&self, lines: &Lines) -> RedisResult<()> {
+        redis::cmd("PUBLISH").arg(self.names.probe_channel()).arg("").exec_async(&mut lines.commands.clone()).await
+    }
+
     /// Publishes packets on the primary.
     async fn publish(
         &self,
@@ -168,17 +179,16 @@ impl Servers {
             };
             command.arg(&payload[..]).ignore();
         }
-        if commands.is_empty() { Ok(()) } else { commands.exec_async(&mut connection.commands.clone()).await }
+        if commands.is_empty() { Ok(()) } else { commands.exec_async(&mut connection.lines.commands.clone()).await }
     }
 }
 
 /// The connection to the primary.
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
-    pub(crate) commands: MultiplexedConnection,
+    pub(crate) lines: Lines,
     /// When it was opened, unless it is the first one.
     pub(crate) reconnected_at: Option<Instant>,
-    subscriber: MultiplexedConnection,
     /// The way of topics, if they are routed in a Redis Cluster.
     shards: Option<Arc<Shards>>,
     address: ConnectionInfo,
@@ -213,19 +223,20 @@ impl Connection {
 
 /// Checks the server again and again. A connection can be lost without an error, and a primary that becomes a replica
 /// keeps its connections and accepts `PUBLISH`.
-async fn watch(
-    mut commands: MultiplexedConnection,
-    mut subscriber: MultiplexedConnection,
-    key: String,
-    session: Session,
-) {
-    loop {
-        sleep(CHECK_INTERVAL).await;
-        if let Err(error) = primary::check(&mut commands, &key).await {
-            return session.end(error);
+async fn watch(lines: Lines, key: String, session: Session) {
+    let Lines { mut commands, mut subscriber, .. } = lines.clone();
+    let check = async {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let ping = async { Ok(redis::cmd("PING").exec_async(&mut subscriber).await?) };
+            if let Err(error) = tokio::try_join!(primary::check(&mut commands, &key), ping) {
+                return error.to_string();
+            }
         }
-        if let Err(error) = redis::cmd("PING").exec_async(&mut subscriber).await {
-            return session.end(error);
-        }
-    }
+    };
+    session.end(tokio::select! {
+        biased;
+        reason = lines.failed() => reason,
+        reason = check => reason,
+    });
 }

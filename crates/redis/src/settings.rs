@@ -2,7 +2,8 @@
 
 use parking_lot::Mutex;
 use redis::InfoDict;
-use redis::aio::MultiplexedConnection;
+
+use crate::line::Line;
 
 /// The first version with `XTRIM MINID`, which `append.lua` uses.
 const MIN_VERSION: [u32; 2] = [6, 2];
@@ -13,7 +14,7 @@ pub(crate) struct Warnings(Mutex<Vec<String>>);
 
 impl Warnings {
     /// Checks the server at the other end of `connection`.
-    pub(crate) async fn check(&self, connection: &mut MultiplexedConnection, version: &str) {
+    pub(crate) async fn check(&self, connection: &mut Line, version: &str) {
         // A user that may not run `INFO` can still do all the rest.
         let memory = redis::cmd("INFO").arg("memory").query_async(connection).await.ok();
         let warnings: Vec<_> = too_old(version).into_iter().chain(memory.as_ref().and_then(evicts)).collect();

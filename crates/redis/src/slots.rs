@@ -2,72 +2,81 @@
 //! this server. They connect to it directly: the library's connection to a Cluster repeats commands and subscribes
 //! again without a word, which would duplicate broadcasts and hide that some were missed.
 
-use redis::cluster::ClusterClientBuilder;
-use redis::cluster::NodeAddress;
-use redis::cluster_read_routing::{
-    ClusterTopology, ReadCandidates, ReadRoutingStrategy, ReadRoutingStrategyFactory, Shard,
-};
+use std::net::IpAddr;
+
+use redis::aio::MultiplexedConnection;
 use redis::cluster_routing::Slot;
-use redis::{ConnectionAddr, ConnectionInfo, TlsCertificates};
-use tokio::sync::watch;
+use redis::{ConnectionAddr, ConnectionInfo, Value};
 use wingbeat_engine::ConnectError;
 
-use crate::dial::{TIMEOUT, connect_error};
+use crate::dial::connect_error;
 
-/// Returns the primary that has `key`, and all servers of the Cluster. They have the credentials and the TLS settings
-/// of `address`.
+/// Returns the primary that has `key`, and all servers of the Cluster. `connection` leads to `address`, whose credentials
+/// and TLS settings they get.
 pub(crate) async fn owner(
+    connection: &mut MultiplexedConnection,
     address: &ConnectionInfo,
     key: &str,
-    certificates: Option<&TlsCertificates>,
 ) -> Result<(ConnectionInfo, Vec<ConnectionInfo>), ConnectError> {
-    let (observer, topology) = watch::channel(None);
-    let mut builder = ClusterClientBuilder::new([address.clone()])
-        .connection_timeout(TIMEOUT)
-        .response_timeout(TIMEOUT)
-        .read_routing_strategy(Observer(observer));
-    if let Some(certificates) = certificates {
-        builder = builder.certs(certificates.clone());
+    let command = redis::cmd("CLUSTER").arg("SLOTS").query_async(connection).await;
+    let ranges: Vec<Vec<Value>> = command.map_err(connect_error)?;
+    let (slot, mut owner, mut all) = (Some(Slot::for_key(key)), None, Vec::<ConnectionInfo>::new());
+    for range in &ranges {
+        let [Value::Int(first), Value::Int(last), primary, ..] = &range[..] else { continue };
+        if (*first..=*last).map_while(|number| number.try_into().ok()).any(|number| Slot::new(number) == slot) {
+            owner = server(address, primary);
+        }
+        for new in range[2..].iter().filter_map(|listed| server(address, listed)) {
+            if all.iter().all(|known| known.addr() != new.addr()) {
+                all.push(new);
+            }
+        }
     }
-    builder.build().map_err(connect_error)?.get_async_connection().await.map_err(connect_error)?;
-    let topology: Option<ClusterTopology> = topology.borrow().clone();
-    let shards: Vec<&Shard> = topology.iter().flat_map(ClusterTopology::shards).collect();
-    let slot = Some(Slot::for_key(key));
-    let has_slot = |&(first, last): &(u16, u16)| (first..=last).any(|number| Slot::new(number) == slot);
-    let owner = shards.iter().find(|shard| shard.slot_ranges().iter().any(has_slot));
     let owner = owner.ok_or_else(|| ConnectError::Unreachable(format!("no server has the slot of {key}").into()))?;
-    let all = shards.iter().flat_map(|shard| [shard.primary()].into_iter().chain(shard.replicas()));
-    Ok((moved(address, owner.primary()), all.map(|server| moved(address, server)).collect()))
+    Ok((owner, all))
 }
 
-/// Returns `address` with the host and port of `server`.
-pub(crate) fn moved(address: &ConnectionInfo, server: &NodeAddress) -> ConnectionInfo {
+/// Reads a server in the answer of `from` to `CLUSTER SLOTS`. The host `?` says that it is unknown.
+fn server(from: &ConnectionInfo, listed: &Value) -> Option<ConnectionInfo> {
+    let (host, port) = match listed.as_sequence()? {
+        [Value::BulkString(host), Value::Int(port), ..] => (str::from_utf8(host).ok()?, port),
+        [Value::Nil, Value::Int(port), ..] => ("", port),
+        _ => return None,
+    };
+    u16::try_from(*port).ok().filter(|_| host != "?").map(|port| moved(from, host, port))
+}
+
+/// Returns `address` with another host and port. An empty or unspecified host is that of `address`.
+pub(crate) fn moved(address: &ConnectionInfo, new_host: &str, new_port: u16) -> ConnectionInfo {
     let mut moved = address.addr().clone();
     if let ConnectionAddr::Tcp(host, port) | ConnectionAddr::TcpTls { host, port, .. } = &mut moved {
-        (*host, *port) = (server.host().to_owned(), server.port());
+        if !new_host.is_empty() && !new_host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
+            new_host.clone_into(host);
+        }
+        *port = new_port;
     }
     address.clone().set_addr(moved)
 }
 
-/// Receives the topology that the library has found. It tells only a strategy for reads.
-#[derive(Clone)]
-struct Observer(watch::Sender<Option<ClusterTopology>>);
+#[cfg(test)]
+mod tests {
+    use redis::IntoConnectionInfo as _;
 
-impl ReadRoutingStrategyFactory for Observer {
-    fn create_strategy(&self) -> Box<dyn ReadRoutingStrategy> {
-        Box::new(self.clone())
-    }
-}
+    use super::*;
 
-impl ReadRoutingStrategy for Observer {
-    fn on_topology_changed(&self, topology: ClusterTopology) {
-        self.0.send_replace(Some(topology));
-    }
-
-    fn route_read<'a>(&self, candidates: &ReadCandidates<'a>) -> &'a NodeAddress {
-        match candidates {
-            ReadCandidates::AnyNode(servers) => servers.primary(),
-            ReadCandidates::ReplicasOnly(servers) => servers.replicas().first(),
+    #[test]
+    fn a_server_without_a_host_has_that_of_the_one_that_lists_it() {
+        let (from, text) =
+            ("redis://10.0.0.5".into_connection_info().unwrap(), |host: &str| Value::BulkString(host.into()));
+        for (host, expected) in [
+            (text("10.0.0.6"), Some("10.0.0.6:7000")),
+            (text(""), Some("10.0.0.5:7000")),
+            (text("0.0.0.0"), Some("10.0.0.5:7000")),
+            (Value::Nil, Some("10.0.0.5:7000")),
+            (text("?"), None),
+        ] {
+            let found = server(&from, &Value::Array(vec![host, Value::Int(7000)]));
+            assert_eq!(found.map(|server| server.addr().to_string()).as_deref(), expected);
         }
     }
 }

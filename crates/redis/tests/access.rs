@@ -10,7 +10,7 @@ use wingbeat_testkit::Folder;
 
 use crate::node::{Node, certify};
 
-/// The permissions that docs/guide/redis.md recommends, without `+info`, which only Sentinel needs.
+/// The permissions that docs/guide/redis.md recommends, without `+info`, which only warnings need.
 pub(crate) const RIGHTS: &str = "user default off ~* +@all
 user shop on >secret ~wingbeat:{shop}:* resetchannels &wingbeat:{shop}:* +@all -@admin -@dangerous";
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
-use redis::aio::MultiplexedConnection;
+use redis::aio::ConnectionLike;
 use wingbeat_channels::etf::Term;
 use wingbeat_channels::hooks::SharedPresences;
 use wingbeat_channels::pubsub::Inbound;
@@ -78,7 +78,7 @@ impl PhoenixBridge {
     }
 
     /// Warns once if Phoenix nodes listen only on other channels. A wrong name would otherwise cause only silence.
-    pub(crate) async fn check_name(&self, connection: &mut MultiplexedConnection) {
+    pub(crate) async fn check_name(&self, connection: &mut impl ConnectionLike) {
         if self.has_checked_name.swap(true, Ordering::Relaxed) {
             return;
         }
