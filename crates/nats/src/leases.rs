@@ -3,47 +3,57 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_nats::ConnectOptions;
-use async_nats::jetstream::Context;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
-use wingbeat_engine::{Calls, Fault, TopicKey};
+use wingbeat_engine::silence::{RoundTrip, TIMEOUT};
+use wingbeat_engine::{Calls, Fault, Session, TopicKey};
 
-use crate::client::{Client, TIMEOUT};
+use crate::client::{Client, Target};
 use crate::ledger::{Ledger, Local};
 use crate::records::{Records, is_missing_stream};
 use crate::server::Servers;
-use crate::subjects::Subjects;
-use crate::urls::Urls;
 
-/// The time between two pings. It is short, so that the client leaves a frozen server before the lease has ended.
-const PING_INTERVAL: Duration = Duration::from_secs(1);
-
-/// A client only for the leases, which connects at their first request. On the connection of the broadcasts, a renewal
-/// would wait behind all that the node sends and receives.
+/// A client only for the leases. On the connection of the broadcasts, a renewal would wait behind all that the node sends
+/// and receives. Both use the same server, so that the first one to notice its silence ends the session.
 pub(crate) struct LeaseClient {
-    urls: Urls,
-    options: ConnectOptions,
-    subjects: Subjects,
+    target: Target,
+    /// The client of the broadcasts. It takes the place of a second connection that cannot be opened.
+    shared: Client,
+    session: Session,
     records: OnceCell<Records>,
 }
 
 impl LeaseClient {
-    pub(crate) fn new(urls: Urls, options: ConnectOptions, subjects: Subjects) -> Self {
-        Self { urls, options: options.ping_interval(PING_INTERVAL), subjects, records: OnceCell::new() }
+    pub(crate) fn new(target: Target, shared: Client, session: Session) -> Self {
+        Self { target, shared, session, records: OnceCell::new() }
     }
 
-    /// Takes `shared` instead if no second connection can be opened.
-    async fn records(&self, shared: Context) -> Records {
-        let connect = async || match Client::connect(&self.urls, self.options.clone(), &self.subjects).await {
-            Ok(client) => client.jetstream,
+    /// The first call takes the client that is `open`, or else connects.
+    pub(crate) async fn records(&self, open: Option<Client>) -> Records {
+        self.records.get_or_init(|| self.connect(open)).await.clone()
+    }
+
+    async fn connect(&self, open: Option<Client>) -> Records {
+        let round_trip = Arc::<RoundTrip>::default();
+        let client = match open {
+            Some(client) => Ok(client),
+            None => Client::connect(self.target.clone()).await,
+        };
+        let jetstream = match client {
+            Ok(client) => {
+                let round_trip = round_trip.clone();
+                tokio::spawn(client.clone().watch(self.session.clone(), move || round_trip.lease_timeout()));
+                let (pings, session) = (self.shared.pings.clone(), self.session.clone());
+                tokio::spawn(async move { session.end(pings.output_lost(&client.nats).await) });
+                client.jetstream
+            }
             Err(error) => {
                 tracing::warn!(%error, "the leases of rooms have no connection to NATS of their own; broadcasts can delay them");
-                shared
+                self.shared.jetstream.clone()
             }
         };
-        self.records.get_or_init(async || Records::new(connect().await, &self.subjects)).await.clone()
+        Records::new(jetstream, &self.target.subjects, round_trip)
     }
 }
 
@@ -74,7 +84,7 @@ impl JetStreamLeases {
     ) -> BoxFuture<'_, Result<T, AdapterError>> {
         let local = self.local.clone();
         Box::pin(self.calls.call(move |connection| async move {
-            let records = connection.leases.records(connection.jetstream).await;
+            let records = connection.leases.records(None).await;
             match timeout(TIMEOUT, call(Ledger { records, local })).await {
                 Ok(Err(error)) if is_missing_stream(&error) => lost.ok_or(error),
                 Ok(answer) => answer,

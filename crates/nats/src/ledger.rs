@@ -100,6 +100,7 @@ pub(crate) struct Ledger {
 
 impl Ledger {
     pub(crate) async fn begin(self, lease: u64, node: String) -> Result<u64, Fault> {
+        self.wait_for_leader().await;
         self.records.ensure(self.local.replicas).await?;
         let (subject, epoch) = (self.local.subjects.lease(lease), self.epoch(lease).await?);
         let value = Lease { node, epoch, duration_micros: self.local.duration.as_micros().try_into()? };
@@ -114,6 +115,11 @@ impl Ledger {
                 return Ok(epoch);
             }
         }
+    }
+
+    /// Waits until JetStream answers, even with an error.
+    async fn wait_for_leader(&self) {
+        let _ = self.records.read_unless_lost(&self.local.subjects.leases("epoch")).await;
     }
 
     /// Returns the epoch, or chooses one for a new stream. Writes it again in any case: NATS keeps track of all
@@ -143,11 +149,11 @@ impl Ledger {
     }
 
     async fn try_renew(&self, own: &OwnLease) -> Result<bool, Fault> {
-        let Some(Written { sequence, micros }) = own.extend(&self.records, Instant::now()).await? else {
-            return Ok(false);
-        };
+        let subject = self.local.subjects.leases("epoch");
+        let (written, epoch) =
+            tokio::try_join!(own.extend(&self.records, Instant::now()), self.records.read_unless_lost(&subject))?;
+        let Some(Written { sequence, micros }) = written else { return Ok(false) };
         self.local.clock.set(micros);
-        let epoch = self.records.read(&self.local.subjects.leases("epoch")).await?;
         let has_epoch = epoch.as_ref().map(Record::parse::<u64>).transpose()? == Some(own.value.epoch);
         if has_epoch {
             self.local.sweeper.handle_renewed(self, sequence);
@@ -156,6 +162,7 @@ impl Ledger {
     }
 
     pub(crate) async fn end(self, lease: u64) -> Result<(), Fault> {
+        self.wait_for_leader().await;
         self.end_if_over(lease, u64::MAX).await.map(drop)
     }
 

@@ -12,6 +12,7 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod client;
+mod dial;
 mod feed;
 mod leases;
 mod ledger;
@@ -19,6 +20,7 @@ mod log;
 mod login;
 mod lost_files;
 mod own_lease;
+mod pings;
 mod reader;
 mod records;
 mod server;
@@ -34,12 +36,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_nats::ConnectOptions;
-use parking_lot::Mutex;
 use wingbeat_channels::hooks::AdapterWrapper;
 use wingbeat_channels::pubsub::{Adapter, DEFAULT_MAX_ENVELOPE_BYTES, Leases, LogLimits, SharedLog};
 pub use wingbeat_engine::Routing;
 use wingbeat_engine::{Broker, BrokerAdapter, Calls, Cluster, Fault, QueueLimits, Settings};
 
+use crate::dial::Directory;
 use crate::leases::JetStreamLeases;
 use crate::log::JetStreamLog;
 use crate::login::LoginFiles;
@@ -71,8 +73,8 @@ const MAX_ENVELOPE_BYTES: usize = DEFAULT_MAX_ENVELOPE_BYTES - OVERHEAD_BYTES;
 /// [history](wingbeat_channels::Endpoint::with_history) return an error.
 ///
 /// # Servers
-/// A node learns the other servers of a NATS cluster, and moves to one of them when its server fails or enters lame
-/// duck mode. With TLS, it learns them reliably only from NATS 2.12 or later, and only if its URL has a host name that
+/// A node learns the other servers of a NATS cluster, and moves to one of them when its server fails, is silent for 5 s,
+/// or enters lame duck mode. With TLS, it learns them reliably only from NATS 2.12 or later, and only if its URL has a host name that
 /// is in the certificates of all servers. The link to NATS must carry the largest broadcast within 5 s: 2 Mbit/s for
 /// 1 MiB.
 ///
@@ -274,14 +276,15 @@ impl Broker for Options {
 
     fn engine(&self, settings: &Settings) -> Result<Servers, Fault> {
         let cluster = Cluster::parse(&settings.cluster)?;
+        let urls = Urls::parse(&self.servers, self.connect.clone())?;
         Ok(Servers {
-            urls: Urls::parse(&self.servers, self.connect.clone())?,
+            directory: Arc::new(Directory::new(&urls.addresses)),
+            urls,
             files: self.files.clone(),
             subjects: Subjects::new(&cluster),
             node: settings.node.clone(),
             max_envelope_bytes: settings.max_envelope_bytes,
             routing: settings.routing,
-            clients: Mutex::default(),
         })
     }
 

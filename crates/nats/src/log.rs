@@ -78,7 +78,10 @@ impl SharedLog for JetStreamLog {
             if entries.is_empty() && lost_files::counts(&connection.jetstream, stream.name(), after + 1).await? {
                 match timeout(MAX_DELIVERY, reader.next_entries()).await {
                     Ok(late) => entries = late?,
-                    Err(_) => lost.probe(&connection.jetstream, stream.name(), after + 1).await?,
+                    // The consumer may also be on a frozen server, so the next read creates another.
+                    Err(_) => {
+                        return lost.probe(&connection.jetstream, stream.name(), after + 1).await.map(|()| entries);
+                    }
                 }
             }
             lost.forget_if(|offset| entries.last().is_some_and(|entry| entry.offset >= offset));

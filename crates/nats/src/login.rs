@@ -23,25 +23,15 @@ pub(crate) struct LoginFiles {
     pub(crate) client_certificate: Option<(PathBuf, PathBuf)>,
 }
 
-/// The content of the files. A NATS client keeps it for its whole life, so a change needs another client.
-#[derive(Clone, PartialEq)]
-pub(crate) struct Login {
-    #[cfg(feature = "credentials")]
-    credentials: Option<String>,
-    /// `None` if the client can read the files itself.
-    tls: Option<Tls>,
-}
-
 /// Certificates and a key, as strict PEM.
-#[derive(Clone, PartialEq)]
 struct Tls {
     roots: Option<String>,
     identity: Option<(String, String)>,
 }
 
 impl LoginFiles {
-    /// Reads the files as they are now.
-    pub(crate) fn read(&self) -> Result<Login, Fault> {
+    /// Reads the files as they are now, and adds them to `options`.
+    pub(crate) fn apply(&self, mut options: ConnectOptions) -> Result<ConnectOptions, Fault> {
         let mut is_strict = true;
         let mut read = |path: &PathBuf, find: fn(&PemFile) -> Result<String, Fault>| {
             let file = PemFile::read(path)?;
@@ -54,23 +44,15 @@ impl LoginFiles {
             Some((chain, key)) => Some((read(chain, PemFile::certificates)?, read(key, PemFile::private_key)?)),
             None => None,
         };
-        Ok(Login {
-            // The NATS client expects a line end after the last line.
-            #[cfg(feature = "credentials")]
-            credentials: self.credentials.as_deref().map(PemFile::read).transpose()?.map(|file| file.text() + "\n"),
-            tls: (!is_strict).then_some(Tls { roots, identity }),
-        })
-    }
-
-    /// Adds `login`, which was read from these files, to `options`.
-    pub(crate) fn apply(&self, login: &Login, mut options: ConnectOptions) -> Result<ConnectOptions, Fault> {
         #[cfg(feature = "credentials")]
-        if let Some((path, credentials)) = self.credentials.as_ref().zip(login.credentials.as_ref()) {
+        if let Some(path) = &self.credentials {
+            // The NATS client expects a line end after the last line.
+            let credentials = PemFile::read(path)?.text() + "\n";
             let unreadable = |error| format!("cannot read the credentials file {}: {error}", path.display());
-            options = options.credentials(credentials).map_err(unreadable)?;
+            options = options.credentials(&credentials).map_err(unreadable)?;
         }
-        if let Some(tls) = &login.tls {
-            return Ok(options.tls_client_config(tls.config()?));
+        if !is_strict {
+            return Ok(options.tls_client_config(Tls { roots, identity }.config()?));
         }
         if let Some(path) = self.root_certificates.clone() {
             options = options.add_root_certificates(path);

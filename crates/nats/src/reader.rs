@@ -16,7 +16,7 @@ use async_nats::jetstream::{Context, Message};
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::time::timeout;
 use wingbeat_channels::pubsub::LogEntry;
-use wingbeat_engine::Fault;
+use wingbeat_engine::{Fault, silence};
 
 /// The number of entries that a request near the end of the log asks for, and the most that such a read returns.
 const BATCH: usize = 64;
@@ -27,7 +27,7 @@ const PIECE_BYTES: usize = 4 << 20;
 
 /// How long a read waits for an entry, and how often an idle consumer sends a heartbeat. A consumer that has missed two
 /// heartbeats is lost.
-const HEARTBEAT: Duration = Duration::from_secs(5);
+const HEARTBEAT: Duration = silence::TIMEOUT;
 
 /// How long NATS keeps a consumer that sends no requests.
 const CONSUMER_LIFE: Duration = Duration::from_secs(60);

@@ -9,10 +9,9 @@
 //! that is behind may report the state.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Instant, SystemTime};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant, SystemTime};
 
-use async_nats::connection::State;
 use async_nats::jetstream::context::{PublishErrorKind, RequestErrorKind};
 use async_nats::jetstream::message::{PublishMessage, StreamMessage};
 use async_nats::jetstream::response::Response;
@@ -23,9 +22,14 @@ use parking_lot::Mutex;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
 use wingbeat_engine::Fault;
+use wingbeat_engine::silence::{CHECK_INTERVAL, RoundTrip};
 
 use crate::subjects::Subjects;
+
+/// The time between two repetitions of a read that has no answer.
+const REPEAT_AFTER: Duration = CHECK_INTERVAL.checked_div(2).unwrap();
 
 /// A message of the stream.
 pub(crate) struct Record {
@@ -59,20 +63,21 @@ impl Clock {
     }
 }
 
-/// The stream, as one client of NATS reaches it.
+/// The stream, as one connection to NATS reaches it.
 #[derive(Clone)]
 pub(crate) struct Records {
     jetstream: Context,
     stream: String,
     /// The wildcard for the subjects of all records.
     all: String,
-    /// The number of the client's connection on which the stream is known to be readable, or 0. Connections count from 1.
-    readable_on: Arc<AtomicU64>,
+    is_known_readable: Arc<AtomicBool>,
+    round_trip: Arc<RoundTrip>,
 }
 
 impl Records {
-    pub(crate) fn new(jetstream: Context, subjects: &Subjects) -> Self {
-        Self { jetstream, stream: subjects.leases_stream(), all: subjects.leases(">"), readable_on: Arc::default() }
+    pub(crate) fn new(jetstream: Context, subjects: &Subjects, round_trip: Arc<RoundTrip>) -> Self {
+        let (stream, all) = (subjects.leases_stream(), subjects.leases(">"));
+        Self { jetstream, stream, all, is_known_readable: Arc::default(), round_trip }
     }
 
     /// Creates the stream if it does not exist. An existing stream stays as it is, but must not drop records.
@@ -115,6 +120,20 @@ impl Records {
 
     pub(crate) async fn read(&self, subject: &str) -> Result<Option<Record>, Fault> {
         self.message(json!({ "last_by_subj": subject })).await
+    }
+
+    /// As [`read`](Self::read), but fails once a repetition of the request is answered first. Until a frozen leader is
+    /// replaced, requests get no answer at all. So the failure says that the next request can succeed.
+    pub(crate) async fn read_unless_lost(&self, subject: &str) -> Result<Option<Record>, Fault> {
+        let repeat = async {
+            sleep(REPEAT_AFTER).await;
+            while timeout(REPEAT_AFTER, self.read(subject)).await.is_err() {}
+        };
+        tokio::select! {
+            biased;
+            record = self.read(subject) => record,
+            () = repeat => Err("JetStream has lost a request, as it does while it elects a leader".into()),
+        }
     }
 
     /// Returns when NATS has stored the record with this sequence number, which the answer to a write does not say.
@@ -187,28 +206,28 @@ impl Records {
 
     /// Whether a read cannot crash NATS. If it could, the stream is still empty.
     async fn is_readable(&self) -> Result<bool, Fault> {
-        let client = self.jetstream.client();
-        let connection = client.statistics().connects.load(Ordering::Relaxed);
-        // A client without a connection would send the read on its next one.
-        if client.connection_state() == State::Connected && self.readable_on.load(Ordering::Relaxed) == connection {
+        if self.is_known_readable.load(Ordering::Relaxed) {
             return Ok(true);
         }
+        let client = self.jetstream.client();
         let is_readable = client.is_server_compatible(2, 9, 15)
             || client.server_info().cluster.is_some()
             || self.request::<Info>("INFO", &()).await?.state.messages > 0;
         if is_readable {
-            self.readable_on.store(connection, Ordering::Relaxed);
+            self.is_known_readable.store(true, Ordering::Relaxed);
         }
         Ok(is_readable)
     }
 
     /// The stream may be missing, so another node may soon create it.
     fn forget_readable(&self) {
-        self.readable_on.store(0, Ordering::Relaxed);
+        self.is_known_readable.store(false, Ordering::Relaxed);
     }
 
     async fn request<T: DeserializeOwned>(&self, verb: &str, body: &impl Serialize) -> Result<T, Fault> {
-        match self.jetstream.request(format!("STREAM.{verb}.{}", self.stream), body).await {
+        let sent_at = tokio::time::Instant::now();
+        let response = self.jetstream.request(format!("STREAM.{verb}.{}", self.stream), body).await;
+        match response.inspect(|_| self.round_trip.handle_answer(sent_at)) {
             Ok(Response::Ok(answer)) => Ok(answer),
             Ok(Response::Err { error }) => {
                 if error.error_code() == ErrorCode::STREAM_NOT_FOUND {

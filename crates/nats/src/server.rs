@@ -1,51 +1,36 @@
 //! The connection to NATS: it sends the broadcasts of this node, and delivers those of other nodes in order, through
-//! one subscription and those of its topics. Whenever the client has connected, `connect` checks the limits and
-//! permissions of its server.
+//! one subscription and those of its topics. `connect` checks the limits and permissions of the server.
 
 use std::fmt;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_nats::{Message, RequestErrorKind, Subject, Subscriber, jetstream};
 use futures_util::StreamExt as _;
 use parking_lot::Mutex;
+use wingbeat_engine::silence::TIMEOUT;
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
 use crate::OVERHEAD_BYTES;
-use crate::client::{Client, PING_INTERVAL};
+use crate::client::{Client, Target};
+use crate::dial::{Directory, Server};
 use crate::feed::Feed;
 use crate::leases::LeaseClient;
-use crate::login::{Login, LoginFiles};
+use crate::login::LoginFiles;
 use crate::reader::Reader;
 use crate::subjects::Subjects;
 use crate::topics::Topics;
 use crate::urls::Urls;
 
-/// How often a node without a connection looks for new credentials and certificates.
-const FILES_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The reason for an attempt that ends because the node needs another client.
-const FILES_CHANGED: &str = "the credentials or certificates have changed";
-
 /// The servers of one cluster, and how to log in.
 pub(crate) struct Servers {
     pub(crate) urls: Urls,
+    pub(crate) directory: Arc<Directory>,
     pub(crate) files: LoginFiles,
     pub(crate) subjects: Subjects,
     pub(crate) node: String,
     pub(crate) max_envelope_bytes: usize,
     pub(crate) routing: Routing,
-    /// Set once the client has been connected.
-    pub(crate) clients: Mutex<Option<Clients>>,
-}
-
-/// The clients of one login.
-#[derive(Clone)]
-pub(crate) struct Clients {
-    login: Login,
-    shared: Client,
-    leases: Arc<LeaseClient>,
 }
 
 /// Prints no credentials.
@@ -84,13 +69,32 @@ impl Engine for Servers {
     type Connection = Connection;
 
     async fn connect(&self, session: Session) -> Result<Connection, ConnectError> {
-        let Clients { login, shared, leases } = self.clients().await?;
-        tokio::select! {
-            taken = shared.take_connection() => taken?,
-            () = self.files_changed(&login) => return Err(ConnectError::Unreachable(FILES_CHANGED.into())),
+        let options = self.files.apply(self.urls.options.clone()).map_err(ConnectError::Refused)?;
+        let target = |server: &Server, purpose: &str| Target {
+            server: server.clone(),
+            options: options.clone().name(format!("wingbeat {}{purpose}", self.node)),
+            subjects: self.subjects.clone(),
+            domain: self.urls.domain.clone(),
+            directory: self.directory.clone(),
+        };
+        let connect = async |server: &Server| {
+            let for_leases = async {
+                if session.has_leases() { Client::connect(target(server, " leases")).await.ok() } else { None }
+            };
+            match tokio::join!(Client::connect(target(server, "")), for_leases) {
+                // With `max_connections`, NATS may have had space for only one of them.
+                (Err(_), Some(only)) => Ok((only, None)),
+                (client, for_leases) => Ok((client?, for_leases)),
+            }
+        };
+        let (server, (client, for_leases)) = self.directory.find(connect).await?;
+        tokio::spawn(client.clone().watch(session.clone(), || TIMEOUT));
+        let jetstream = client.jetstream.clone();
+        let leases = Arc::new(LeaseClient::new(target(&server, " leases"), client.clone(), session.clone()));
+        if session.has_leases() {
+            let leases = leases.clone();
+            tokio::spawn(async move { leases.records(for_leases).await });
         }
-        let (client, jetstream, lost) = (shared.clone(), shared.jetstream.clone(), session.clone());
-        tokio::spawn(async move { lost.end(shared.lost().await) });
         let (max, expected) = (client.nats.max_payload(), self.max_envelope_bytes.saturating_add(OVERHEAD_BYTES));
         if max < expected {
             let error = format!("expected a max_payload of {expected} bytes or more, the server has {max}");
@@ -105,18 +109,20 @@ impl Engine for Servers {
             leases,
             reader: Arc::default(),
         };
+        let confirm = async {
+            let confirmed = self.confirm(&connection).await;
+            // The task that handles reported errors runs meanwhile. A second round trip would delay the lease.
+            tokio::task::yield_now().await;
+            confirmed
+        };
         tokio::select! {
             biased;
             // If NATS refuses the subscription, it reports that before it answers the later requests.
-            reason = session.ended() => Err(ConnectError::Refused(reason.into())),
-            confirmed = self.wait_for_errors(&connection) => {
-                confirmed.map_err(ConnectError::Unreachable).map(|()| connection)
+            error = connection.client.lost() => Err(error),
+            confirmed = confirm => {
+                confirmed.map_err(ConnectError::Unreachable).map(|()| connection.clone())
             }
         }
-    }
-
-    fn keeps_runtime(&self) -> bool {
-        self.clients.lock().is_some()
     }
 
     fn max_packet_bytes(&self, Connection { client, .. }: &Connection) -> usize {
@@ -124,7 +130,7 @@ impl Engine for Servers {
     }
 
     async fn send(&self, Connection { client, .. }: &Connection, packets: &[Packet]) -> Result<(), Fault> {
-        self.publish(&client.nats, packets.iter().map(|packet| (None, packet))).await
+        self.publish(client, packets.iter().map(|packet| (None, packet))).await
     }
 
     async fn confirm(&self, Connection { client, .. }: &Connection) -> Result<(), Fault> {
@@ -144,7 +150,7 @@ impl Engine for Servers {
         connection: &Connection,
         packets: &[(Option<TopicKey>, Packet)],
     ) -> Result<(), Fault> {
-        self.publish(&connection.client.nats, packets.iter().map(|(key, packet)| (*key, packet))).await
+        self.publish(&connection.client, packets.iter().map(|(key, packet)| (*key, packet))).await
     }
 
     async fn subscribe(&self, connection: &Connection, changes: &TopicChanges) -> Result<(), ConnectError> {
@@ -219,7 +225,7 @@ impl Servers {
 
     async fn publish(
         &self,
-        client: &async_nats::Client,
+        Client { nats, pings, .. }: &Client,
         packets: impl Iterator<Item = (Option<TopicKey>, &Packet)>,
     ) -> Result<(), Fault> {
         let all_nodes = Subject::from(self.subjects.all_nodes());
@@ -229,42 +235,10 @@ impl Servers {
                 (None, Some(node)) => self.subjects.node(node).into(),
                 (None, None) => all_nodes.clone(),
             };
-            client.publish(subject, payload.clone()).await?;
+            nats.publish(subject, payload.clone()).await?;
+            pings.handle_published(payload.len()).await;
         }
-        Ok(client.flush().await?)
-    }
-
-    /// Returns the clients. The first call that reaches a server creates them.
-    async fn clients(&self) -> Result<Clients, ConnectError> {
-        let login = self.files.read().map_err(ConnectError::Refused)?;
-        let options = self.files.apply(&login, self.urls.options.clone()).map_err(ConnectError::Refused)?;
-        let known = self.clients.lock().clone();
-        match known {
-            Some(clients) if clients.login == login => Ok(clients),
-            // A client cannot change its login. It ends with the runtime, and the next attempt creates another.
-            Some(_) => {
-                *self.clients.lock() = None;
-                Err(ConnectError::Unreachable(FILES_CHANGED.into()))
-            }
-            None => {
-                let name = format!("wingbeat {}", self.node);
-                let shared = options.clone().name(&name).ping_interval(PING_INTERVAL);
-                let shared = Client::connect(&self.urls, shared, &self.subjects).await?;
-                let options = options.name(format!("{name} leases"));
-                let leases = Arc::new(LeaseClient::new(self.urls.clone(), options, self.subjects.clone()));
-                Ok(self.clients.lock().insert(Clients { login, shared, leases }).clone())
-            }
-        }
-    }
-
-    /// Waits until the files have another login. A client whose certificates are outdated would try for ever.
-    async fn files_changed(&self, used: &Login) {
-        loop {
-            tokio::time::sleep(FILES_INTERVAL).await;
-            if self.files.read().is_ok_and(|login| login != *used) {
-                return;
-            }
-        }
+        Ok(nats.flush().await?)
     }
 }
 

@@ -14,7 +14,7 @@ use crate::subjects::Subjects;
 /// refused.
 const SPARE_SUBSCRIPTIONS: usize = 2;
 
-/// One subscription for each topic. They end with the session: the client outlives it, and would subscribe again.
+/// One subscription for each topic.
 #[derive(Clone)]
 pub(crate) struct Topics {
     feeds: Arc<Mutex<HashMap<TopicKey, Feed>>>,
@@ -30,14 +30,7 @@ impl fmt::Debug for Topics {
 impl Topics {
     pub(crate) fn new(session: &Session) -> Self {
         let receiver = session.clone();
-        let topics =
-            Self { feeds: Arc::default(), deliver: Arc::new(move |message| receiver.deliver(&message.payload)) };
-        let (session, own) = (session.clone(), topics.clone());
-        tokio::spawn(async move {
-            session.ended().await;
-            own.feeds().clear();
-        });
-        topics
+        Self { feeds: Arc::default(), deliver: Arc::new(move |message| receiver.deliver(&message.payload)) }
     }
 
     /// Passes new subscriptions to the client. It does not wait for the server, which refuses at least one subscription

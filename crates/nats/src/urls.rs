@@ -40,6 +40,9 @@ impl Urls {
             url.set_query(None);
             addresses.push(ServerAddr::from_url(url)?);
         }
+        if addresses.iter().any(ServerAddr::tls_required) {
+            options = options.require_tls(true);
+        }
         Ok(Self { addresses, options, domain })
     }
 }

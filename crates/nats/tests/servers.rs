@@ -7,6 +7,8 @@ use std::time::Duration;
 use async_nats::jetstream;
 use futures_util::StreamExt as _;
 use tokio::time::timeout;
+use wingbeat_channels::pubsub::Adapter as _;
+use wingbeat_engine::silence;
 use wingbeat_engine::testing::{HeldPort, Server};
 use wingbeat_nats::Nats;
 use wingbeat_testkit::{Folder, PATIENCE, eventually_async};
@@ -101,4 +103,17 @@ async fn a_node_adds_replicas_and_removes_none() {
     .await;
     use_log(connect()).await;
     assert_eq!(replicas().await, 3);
+}
+
+/// Such a tool takes away the answers to requests that nobody should get.
+#[tokio::test]
+async fn an_idle_node_stays_connected_while_a_tool_watches_all_subjects_in_real_time() {
+    let Some(server) = Server::nats("") else { return };
+    let node = Node::start(Nats::connect(server.url()));
+    let tool = async_nats::connect(server.url()).await.expect("a connection");
+    let all = tool.subscribe(">").await.expect("a subscription");
+    // A node checks each new connection with a request.
+    let mut checks = all.filter(|message| std::future::ready(message.subject.ends_with(".nobody")));
+    assert!(timeout(silence::TIMEOUT + 2 * silence::CHECK_INTERVAL, checks.next()).await.is_err());
+    assert!(node.adapter.is_connected());
 }

@@ -1,0 +1,138 @@
+//! Finds a server that answers, among those in the URLs and those that the node has learnt of.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use async_nats::{ConnectOptions, ServerAddr};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use tokio::time::timeout;
+use wingbeat_base::random_u64;
+use wingbeat_engine::ConnectError;
+
+/// How long a server may take before the node also tries the next one, as in RFC 8305, §5. So a frozen server does not
+/// use up the time of the lease.
+const HEAD_START: Duration = Duration::from_millis(250);
+
+/// One server of a NATS cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Server {
+    pub(crate) address: ServerAddr,
+    /// The name that its certificate must have, if that is not its host.
+    tls_name: Option<String>,
+}
+
+/// The servers that a node knows.
+#[derive(Debug)]
+pub(crate) struct Directory {
+    given: Vec<Server>,
+    learnt: Mutex<Vec<Server>>,
+}
+
+impl Server {
+    /// Adds to `options` what only this server needs.
+    pub(crate) fn apply(&self, options: ConnectOptions) -> ConnectOptions {
+        self.tls_name.iter().fold(options, ConnectOptions::tls_server_name)
+    }
+
+    /// The server at an address that this one has listed. Within TLS, an IP address must prove the name of this server.
+    /// Without such a name it is left out, because anybody can get a certificate for an address of their own.
+    fn peer(&self, address: ServerAddr) -> Option<Self> {
+        let is_name = |host: &&str| host.parse::<IpAddr>().is_err();
+        if !address.tls_required() || is_name(&address.host()) {
+            return Some(Self { address, tls_name: None });
+        }
+        let name = self.tls_name.as_deref().or(Some(self.address.host())).filter(is_name)?;
+        Some(Self { address, tls_name: Some(name.to_owned()) })
+    }
+}
+
+impl Directory {
+    pub(crate) fn new(addresses: &[ServerAddr]) -> Self {
+        let given = addresses.iter().map(|address| Server { address: address.clone(), tls_name: None }).collect();
+        Self { given, learnt: Mutex::default() }
+    }
+
+    /// Replaces the learnt servers by those in `pool`, which is what the client of `reporter` knows.
+    pub(crate) fn learn(&self, reporter: &Server, pool: Vec<async_nats::Server>) {
+        let listed = Vec::from_iter(pool.into_iter().filter(|server| server.is_discovered));
+        // Before 2.12, NATS lists its servers within TLS only when they change.
+        if listed.is_empty() {
+            return;
+        }
+        let is_new = |Server { address: new, .. }: &Server| {
+            self.given.iter().all(|Server { address, .. }| (address.host(), address.port()) != (new.host(), new.port()))
+        };
+        let peers = listed.into_iter().filter_map(|server| reporter.peer(server.addr));
+        *self.learnt.lock() = peers.chain([reporter.clone()]).filter(is_new).collect();
+    }
+
+    /// Tries the servers in random order, and returns the first that `connect` reaches. The error has the reason of
+    /// each, and is a refusal if one has refused.
+    pub(crate) async fn find<T>(
+        &self,
+        connect: impl AsyncFn(&Server) -> Result<T, ConnectError>,
+    ) -> Result<(Server, T), ConnectError> {
+        let mut servers = [&self.given[..], &self.learnt.lock()].concat();
+        servers.sort_by_cached_key(|_| random_u64());
+        let attempt = async |server: Server| (connect(&server).await, server);
+        let (mut attempts, mut reasons, mut is_refused) = (FuturesUnordered::new(), Vec::new(), false);
+        loop {
+            attempts.extend(servers.pop().map(attempt));
+            match timeout(HEAD_START, attempts.next()).await {
+                Ok(Some((Ok(client), server))) => return Ok((server, client)),
+                Ok(Some((Err(error), Server { address, .. }))) => {
+                    is_refused |= matches!(error, ConnectError::Refused(_));
+                    reasons.push(format!("{}:{}: {error}", address.host(), address.port()));
+                }
+                Ok(None) => break,
+                Err(_) => {}
+            }
+        }
+        // The log has each cause once, so the order must not make it look new.
+        reasons.sort();
+        let reasons = reasons.join("; ").into();
+        Err(if is_refused { ConnectError::Refused(reasons) } else { ConnectError::Unreachable(reasons) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    fn server(url: &str) -> Server {
+        Server { address: url.parse().unwrap(), tls_name: None }
+    }
+
+    #[test]
+    fn within_tls_a_listed_address_must_prove_the_name_of_its_reporter() {
+        for (reporter, listed, expected) in [
+            ("tls://nats.example.com", "tls://10.0.0.6", Some(Some("nats.example.com"))),
+            ("tls://nats.example.com", "tls://other.example.com", Some(None)),
+            ("tls://10.0.0.5", "tls://10.0.0.6", None),
+            ("tls://[::1]", "tls://10.0.0.6", None),
+            ("nats://10.0.0.5", "nats://10.0.0.6", Some(None)),
+        ] {
+            let peer = server(reporter).peer(listed.parse().unwrap());
+            assert_eq!(peer.as_ref().map(|peer| peer.tls_name.as_deref()), expected, "{reporter} lists {listed}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_frozen_server_delays_the_next_one_only_for_its_head_start() {
+        let directory = Directory::new(&["frozen", "down", "up"].map(|host| server(host).address));
+        for _ in 0..50 {
+            let began_at = Instant::now();
+            let found = directory.find(async |server: &Server| match server.address.host() {
+                "frozen" => std::future::pending().await,
+                "down" => Err(ConnectError::Unreachable("closed".into())),
+                _ => Ok(()),
+            });
+            assert_eq!(found.await.unwrap().0.address.host(), "up");
+            assert!(began_at.elapsed() <= HEAD_START);
+        }
+    }
+}
