@@ -37,6 +37,7 @@ mod kit_connecting;
 mod last_broadcasts;
 #[cfg(feature = "testing")]
 mod last_work;
+mod leases;
 mod limits;
 mod long_poll;
 #[cfg(feature = "axum")]

@@ -82,7 +82,8 @@ pub trait Adapter: Send + Sync + 'static {
         None
     }
 
-    /// Whether the adapter is connected to the broker now. Default: `true`.
+    /// Whether the adapter is connected to the broker now. Default: `true`. While it is not, the node renews no
+    /// [lease](Self::leases), so that other nodes can take over its rooms.
     fn is_connected(&self) -> bool {
         true
     }

@@ -1,11 +1,12 @@
 //! The interface with which a broker decides which node owns a room. Applications can implement it for their own
 //! brokers, so a new method needs a default.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::adapter::{AdapterError, BoxFuture};
+use super::adapter::{Adapter, AdapterError, BoxFuture};
 
 /// How long the broker keeps a lease after its last renewal. Nodes of different releases must agree on it.
 pub const LEASE_DURATION: Duration = Duration::from_secs(10);
@@ -79,6 +80,47 @@ pub enum Claim {
     },
     /// The lease that claims has ended, or was begun in another epoch.
     NoLease,
+}
+
+/// The leases of an adapter, which last only while it [is connected](Adapter::is_connected). They may have a connection
+/// of their own, and a node that others cannot reach must neither keep its rooms nor report who is online.
+pub(super) struct ConnectedLeases {
+    pub(super) adapter: Arc<dyn Adapter>,
+    pub(super) leases: Arc<dyn Leases>,
+}
+
+impl ConnectedLeases {
+    fn if_connected<'a, T: 'a>(
+        &self,
+        request: impl FnOnce() -> BoxFuture<'a, Result<T, AdapterError>>,
+    ) -> BoxFuture<'a, Result<T, AdapterError>> {
+        if self.adapter.is_connected() {
+            return request();
+        }
+        Box::pin(async { Err(AdapterError::Engine("the broker cannot be reached".into())) })
+    }
+}
+
+impl Leases for ConnectedLeases {
+    fn begin(&self, lease: u64) -> BoxFuture<'_, Result<u64, AdapterError>> {
+        self.if_connected(|| self.leases.begin(lease))
+    }
+
+    fn renew(&self, lease: u64) -> BoxFuture<'_, Result<bool, AdapterError>> {
+        self.if_connected(|| self.leases.renew(lease))
+    }
+
+    fn end(&self, lease: u64) -> BoxFuture<'_, Result<(), AdapterError>> {
+        self.leases.end(lease)
+    }
+
+    fn claim<'a>(&'a self, lease: u64, topic: &'a str) -> BoxFuture<'a, Result<Claim, AdapterError>> {
+        self.if_connected(|| self.leases.claim(lease, topic))
+    }
+
+    fn release<'a>(&'a self, topic: &'a str, generation: u64) -> BoxFuture<'a, Result<(), AdapterError>> {
+        self.leases.release(topic, generation)
+    }
 }
 
 /// Waits for the answer to a method of [`Leases`].

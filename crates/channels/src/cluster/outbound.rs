@@ -9,7 +9,7 @@ use wingbeat_phoenix::PayloadRef;
 use super::adapter::{Adapter, AdapterError};
 use super::bridge;
 use super::inbound::{COPY_ORIGIN, Inbound};
-use super::leases::{LEASE_DURATION, Leases};
+use super::leases::{ConnectedLeases, LEASE_DURATION, Leases};
 use super::nodes::{Nodes, Profile};
 use super::subsystem::{Inboxes, Subsystem};
 use crate::delivery::{Broker, Confirmation};
@@ -43,7 +43,8 @@ impl Cluster {
 
     /// The leases of the adapter, which is asked only once. The first call must come before the start.
     pub(crate) fn leases(&self) -> Option<Arc<dyn Leases>> {
-        self.leases.get_or_init(|| self.adapter.leases(LEASE_DURATION)).clone()
+        let connected = |leases| Arc::new(ConnectedLeases { adapter: self.adapter.clone(), leases }) as Arc<dyn Leases>;
+        self.leases.get_or_init(|| self.adapter.leases(LEASE_DURATION).map(connected)).clone()
     }
 
     /// Starts the adapter, which then passes the envelopes of other nodes to this node. `secret` is the fingerprint of

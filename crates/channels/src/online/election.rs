@@ -59,7 +59,7 @@ impl Election {
         let Some(leases) = &self.leases else { return std::future::pending().await };
         let mut causes = OutageCauses::default();
         loop {
-            // Leases can have a connection of their own. A node that does not hear the others must lose its lease.
+            // A request would fail now, and the adapter logs why.
             while !self.link.is_connected() {
                 sleep(TICK).await;
             }

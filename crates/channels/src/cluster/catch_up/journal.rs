@@ -22,7 +22,7 @@ pub(super) const MAX_BYTES: usize = 128 << 20;
 const MAX_RUNS: usize = 16_384;
 
 /// How many ticks a connected node waits for missing removals. The other nodes send a status every 10 s, and
-/// may notice a failure of the broker 30 s later than this one.
+/// those of earlier releases may notice a failure of the broker 30 s later than this one.
 const PATIENCE: u32 = 35;
 
 /// After how many ticks without an answer a node asks again.
