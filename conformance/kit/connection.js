@@ -17,6 +17,12 @@ class Flow {
   /** Drops all data, and does not pass on that the sender has closed. */
   isSilent = false;
   bytesPerSecond = Infinity;
+  /** How long data is on its way, in milliseconds. */
+  latency = 0;
+  /** No data leaves the sender before this time of `performance.now()`. */
+  opensAt = 0;
+  /** @type {number[]} when each chunk in the queue was read */
+  #readAt = [];
   #bytesUntilCut = Infinity;
   #onCut = () => {};
   /** @type {Promise<void> | undefined} */
@@ -34,6 +40,7 @@ class Flow {
       write: (chunk, _, done) => void this.#forward(chunk).then(() => done()),
       final: (done) => void Promise.resolve(this.#stall).then(() => done()),
     });
+    from.on("data", () => this.#readAt.push(performance.now()));
     from.on("data", onRead).pipe(queue);
     const finished = new Promise((resolve) => queue.on("finish", resolve));
     finished.then(() => this.isSilent || to.end());
@@ -64,6 +71,8 @@ class Flow {
 
   /** @param {Buffer} chunk */
   async #forward(chunk) {
+    const sentAt = Math.max(this.#readAt.shift() ?? 0, this.opensAt);
+    if (this.latency > 0) await pause(Math.max(0, sentAt + this.latency - performance.now()));
     let due = performance.now();
     for (let rest = chunk; rest.length > 0; ) {
       const size = Math.ceil(Math.min(rest.length, this.#bytesUntilCut, this.bytesPerSecond / PIECES_PER_SECOND));
@@ -113,5 +122,12 @@ export class Connection {
   silence() {
     this.up.isSilent = true;
     this.down.isSilent = true;
+  }
+
+  /** The same as `silence`, but both senders feel backpressure, because nobody acknowledges their data. */
+  forget() {
+    this.silence();
+    this.up.stall();
+    this.down.stall();
   }
 }

@@ -1,4 +1,4 @@
-// A TCP proxy on this machine, whose connections a test can cut, silence, stall and slow down.
+// A TCP proxy on this machine, whose connections a test can cut, silence, forget, stall, delay and slow down.
 
 import { EventEmitter, once } from "node:events";
 import { createServer } from "node:net";
@@ -104,6 +104,25 @@ export class FaultyProxy extends EventEmitter {
     });
   }
 
+  /**
+   * Silences the current connections for good, as a NAT does that has forgotten them. New ones work.
+   * @param {(connection: Connection) => boolean} [isChosen] by default all
+   */
+  forget(isChosen = () => true) {
+    for (const connection of this.#connections) if (isChosen(connection)) connection.forget();
+  }
+
+  /** Adds a round trip to all data, and one more to the start of a new connection. @param {number} milliseconds */
+  delay(milliseconds) {
+    this.#applyTo(undefined, (flow) => {
+      flow.latency = milliseconds / 2;
+    });
+    this.#faults.push(({ up, down }) => {
+      up.opensAt = performance.now() + milliseconds;
+      down.opensAt = up.opensAt + up.latency;
+    });
+  }
+
   /** Stops reading, so that the sender feels backpressure. Nothing is lost. @param {Direction} [direction] */
   stall(direction) {
     this.#applyTo(direction, (flow) => flow.stall());
@@ -123,6 +142,7 @@ export class FaultyProxy extends EventEmitter {
       for (const flow of [connection.up, connection.down]) {
         if (flow.isSilent) connection.cut();
         flow.bytesPerSecond = Infinity;
+        flow.latency = 0;
         flow.cutAfter(Infinity);
         flow.resume();
       }

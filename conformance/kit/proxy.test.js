@@ -73,6 +73,26 @@ test("silence applies to both directions by default", limit, async (t) => {
   assert.deepEqual(ends.map(({ input }) => input), ["", ""]);
 });
 
+test("a forgotten connection passes nothing, and a new one works", limit, async (t) => {
+  const { proxy, open } = await start(t);
+  const [client, server] = await open();
+  proxy.forget();
+  client.write("lost");
+  await once(proxy, "up");
+  await passes(...(await open()), "heard");
+  assert.deepEqual([server.input, server.readableEnded], ["", false]);
+});
+
+test("a delay costs a round trip for each answer, and one for the handshake of TCP", limit, async (t) => {
+  const { proxy, open } = await start(t);
+  proxy.delay(100);
+  const since = performance.now();
+  const [client, server] = await open();
+  await passes(client, server, "question");
+  await passes(server, client, "answer");
+  assert.ok(performance.now() - since >= 190);
+});
+
 test("a stalled direction stops reading, and later delivers everything", limit, async (t) => {
   const { proxy, open } = await start(t);
   const [client, server] = await open();
