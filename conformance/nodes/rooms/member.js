@@ -20,12 +20,15 @@ const CALL_TIMEOUT = 120_000;
  * @returns {Socket}
  */
 export function connect(address, nextAddress = () => address) {
-  let attempts = 0;
+  let wasOpen = false;
   class Transport extends WebSocket {
     /** @param {string} url */
     constructor(url) {
-      attempts += 1;
-      super(attempts === 1 ? url : url.replace(address, nextAddress()));
+      // Tests rely on the node of the first connection, so a failed attempt does not count.
+      super(wasOpen ? url.replace(address, nextAddress()) : url);
+      this.once("open", () => {
+        wasOpen = true;
+      });
     }
   }
   const socket = new Socket(`ws://${address}/socket`, { transport: Transport });
