@@ -1,12 +1,15 @@
-// Tests large messages of topics with history on a node whose link to the broker is slow.
+// Tests large messages on a node whose link to the broker is slow.
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
 import { Broker, brokersFor } from "../kit/brokers.js";
+import { join } from "../kit/channel.js";
 import { FaultyProxy } from "../kit/proxy.js";
+import { eventually } from "../kit/wait.js";
 import { Cluster } from "./cluster.js";
-import { Listener, Speaker } from "./fleet.js";
+import { connect, Listener, Speaker } from "./fleet.js";
+import { delaySince } from "./spare-time.js";
 
 /** 2 Mbit/s. */
 const BYTES_PER_SECOND = 250_000;
@@ -27,10 +30,38 @@ async function start(t, name) {
       speaker.disconnect();
     });
     await listener.joined;
-    return { listener, speaker };
+    return { address, listener, speaker };
   };
   return { relay, fast: await side(broker.url), slow: await side(relay.reroute(broker.url)) };
 }
+
+/** Joins a topic without history, whose broadcasts a reconnect would lose. */
+function joinPlain(t, { address }) {
+  const socket = connect(0, address);
+  t.after(() => socket.disconnect());
+  return join(socket, "room:slow");
+}
+
+describe("a busy connection", { concurrency: true }, () => {
+  for (const { name, skip } of brokersFor(["nats", "redis", "postgres"])) {
+    for (const direction of ["upload", "download"]) {
+      test(`to ${name} is not silent in a long ${direction}`, { skip, ...limit }, async (t) => {
+        const { relay, fast, slow } = await start(t, name);
+        const sides = direction === "upload" ? [slow, fast] : [fast, slow];
+        const [sender, receiver] = await Promise.all(sides.map((side) => joinPlain(t, side)));
+        // Each takes 2 s, and together they take twice as long as a connection may be silent.
+        const [count, text, since] = [5, "x".repeat(530_000), performance.now()];
+        const [heard, reconnects] = [[], []];
+        receiver.on("shout", ({ n }) => heard.push(n));
+        relay.on("connection", (connection) => reconnects.push(connection));
+        for (let n = 0; n < count; n += 1) sender.push("shout", { n, text });
+        await eventually("all broadcasts have arrived", () => heard.length === count || reconnects.length > 0);
+        // The proxy runs in this process, so a busy machine makes the link slower.
+        assert.ok(reconnects.length === 0 || delaySince(since) > 2_000, "the node has kept its connections");
+      });
+    }
+  }
+});
 
 describe("on a slow link", { concurrency: true }, () => {
   for (const { name, skip } of brokersFor(["nats", "redis"])) {

@@ -6,13 +6,12 @@ import { prepareServers } from "./server.js";
 
 /** @typedef {import("./server.js").Server} Server */
 
-const STREAM = `wingbeat-${CLUSTER}`;
-
 /**
  * @param {import("node:test").TestContext} t
+ * @param {string} [stream] the one that the result watches and breaks; by default the log
  * @returns {Promise<import("./faults.js").Broker>}
  */
-export async function startNats(t) {
+export async function startNats(t, stream = `wingbeat-${CLUSTER}`) {
   const servers = await prepareServers(t, "nats", 3);
   const routes = JSON.stringify(servers.map(({ peerPort }) => `nats://127.0.0.1:${peerPort}`));
   for (const [index, server] of servers.entries()) {
@@ -30,7 +29,7 @@ export async function startNats(t) {
 
   /** Calls JetStream's API until it succeeds. @param {string} subject @param {object} [body] */
   const call = (subject, body) => eventually(`NATS accepts ${subject}`, () => request(servers[0], subject, body));
-  const info = () => call(`STREAM.INFO.${STREAM}`);
+  const info = () => call(`STREAM.INFO.${stream}`);
   /** Like `call`, but the answer may be lost. @param {string} subject @param {(info: any) => boolean} isDone */
   const change = (subject, isDone) =>
     eventually(`NATS carries out ${subject}`, () => request(servers[0], subject).catch(async () => isDone(await info())));
@@ -47,20 +46,20 @@ export async function startNats(t) {
         const { leader, replicas } = (await info()).cluster;
         return leader && replicas.filter((/** @type {{ current: boolean }} */ { current }) => current).length === 2;
       }),
-    failOver: () => call(`STREAM.LEADER.STEPDOWN.${STREAM}`),
+    failOver: () => call(`STREAM.LEADER.STEPDOWN.${stream}`),
     async flush() {
       const { state } = await info();
-      await change(`STREAM.PURGE.${STREAM}`, (now) => now.state.first_seq > state.last_seq);
+      await change(`STREAM.PURGE.${stream}`, (now) => now.state.first_seq > state.last_seq);
     },
     async deleteStream() {
       const { created } = await info();
-      await change(`STREAM.DELETE.${STREAM}`, (now) => now.created !== created);
+      await change(`STREAM.DELETE.${stream}`, (now) => now.created !== created);
     },
     // A running server cannot lower its limits, so the stream gets one.
     async fill() {
       const { config, state } = await info();
-      await call(`STREAM.UPDATE.${STREAM}`, { ...config, discard: "new", max_msgs: Math.max(1, state.messages) });
-      return () => call(`STREAM.UPDATE.${STREAM}`, config);
+      await call(`STREAM.UPDATE.${stream}`, { ...config, discard: "new", max_msgs: Math.max(1, state.messages) });
+      return () => call(`STREAM.UPDATE.${stream}`, config);
     },
   };
 }
