@@ -14,6 +14,9 @@ pub(crate) struct Agenda {
     /// The tasks that run, by their ids.
     pub(crate) tasks: Map<u64, AbortHandle>,
     pub(crate) timer: Option<Instant>,
+    /// How many requests still go before the timer. They were waiting when `handle_timer` left it due again, and a timer
+    /// that overruns would otherwise starve them.
+    pub(crate) ahead_of_timer: usize,
     /// The node has too many rooms, so the timer does not hold this one until its next use.
     pub(crate) is_evicted: bool,
     /// The members that the room has removed, and whose `handle_leave` is still to run.
@@ -28,8 +31,13 @@ impl Agenda {
         !self.tasks.is_empty() || self.timer.is_some() && !self.is_evicted
     }
 
+    pub(crate) fn set_timer(&mut self, at: Option<Instant>) {
+        (self.timer, self.ahead_of_timer) = (at, 0);
+    }
+
+    /// Whether the timer must run before the next request.
     pub(crate) fn is_timer_due(&self, now: Instant) -> bool {
-        self.timer.is_some_and(|at| at <= now)
+        self.ahead_of_timer == 0 && self.timer.is_some_and(|at| at <= now)
     }
 
     pub(crate) fn is_empty(&self) -> bool {

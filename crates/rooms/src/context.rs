@@ -159,8 +159,8 @@ impl<R: Room> RoomContext<R> {
     ///
     /// The timer keeps the room loaded, unless the node has [too many rooms](crate::RoomOptions::with_max_rooms). It is
     /// not saved, and a drain does not wait for it. So save the deadline with the room, and set the timer again in
-    /// [`load`](Room::load). A timer that is due runs before the next join or call, even before one that already waits.
-    /// So a delay of zero in `load` makes it run first.
+    /// [`load`](Room::load). A timer that is due runs before any later join or call, and a delay of zero in `load` makes
+    /// it run before the first one.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -171,12 +171,12 @@ impl<R: Room> RoomContext<R> {
     /// # }
     /// ```
     pub fn set_timer(&mut self, delay: Duration) {
-        self.audience.agenda().timer = Some(tokio::time::Instant::now().into_std() + delay.min(FOREVER));
+        self.audience.agenda().set_timer(Some(tokio::time::Instant::now().into_std() + delay.min(FOREVER)));
     }
 
     /// Cancels the [timer](Self::set_timer), if it is set.
     pub fn cancel_timer(&mut self) {
-        self.audience.agenda().timer = None;
+        self.audience.agenda().set_timer(None);
     }
 
     /// Removes the member with this [id](Member::id), if it is still there. It gets what the room has sent so far, and

@@ -150,6 +150,10 @@ impl Slot {
         self.has_request(|_| true)
     }
 
+    pub(crate) fn count_requests(&self) -> usize {
+        self.state.lock().queue.iter().count()
+    }
+
     /// Whether a request waits for which `is_meant` returns `true`.
     pub(crate) fn has_request(&self, is_meant: impl Fn(&Request) -> bool) -> bool {
         self.state.lock().queue.iter().any(is_meant)

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 use wingbeat_channels::pubsub::Hub;
@@ -185,11 +186,25 @@ fn a_timer_that_becomes_due_during_a_save_runs_before_the_calls_that_wait() {
 }
 
 #[test]
-fn a_timer_that_is_due_again_at_once_runs_first_but_lets_calls_through() {
+fn after_a_load_a_timer_that_is_due_again_runs_first_but_lets_the_call_through() {
     alone(RoomOptions::new(), async |node, _| {
         for (topic, runs) in [("job:thrice", 3), ("job:restless", 16)] {
             let answer = call::<Job>(node.0.handle(), topic, Order::Steps).await.unwrap();
             assert_eq!(value(&answer)["steps"], json!(vec![0; runs]));
+        }
+    });
+}
+
+#[test]
+fn a_timer_that_overruns_takes_turns_with_all_calls_that_wait() {
+    alone(RoomOptions::new(), async |node, _| {
+        let order = |order| call::<Job>(node.0.handle(), "job:overrun", order);
+        order(Order::Wake { ms: Some(0) }).await.unwrap();
+        sleep(500 * MS).await;
+        for runs in 1..=3 {
+            for answer in join_all((0..100).map(|_| order(Order::Steps))).await {
+                assert_eq!(value(&answer.unwrap())["steps"], json!(vec![0; runs]));
+            }
         }
     });
 }

@@ -28,8 +28,8 @@ use crate::slot::{Slot, Work};
 /// After this many requests in a row, a room lets its worker do other things.
 const WORK_PER_TURN: usize = 16;
 
-/// A timer that is due again at once runs at most this often in a row, so that calls still get their turn.
-const MAX_TIMERS_IN_A_ROW: usize = 16;
+/// After a load, several deadlines may have passed, of which each sets the next. This many run before the first request.
+const MAX_TIMERS_AFTER_LOAD: usize = 16;
 
 /// The longest delay of a save in a room that may end soon.
 const MAX_URGENT_DELAY: Duration = Duration::from_millis(500);
@@ -116,18 +116,23 @@ impl Runner {
     }
 
     async fn run(mut self: Box<Self>, mut work: Work) {
-        let slot = self.slot.clone();
-        if self.phase == Phase::Claiming {
+        let (slot, is_new) = (self.slot.clone(), self.phase == Phase::Claiming);
+        if is_new {
             let Some(first) = Box::pin(self.open(work)).await else { return };
             work = first;
         }
         for count in 1.. {
+            let is_request = matches!(work, Work::Request(_));
+            let max_runs = if is_new && count == 1 { MAX_TIMERS_AFTER_LOAD } else { 1 };
             // The alarm may not have rung yet, and no call must get past a deadline.
             if self.has_due_agenda()
-                && !(planted!(WaitsForAlarm) && matches!(work, Work::Request(_)))
-                && let Err(end) = Box::pin(self.run_timer()).await
+                && !(planted!(WaitsForAlarm) && is_request)
+                && let Err(end) = Box::pin(self.run_timer(max_runs, is_request)).await
             {
                 return Box::pin(self.finish(end, Some(work))).await;
+            }
+            if let Some(agenda) = &mut self.instance.audience().agenda {
+                agenda.ahead_of_timer = agenda.ahead_of_timer.saturating_sub(is_request.into());
             }
             if let Err(end) = self.step(work).await {
                 return Box::pin(self.finish(end, None)).await;
@@ -177,20 +182,23 @@ impl Runner {
         self.instance.audience().agenda.as_ref().is_some_and(|agenda| agenda.is_finished || agenda.is_timer_due(now()))
     }
 
-    /// Runs the timer while it is due. After a load, several deadlines may have passed, of which each sets the next.
-    async fn run_timer(&mut self) -> Result<(), End> {
+    /// Runs the timer while it is due, at most `max_runs` times. `has_request` if one is already out of the queue.
+    async fn run_timer(&mut self, max_runs: usize, has_request: bool) -> Result<(), End> {
         self.follow_agenda().await?;
-        for _ in 0..MAX_TIMERS_IN_A_ROW {
+        for _ in 0..max_runs {
             if !self.has_due_agenda() {
                 break;
             }
             if !self.serves() {
                 return Err(End::Lost);
             }
-            self.instance.audience().agenda().timer = None;
+            self.instance.audience().agenda().set_timer(None);
             self.run_callback(|room| room.handle_timer()).await?;
             self.note_change();
             self.follow_agenda().await?;
+        }
+        if self.has_due_agenda() {
+            self.instance.audience().agenda().ahead_of_timer = self.slot.count_requests() + usize::from(has_request);
         }
         Ok(())
     }

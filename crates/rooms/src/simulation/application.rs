@@ -83,6 +83,8 @@ pub(super) struct Board {
     unanswered: Vec<CallId>,
     /// When the timer is due.
     deadline: Option<Instant>,
+    /// `handle_timer` has set the timer without a delay, so the requests that wait go first.
+    is_timer_repeated: bool,
     has_failed_save: bool,
 }
 
@@ -123,7 +125,7 @@ impl Board {
     fn play_with_timer(&mut self, percent: u64, cx: &mut RoomContext<Self>) {
         let delay = world(|World { random, .. }| random.chance(percent).then(|| [0, 10, 300, 1_500][random.index(4)]));
         if let Some(delay) = delay.map(Duration::from_millis) {
-            self.deadline = Some(Instant::now() + delay);
+            (self.deadline, self.is_timer_repeated) = (Some(Instant::now() + delay), false);
             cx.set_timer(delay);
         }
     }
@@ -133,7 +135,7 @@ impl Board {
     }
 
     fn check_timer(&self) {
-        if self.is_timer_due() {
+        if self.is_timer_due() && !self.is_timer_repeated {
             world(|world| world.truth.fail(Rule::Timer, format!("a request gets past the timer of room {}", self.id)));
         }
     }
@@ -163,7 +165,8 @@ impl Room for Board {
             truth.rooms.push(Loaded { node, topic, generation, changes: changes.clone(), ..Loaded::default() });
             truth.rooms.len() - 1
         });
-        let mut board = Self { id, topic, changes, unanswered: Vec::new(), deadline: None, has_failed_save: false };
+        let (unanswered, deadline, is_timer_repeated, has_failed_save) = Default::default();
+        let mut board = Self { id, topic, changes, unanswered, deadline, is_timer_repeated, has_failed_save };
         board.play_with_timer(10, cx);
         Ok(board)
     }
@@ -266,6 +269,7 @@ impl Room for Board {
         assert!(self.is_timer_due(), "the timer runs early, or twice");
         self.deadline = None;
         self.play_with_timer(20, cx);
+        self.is_timer_repeated = self.is_timer_due();
     }
 
     async fn save(&mut self, cx: &mut RoomContext<Self>) -> Result<(), RoomError> {

@@ -28,7 +28,7 @@ pub(super) enum Rule {
     /// change. A room that ends while the store works, as in a drain or without a broker, has saved all its changes.
     /// It saves them early while renewals fail, and tries to save those of a callback that hangs.
     Saved,
-    /// No join or call begins while the room's timer is due.
+    /// No join or call begins while the room's timer is due, unless `handle_timer` has left it so.
     Timer,
     /// A call runs at most once, and not at all if its refusal says so.
     AtMostOnce,

@@ -164,6 +164,10 @@ impl Room for Job {
         match cx.topic().subtopic() {
             "thrice" if steps < 3 => cx.set_timer(Duration::ZERO),
             "restless" if steps < 1000 => cx.set_timer(Duration::ZERO),
+            "overrun" => {
+                cx.set_timer(Duration::from_millis(100));
+                sleep(Duration::from_secs(1)).await;
+            }
             "last" => cx.end(),
             _ => {}
         }
