@@ -15,7 +15,7 @@ use crate::records::{Records, is_missing_stream};
 use crate::server::Servers;
 
 /// A client only for the leases. On the connection of the broadcasts, a renewal would wait behind all that the node sends
-/// and receives. Both use the same server, so that the first one to notice its silence ends the session.
+/// and receives. Both use the same address, but a load balancer may give them different servers of the NATS cluster.
 pub(crate) struct LeaseClient {
     target: Target,
     /// The client of the broadcasts. It takes the place of a second connection that cannot be opened.
@@ -45,7 +45,7 @@ impl LeaseClient {
                 let round_trip = round_trip.clone();
                 tokio::spawn(client.clone().watch(self.session.clone(), move || round_trip.lease_timeout()));
                 let (pings, session) = (self.shared.pings.clone(), self.session.clone());
-                tokio::spawn(async move { session.end(pings.output_lost(&client.nats).await) });
+                tokio::spawn(async move { session.end(pings.output_lost(&client.pings).await) });
                 client.jetstream
             }
             Err(error) => {

@@ -6,7 +6,7 @@
 //! Input does not prove that the output arrives. A node with leases must know that, too, so their connection is a witness.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_nats::{Client, Subject, Subscriber};
@@ -23,6 +23,9 @@ const TICK: Duration = CHECK_INTERVAL.checked_div(4).unwrap();
 /// NATS does not answer a broadcast. So a ping follows after this many bytes, and a long upload is no silence either.
 const PING_AFTER_BYTES: usize = 64 << 10;
 
+/// The frame of a message to the witness, without the subject. The witness has few subscriptions, so the id is one digit.
+const WITNESS_FRAME: &str = "MSG  2 0\r\n\r\n";
+
 /// The pings of one connection.
 #[derive(Debug)]
 pub(crate) struct Pings {
@@ -31,6 +34,8 @@ pub(crate) struct Pings {
     client: Client,
     /// Where the witness listens. Each ping also sends a message there.
     witness: OnceLock<Subject>,
+    /// The input that this connection has got as a witness. It answers no ping of this connection, so it does not count.
+    witnessed_bytes: AtomicU64,
     unanswered_bytes: AtomicUsize,
 }
 
@@ -42,6 +47,7 @@ impl Pings {
             drained: drained.into(),
             client: client.clone(),
             witness: OnceLock::new(),
+            witnessed_bytes: 0.into(),
             unanswered_bytes: 0.into(),
         })
     }
@@ -56,7 +62,8 @@ impl Pings {
     /// Waits until nothing has arrived for `limit` after a ping, and returns that as the reason.
     pub(crate) async fn silence(&self, limit: impl Fn() -> Duration) -> String {
         let statistics = self.client.statistics();
-        let input_bytes = || statistics.in_bytes.load(Ordering::Relaxed);
+        let input_bytes =
+            || statistics.in_bytes.load(Ordering::Relaxed).wrapping_sub(self.witnessed_bytes.load(Ordering::Relaxed));
         loop {
             let seen = input_bytes();
             sleep(TICK).await;
@@ -76,12 +83,14 @@ impl Pings {
         }
     }
 
-    /// Waits until `witness`, another client of the same server, no longer gets the output of this one.
-    pub(crate) async fn output_lost(&self, witness: &Client) -> String {
-        let subject = self.witness.get_or_init(|| witness.new_inbox().into());
+    /// Waits until `witness`, another connection of this node, no longer gets the output of this one.
+    pub(crate) async fn output_lost(&self, witness: &Self) -> String {
+        let subject = self.witness.get_or_init(|| witness.client.new_inbox().into());
         let listen = async {
-            if let Ok(mut messages) = witness.subscribe(subject.clone()).await {
-                while let Ok(Some(_)) = timeout(CHECK_INTERVAL + TIMEOUT, messages.next()).await {}
+            if let Ok(mut messages) = witness.client.subscribe(subject.clone()).await {
+                while let Ok(Some(_)) = timeout(CHECK_INTERVAL + TIMEOUT, messages.next()).await {
+                    witness.witnessed_bytes.fetch_add((WITNESS_FRAME.len() + subject.len()) as u64, Ordering::Relaxed);
+                }
             }
             no_answer(TIMEOUT)
         };

@@ -28,8 +28,8 @@ impl Connections {
         let error = watch::Sender::new(None);
         let open = || {
             let error = error.clone();
-            listen(address, session, None, move |kind| {
-                if *kind == PushKind::Disconnection {
+            listen(address, session, None, move |push| {
+                if push.kind == PushKind::Disconnection {
                     error.send_replace(Some(failure("the connection was lost".into())));
                 }
             })

@@ -20,11 +20,11 @@ pub(crate) async fn listen(
     address: &ConnectionInfo,
     session: &Session,
     phoenix: Option<Arc<PhoenixBridge>>,
-    observe: impl Fn(&PushKind) + Send + Sync + 'static,
+    observe: impl Fn(&PushInfo) + Send + Sync + 'static,
 ) -> RedisResult<MultiplexedConnection> {
     let session = session.clone();
     let handle_push = move |push: PushInfo| {
-        observe(&push.kind);
+        observe(&push);
         match (push.kind, &push.data[..]) {
             (PushKind::Message | PushKind::SMessage, [Value::BulkString(channel), Value::BulkString(payload)]) => {
                 match phoenix.as_ref().filter(|phoenix| phoenix.channel().as_bytes() == channel) {

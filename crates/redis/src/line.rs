@@ -1,13 +1,14 @@
-//! One connection to the primary, which is given up when it is silent. Every answer and every published message
-//! counts, so a command may wait behind many large messages.
+//! One connection to the primary, which is given up when it is silent. Every answer counts, and so does a backlog of
+//! published messages, because a command may wait behind many large ones.
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use redis::aio::{ConnectionLike, MultiplexedConnection};
-use redis::{Cmd, ConnectionInfo, Pipeline, PushKind, RedisFuture, RedisResult, Value};
+use redis::{Cmd, ConnectionInfo, Pipeline, PushInfo, PushKind, RedisFuture, RedisResult, Value};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use wingbeat_base::grace::idle_timeout;
@@ -19,6 +20,9 @@ use crate::phoenix::PhoenixBridge;
 
 /// How long a command may wait while other input arrives. By default, Redis closes a subscriber that is behind for longer.
 const MAX_WAIT: Duration = Duration::from_secs(60);
+
+/// Published messages extend a wait once for this many bytes. A trickle delays no answer, and must not hide lost output.
+const BACKLOG_BYTES: usize = 64 << 10;
 
 /// The connections to the primary. They do not end the session themselves, because the server may be the wrong one.
 #[derive(Clone, Debug)]
@@ -58,8 +62,15 @@ impl Lines {
         let open = async |is_for_leases| {
             let heard_at = Arc::new(Mutex::new(Instant::now()));
             let (of_line, of_all) = (heard_at.clone(), health.clone());
-            let handle_push = move |kind: &PushKind| match kind {
-                PushKind::Disconnection => of_all.fail("the connection was lost".into()),
+            let published_bytes = AtomicUsize::new(0);
+            let handle_push = move |push: &PushInfo| match (&push.kind, &push.data[..]) {
+                (PushKind::Disconnection, _) => of_all.fail("the connection was lost".into()),
+                (PushKind::Message, [_, Value::BulkString(payload)]) => {
+                    if published_bytes.fetch_add(payload.len(), Ordering::Relaxed) + payload.len() >= BACKLOG_BYTES {
+                        published_bytes.store(0, Ordering::Relaxed);
+                        *of_line.lock() = Instant::now();
+                    }
+                }
                 _ => *of_line.lock() = Instant::now(),
             };
             let mut connection = listen(address, session, phoenix.cloned(), handle_push).await?;
