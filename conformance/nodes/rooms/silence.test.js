@@ -62,13 +62,15 @@ function untilConfirmed(ledger, members) {
   });
 }
 
-/** Starts a proxy that knows which connections carry renewals, and how many sessions have begun. */
+/** Starts a proxy that knows which connections carry renewals, which one has subscribed, and how many sessions have begun. */
 async function startRelay(t, url) {
   const relay = Object.assign(await FaultyProxy.start(url, t), { opened: [], forLeases: new Set(), sessions: 0 });
   relay.on("connection", (connection) => relay.opened.push(connection));
   return relay.on("up", (chunk, connection) => {
     if (RENEWAL.test(chunk.toString("latin1"))) relay.forLeases.add(connection);
-    if (BEGINNING.test(chunk.toString("latin1"))) relay.sessions += 1;
+    if (!BEGINNING.test(chunk.toString("latin1"))) return;
+    relay.sessions += 1;
+    relay.subscriber = connection;
   });
 }
 
@@ -111,6 +113,11 @@ async function testBroker(t, name) {
     "a room survives if only the output of the connections for messages is lost": survives(
       200,
       (isForLeases) => !isForLeases,
+      ({ up }) => up.stall(),
+    ),
+    "a room survives if only the output of the connection for leases is lost": survives(
+      200,
+      (isForLeases) => isForLeases,
       ({ up }) => up.stall(),
     ),
 
@@ -156,6 +163,29 @@ async function testBroker(t, name) {
       assert.ok(relay.sessions === 1 || delaySince(since) > MAX_DELAY, "the node has kept its session");
     },
   };
+  if (name !== "postgres") {
+    cases["a trickle of broadcasts does not hide that the output of the subscriber is lost"] = async (t) => {
+      const { relay } = await startRoom(t);
+      const since = performance.now();
+      relay.subscriber.up.stall();
+      while (relay.sessions === 1) {
+        assert.ok(spareTime(since) < 10_000, "the node has begun another session");
+        await fetch(`http://${other.address}/admin/broadcast?topic=room:trickle&event=drop`, { method: "POST" });
+        await pause(500);
+      }
+    };
+  }
+  if (name === "nats") {
+    cases["a room survives if a load balancer passes a new connection to a frozen server"] = async (t) => {
+      const { relay, ledger, local } = await startRoom(t);
+      const since = performance.now();
+      relay.forget();
+      relay.once("connection", (connection) => connection.forget());
+      await pause(LEASE_SERVES);
+      await untilConfirmed(ledger, [local]);
+      assert.ok(local.joins === 1 || delaySince(since) > MAX_DELAY, "the room has not ended");
+    };
+  }
   await Promise.all(Object.entries(cases).map(([rule, run]) => t.test(rule, run)));
 }
 

@@ -15,6 +15,13 @@ use wingbeat_engine::ConnectError;
 /// use up the time of the lease.
 const HEAD_START: Duration = Duration::from_millis(250);
 
+/// How often the node tries a given address again while all attempts hang. The address may be that of a load balancer,
+/// which passes the next connections to other servers.
+const REPEATS: usize = 2;
+
+/// The time before each repeat. Both must fit into the second that the lease leaves for connecting to a near server.
+const REPEAT_AFTER: Duration = Duration::from_millis(500);
+
 /// One server of a NATS cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Server {
@@ -78,20 +85,24 @@ impl Directory {
         servers.sort_by_cached_key(|_| random_u64());
         let attempt = async |server: Server| (connect(&server).await, server);
         let (mut attempts, mut reasons, mut is_refused) = (FuturesUnordered::new(), Vec::new(), false);
+        let mut repeats = self.given.iter().cycle().take(REPEATS);
         loop {
             attempts.extend(servers.pop().map(attempt));
-            match timeout(HEAD_START, attempts.next()).await {
+            let wait = if servers.is_empty() { REPEAT_AFTER } else { HEAD_START };
+            match timeout(wait, attempts.next()).await {
                 Ok(Some((Ok(client), server))) => return Ok((server, client)),
                 Ok(Some((Err(error), Server { address, .. }))) => {
                     is_refused |= matches!(error, ConnectError::Refused(_));
                     reasons.push(format!("{}:{}: {error}", address.host(), address.port()));
                 }
                 Ok(None) => break,
+                Err(_) if servers.is_empty() => servers.extend(repeats.next().cloned()),
                 Err(_) => {}
             }
         }
         // The log has each cause once, so the order must not make it look new.
         reasons.sort();
+        reasons.dedup();
         let reasons = reasons.join("; ").into();
         Err(if is_refused { ConnectError::Refused(reasons) } else { ConnectError::Unreachable(reasons) })
     }
