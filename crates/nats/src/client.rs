@@ -176,7 +176,7 @@ impl Events {
                 End::Unusable(format!("{error}; raise max_subscriptions"))
             }
             Event::ServerError(error) if error.to_string().contains("Permissions Violation") => {
-                return tracing::warn!(%error, "NATS does not allow all that histories or rooms need");
+                return wingbeat_base::warn_throttled!(%error, "NATS does not allow all that histories or rooms need");
             }
             // NATS closes the connection after most errors, and only this event has the cause.
             Event::ServerError(error) => return wingbeat_base::warn_throttled!(%error, "NATS reports an error"),
