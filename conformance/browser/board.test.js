@@ -184,6 +184,54 @@ test("on a silent network, a page marks its unconfirmed edits, asks before it is
   assert.deepEqual(ada.faults, []);
 });
 
+test("while saves fail, all pages warn and ask before they are left, also one that joins later", async (t) => {
+  const file = newFile();
+  const run = "import sqlite3, sys; sqlite3.connect(sys.argv[1], 30).executescript(sys.argv[2])";
+  const execute = (/** @type {string} */ sql) => execFileSync("python3", ["-c", run, file, sql]);
+  const warning = (/** @type {Character} */ { page }) => page.getByText("The server cannot save the board.");
+  const server = await Server.start(t, [BOARD, file]);
+  const ada = await arrive(server, "Ada");
+  execute("CREATE TRIGGER fail BEFORE UPDATE OF cards ON boards BEGIN SELECT raise(ABORT, 'disk full'); END");
+  await post(server, "new", {});
+  await warning(ada).waitFor();
+  const late = await Character.arrive(browser, server.url);
+  await warning(late).waitFor();
+  assert.equal(await late.page.getByRole("status").textContent(), "Not saved");
+  const [question] = await Promise.all([ada.page.waitForEvent("dialog"), ada.page.close({ runBeforeUnload: true })]);
+  await question.dismiss();
+
+  execute("DROP TRIGGER fail");
+  await Promise.all([ada.connected(), late.connected()]);
+  assert.equal(await warning(ada).count(), 0);
+  assert.deepEqual(Object.keys(stored(file)), ["new"]);
+});
+
+test("a page shows what was written offline on cards that somebody else has deleted", async (t) => {
+  const server = await Server.start(t, [BOARD, newFile()]);
+  const ids = ["one", "two", "own"];
+  for (const id of ids) await post(server, id, {});
+  const relay = await FaultyProxy.start(server.url, t);
+  const ada = await arrive({ url: `http://${relay.address}` }, "Ada", { viewport: NARROW });
+  const bert = await arrive(server, "Bert", { viewport: NARROW });
+  relay.refuse();
+  await ada.lost();
+  for (const id of ids) {
+    await card(ada, id).getByRole("textbox").fill(`offline ${id}`);
+    await card(bert, id).getByRole("button", { name: "Delete" }).click();
+  }
+  await card(ada, "offline own").getByRole("button", { name: "Delete" }).click();
+  await confirmed(bert);
+  relay.restore();
+  await confirmed(ada);
+  await ada.page.getByRole("alert").getByText("no longer on the board").waitFor();
+  const lost = ada.page.getByLabel("What you wrote");
+  assert.equal(await lost.inputValue(), "offline one\n\noffline two");
+  await ada.screenshot("board-lost-text");
+  assert.deepEqual(await violations(ada), []);
+  await ada.page.getByRole("button", { name: "Discard" }).click();
+  await lost.waitFor({ state: "hidden" });
+});
+
 test("a phone shows every card without scrolling sideways, adds cards at free places, and can arrange them", async (t) => {
   const server = await Server.start(t, [BOARD, newFile()]);
   await post(server, "far", { at: [2100, 1400] });

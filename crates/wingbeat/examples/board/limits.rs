@@ -55,6 +55,13 @@ pub(crate) enum Colour {
     Violet,
 }
 
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Card {
+    pub(crate) text: Text<200>,
+    pub(crate) colour: Colour,
+    pub(crate) at: Point,
+}
+
 /// The payload of a join.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Person {

@@ -26,8 +26,8 @@ use wingbeat::Drain;
 use wingbeat::prelude::*;
 use wingbeat::rooms::{self, RoomOptions, WithRoom};
 
-use limits::CardId;
-use room::{Board, BoardChannel, Card, Edit};
+use limits::{Card, CardId};
+use room::{Board, BoardChannel, Edit};
 use store::Store;
 
 /// The only board. With a pattern such as `board:*`, each topic would have its own.

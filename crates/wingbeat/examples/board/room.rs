@@ -6,15 +6,8 @@ use serde::{Deserialize, Serialize};
 use wingbeat::prelude::*;
 use wingbeat::rooms::{Member, Membership, Room, RoomContext, RoomError, enter};
 
-use super::limits::{CardId, Colour, MAX_CARDS, Person, Point, Text};
+use super::limits::{Card, CardId, Colour, MAX_CARDS, Person, Point, Text};
 use super::{GuestSocket, Store};
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Card {
-    text: Text<200>,
-    colour: Colour,
-    at: Point,
-}
 
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
@@ -27,29 +20,33 @@ pub(crate) enum Edit {
     Cursor { at: Option<Point> },
 }
 
-pub(crate) struct Board(BTreeMap<CardId, Card>);
+pub(crate) struct Board {
+    cards: BTreeMap<CardId, Card>,
+    is_save_failing: bool,
+}
 
 impl Room for Board {
     type State = Store;
     type In = Edit;
 
     async fn load(topic: &Topic, cx: &mut RoomContext<Self>) -> Result<Self, RoomError> {
-        Ok(Self(cx.state().load(topic, cx.generation()).await?))
+        Ok(Self { cards: cx.state().load(topic, cx.generation()).await?, is_save_failing: false })
     }
 
     fn snapshot(&self, member: &Member) -> impl Serialize {
-        json!({ "cards": self.0, "you": member.id() })
+        json!({ "cards": self.cards, "is_save_failing": self.is_save_failing, "you": member.id() })
     }
 
     async fn handle_call(&mut self, edit: Edit, from: Option<&Member>, cx: &mut RoomContext<Self>) -> Outcome {
         let edited = json!({ "edit": edit, "member": from.map(Member::id), "person": from.and_then(Person::of) });
         match edit {
-            Edit::Add { .. } if self.0.len() >= MAX_CARDS => return Outcome::reason("the board is full"),
-            Edit::Add { id, card } => _ = self.0.entry(id).or_insert(card),
-            Edit::Write { id, text } => _ = self.0.entry(id).and_modify(|card| card.text = text),
-            Edit::Paint { id, colour } => _ = self.0.entry(id).and_modify(|card| card.colour = colour),
-            Edit::Move { id, at } => _ = self.0.entry(id).and_modify(|card| card.at = at),
-            Edit::Delete { id } => _ = self.0.remove(&id),
+            Edit::Add { .. } if self.cards.len() >= MAX_CARDS => return Outcome::reason("the board is full"),
+            Edit::Add { id, card } => _ = self.cards.entry(id).or_insert(card),
+            Edit::Write { id, .. } if !self.cards.contains_key(&id) => return Outcome::reason("the card is gone"),
+            Edit::Write { id, text } => _ = self.cards.entry(id).and_modify(|card| card.text = text),
+            Edit::Paint { id, colour } => _ = self.cards.entry(id).and_modify(|card| card.colour = colour),
+            Edit::Move { id, at } => _ = self.cards.entry(id).and_modify(|card| card.at = at),
+            Edit::Delete { id } => _ = self.cards.remove(&id),
             Edit::Cursor { .. } => cx.skip_save(),
         }
         cx.broadcast("edited", edited);
@@ -57,7 +54,11 @@ impl Room for Board {
     }
 
     async fn save(&mut self, cx: &mut RoomContext<Self>) -> Result<(), RoomError> {
-        cx.state().save(cx.topic(), cx.generation(), json!(self.0)).await
+        let saved = cx.state().save(cx.topic(), cx.generation(), json!(self.cards)).await;
+        if std::mem::replace(&mut self.is_save_failing, saved.is_err()) != saved.is_err() {
+            cx.broadcast("saving", json!({ "is_save_failing": self.is_save_failing }));
+        }
+        saved
     }
 }
 

@@ -6,13 +6,18 @@ import { BOARD, COLOURS, drawCards, find, focusCard, isList, onBoard, textOf } f
 import { drawCursor, hideCursors, watchPointer } from "./cursors.js";
 import { Replica } from "./replica.js";
 
-const replica = new Replica(draw, (reason) => {
+const replica = new Replica(draw, (reason, { payload }) => {
   console.warn("the server has refused an edit:", reason);
+  if (reason === "the card is gone") return showLostText(payload);
   const isFull = reason === "the board is full";
   find("#alert").textContent = isFull ? "The board is full. Delete a card first." : "A change was refused and undone.";
 });
 /** What the page says about its connection. */
 let connection = "Connecting";
+/** Whether the room's last save has failed. The room then has edits that a restart would lose. */
+let isSaveFailing = false;
+/** @type {Map<string, string>} what this person wrote on cards that are gone, by the card's id */
+const lostTexts = new Map();
 
 const name = find("#name");
 name.value = sessionStorage.getItem("name") ?? `Guest ${Math.ceil(Math.random() * 99)}`;
@@ -28,11 +33,16 @@ function join() {
     if (edit.event !== "cursor") replica.handleBroadcast(edit);
     else if (member !== you) drawCursor(member, person.name, edit.payload.at);
   });
+  channel.on("saving", ({ is_save_failing }) => {
+    isSaveFailing = is_save_failing;
+    draw();
+  });
   channel.onError(() => showConnection("Reconnecting"));
   channel
     .join()
     .receive("ok", (snapshot) => {
       you = snapshot.you;
+      isSaveFailing = snapshot.is_save_failing;
       hideCursors();
       replica.handleSnapshot(channel, snapshot.cards);
       showConnection("Connected");
@@ -50,15 +60,38 @@ function showConnection(text) {
   draw();
 }
 
+/** @param {{ id: string, text?: string }} write */
+function showLostText({ id, text }) {
+  if (!text) return;
+  lostTexts.set(id, text);
+  find("#lost textarea").value = [...lostTexts.values()].join("\n\n");
+  find("#lost").hidden = false;
+}
+
+find("#lost button").addEventListener("click", () => {
+  lostTexts.clear();
+  find("#lost").hidden = true;
+  find("#add").focus();
+});
+
 function draw() {
   drawCards(replica);
   find("#empty").hidden = replica.cards.size > 0 || connection === "Connecting";
   find("#cards").ariaBusy = `${replica.hasUnconfirmedEdits}`;
-  const isLate = replica.lateCards.size > 0;
-  const status = isLate && connection === "Connected" ? "Waiting" : connection;
+  const trouble = currentTrouble();
+  const status = trouble && connection === "Connected" ? trouble.status : connection;
   say(find("#status"), status);
   find("#status").classList.toggle("connected", status === "Connected");
-  say(find("#warning"), isLate ? "Some changes are not confirmed yet. Keep this page open, or they may be lost." : "");
+  say(find("#warning"), trouble?.warning ?? "");
+}
+
+/** Returns what the page says while edits could be lost. */
+function currentTrouble() {
+  if (isSaveFailing) {
+    return { status: "Not saved", warning: "The server cannot save the board. Copy recent changes: they may be lost." };
+  }
+  if (replica.lateCards.size === 0) return undefined;
+  return { status: "Waiting", warning: "Some changes are not confirmed yet. Keep this page open, or they may be lost." };
 }
 
 /** Leaves an unchanged text alone: a screen reader would announce it again. @param {Node} node @param {string} text */
@@ -69,9 +102,9 @@ function say(node, text) {
 // An edit becomes late without any event.
 setInterval(() => replica.hasUnconfirmedEdits && draw(), 250);
 
-// Only this page has its unconfirmed edits, so the browser asks before it leaves.
+// The browser asks before it leaves a page that shows something which is stored nowhere.
 addEventListener("beforeunload", (event) => {
-  if (replica.hasUnconfirmedEdits) event.preventDefault();
+  if (replica.hasUnconfirmedEdits || isSaveFailing || lostTexts.size > 0) event.preventDefault();
 });
 
 /** Returns the free place that is nearest to the top left of the visible part, or a random place if none is free. */

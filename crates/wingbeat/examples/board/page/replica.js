@@ -37,7 +37,7 @@ export class Replica {
 
   /**
    * @param {() => void} onChange
-   * @param {(reason: string) => void} onRefusal
+   * @param {(reason: string, edit: Edit) => void} onRefusal
    */
   constructor(onChange, onRefusal) {
     this.onChange = onChange;
@@ -85,6 +85,8 @@ export class Replica {
    * @param {Edit["payload"]} payload
    */
   edit(event, payload) {
+    // The room would refuse a text that comes after the deletion of its card.
+    if (event === "delete") this.#unconfirmed.delete(`write ${payload.id}`);
     const key = `${event} ${payload.id}`;
     this.#unconfirmed.set(key, { event, payload, since: this.#unconfirmed.get(key)?.since ?? performance.now() });
     if (!this.#attempt) this.#sendNext();
@@ -102,7 +104,7 @@ export class Replica {
       if (this.#attempt !== attempt) return;
       const isPassing = error !== undefined && PASSING_ERRORS.includes(error);
       if (!isPassing) this.#forget(key, edit);
-      if (error && !isPassing) this.onRefusal(error);
+      if (error && !isPassing) this.onRefusal(error, edit);
       setTimeout(() => this.#attempt === attempt && this.#sendNext(), isPassing ? RETRY_MS : PAUSE_MS);
       this.onChange();
     };
