@@ -49,12 +49,17 @@ class Tab extends EventEmitter {
   /** For each kind that is delayed, the functions that deliver its messages. */
   held = {};
 
-  static async open(t, node, held = {}) {
+  /** By default, the page never loads without a reason, because that would hide a lost change. */
+  static async open(t, node, held = {}, checkMs = 1e9) {
     const tab = Object.assign(new Tab(), { held, relay: await FaultyProxy.start(node.url, t) });
     tab.page = await browser.newPage({ viewport: NARROW, reducedMotion: "reduce" });
     tab.user = new Character(tab.page);
     await tab.page.routeWebSocket(/socket/, (client) => {
       client.connectToServer().onMessage((text) => tab.#handleMessage(text, () => client.send(text)));
+    });
+    await tab.page.route("**/orders.js", async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({ response, body: (await response.text()).replace("CHECK_MS = 15_000", `CHECK_MS = ${checkMs}`) });
     });
     await tab.page.goto(`http://${tab.relay.address}`);
     return tab;
@@ -252,6 +257,19 @@ test("pages stay equal when a node is killed, and when PostgreSQL restarts or cr
   await assertEqual(database, ...tabs, late);
 });
 
+test("an open page says when its node cannot reach PostgreSQL", DIRECT, async (t) => {
+  const database = await Broker.start(t, "postgres");
+  const relay = await FaultyProxy.start(database.url, t);
+  const node = await Server.start(t, [DASHBOARD, "--postgres", relay.reroute(database.url)]);
+  const tab = await Tab.open(t, node, {}, 500);
+  await tab.receives("snapshot", 3);
+  relay.refuse();
+  await database.sql(insertMany(1));
+  await tab.page.getByRole("status").getByText("Cannot load the orders. Trying again").waitFor();
+  relay.restore();
+  await assertEqual(database, tab);
+});
+
 test("a page loads again if changes overtake its snapshot; through PgBouncer", POOLED, async (t) => {
   const { database, nodes } = await start(t, "pgbouncer");
   const tab = await Tab.open(t, nodes[0], { snapshot: [] });
@@ -308,6 +326,8 @@ test("the page's commands work, text stays text, and axe finds no fault", DIRECT
 
   await database.sql("UPDATE dashboard.orders SET customer = '<img src=x> & \"Zoë\" ' || repeat('W', 60) WHERE id = 1");
   await assertEqual(database, tab);
+  await database.sql("UPDATE dashboard.orders SET id = 2147483647, total = 99999999.99, state = 'shipped' WHERE id = 2");
+  await page.getByRole("cell", { name: "$99,999,999.99" }).waitFor();
   await check("narrow", NARROW, "dark");
   const rename = (text) => database.sql(`UPDATE dashboard.orders SET customer = '${text}' WHERE id = 3`);
   await checkUserText(page, rename, { maxLength: 100 });

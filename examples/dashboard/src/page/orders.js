@@ -3,6 +3,11 @@
 import { Socket } from "/wingbeat.js";
 import { showSnapshot, showStatus } from "./view.js";
 
+/** A node that cannot reach PostgreSQL announces nothing. To notice that, the page loads again after this long a pause. */
+const CHECK_MS = 15_000;
+
+/** @type {ReturnType<typeof setTimeout> | undefined} */
+let checkTimer;
 /** @type {object | null} the request for a snapshot, while one is loading */
 let loading = null;
 /** Whether the table has changed since the last request. */
@@ -26,6 +31,7 @@ channel.join();
 socket.connect();
 
 async function load() {
+  clearTimeout(checkTimer);
   const request = channel.push("load");
   loading = request;
   hasChanged = false;
@@ -36,6 +42,7 @@ async function load() {
   if (snapshot) showSnapshot(snapshot);
   showStatus(snapshot ? "Connected" : "Cannot load the orders. Trying again");
   if (hasChanged || !snapshot) load();
+  else checkTimer = setTimeout(() => channel.isJoined() && load(), CHECK_MS);
 }
 
 /** Waits before the next attempt. */
