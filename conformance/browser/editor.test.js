@@ -698,6 +698,66 @@ test("a very large history goes without a pause, and no client gets an edition t
   await (await Client.join(t, server)).reads("kept twice");
 });
 
+test("a page says that it takes no edits while a new edition loads, waits for a slow one, and keeps its place", async (t) => {
+  const server = await Server.start(t, [EDITOR, newFile()]);
+  const other = await Client.join(t, server);
+  other.text.insert(0, Array.from({ length: 500 }, (_, index) => `Line ${index}`).join("\n"));
+  await other.flush();
+  const ada = await arrive(server, "Ada");
+  const { page } = ada;
+  /** @type {(() => void)[] | undefined} */
+  let held;
+  let [isSlow, closes] = [false, 0];
+  await page.routeWebSocket(/socket/, (client) => {
+    client.onClose(() => (closes += 1));
+    client.connectToServer().onMessage((data) => {
+      // The text comes in a binary message, and all later messages wait behind it.
+      if (isSlow && typeof data !== "string") held ??= [];
+      if (held) held.push(() => client.send(data));
+      else client.send(data);
+      if (data.includes("phx_close")) isSlow = true;
+    });
+  });
+  await page.reload();
+  await ada.connected();
+  const [notice, hint] = [page.getByText("You cannot write until"), page.getByText("You can go on writing")];
+  const scroller = page.locator(".cm-scroller");
+  await scroller.evaluate((it) => it.scrollTo(0, 3000));
+  const line = editor(ada).getByText("Line 100", { exact: true });
+  await line.click();
+  const top = async () => (await line.boundingBox())?.y ?? Number.NaN;
+  const before = await top();
+
+  Y.applyUpdate(other.doc, corrections(2.1));
+  await notice.waitFor();
+  await eventually("the edition is on its way", () => held !== undefined);
+  assert.equal(await hint.count(), 0);
+  await ada.screenshot("editor-loading");
+  assert.deepEqual(await violations(ada), []);
+  // The first jump sends a heartbeat, and the second one would be too long for its answer at other times.
+  for (const ms of [15_000, 25_000]) await page.context().clock.fastForward(ms);
+  for (const deliver of held ?? []) deliver();
+  [isSlow, held] = [false, undefined];
+  await Promise.all([ada.connected(), hint.waitFor(), notice.waitFor({ state: "detached" })]);
+  assert.equal(closes, 0);
+  await page.evaluate(() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn))));
+  await eventually("the line is where it was", async () => Math.abs((await top()) - before) < 10);
+  assert.deepEqual(ada.faults, []);
+});
+
+test("a hidden tab reconnects, and saves its offline edits", async (t) => {
+  const file = newFile();
+  const server = await Server.start(t, [EDITOR, file]);
+  const ada = await arrive(server, "Ada");
+  await ada.page.evaluate(() => Object.defineProperty(document, "visibilityState", { value: "hidden" }));
+  await server.stop("SIGKILL");
+  await ada.lost();
+  await ada.page.keyboard.type("offline");
+  await server.start();
+  await ada.connected();
+  assert.equal(stored(file), "offline");
+});
+
 test("right-to-left text runs from the right, and neither accents nor names paint over other lines", async (t) => {
   const server = await Server.start(t, [EDITOR, newFile()]);
   const stack = `e${"\u0301".repeat(23)}`;

@@ -10,8 +10,14 @@ import { edit, freeze, showAlert, showPeople, showStatus } from "./view.js";
 /** The close code for a message that is too large for the server to read (RFC 6455, §7.4.1). */
 const TOO_LARGE = 1009;
 
-// The page notices a silent network after two heartbeats. A large text must be able to arrive between two.
-const socket = new Socket("/socket", { heartbeatIntervalMs: 15_000 });
+/** The page notices a silent network after two heartbeats. */
+const HEARTBEAT_MS = 15_000;
+/** The answer to a heartbeat waits behind a text that is loading. The server needs a heartbeat every 60 s. */
+const LOADING_HEARTBEAT_MS = 45_000;
+
+// A hidden tab must also save the edits that it made offline. @types/phoenix lacks that option.
+const options = { heartbeatIntervalMs: HEARTBEAT_MS, reconnectWhenHidden: true };
+const socket = new Socket("/socket", options);
 socket.connect();
 
 /** One document and its channel. It lasts through lost connections, until the room refuses it. */
@@ -37,11 +43,17 @@ class Session {
     if (draft) this.#startEditing();
 
     doc.on("update", (_, origin) => origin !== provider && this.#handleEdit());
-    provider.on("status", ({ status }) => status === "connected" && awareness.refresh());
+    provider.on("status", ({ status }) => {
+      if (status !== "connected") return;
+      awareness.refresh();
+      Object.assign(socket, { heartbeatIntervalMs: LOADING_HEARTBEAT_MS });
+    });
     provider.on("sync", (isSynced) => this.#handleSync(isSynced));
     provider.channel?.on("saved", ({ edits }) => this.#handleSaved(edits));
     // The room kicks a document that it refuses. After an outage, the kick can come without the event `refused`.
-    provider.channel?.onClose(() => provider.shouldConnect && startOver());
+    provider.channel?.onClose(() => {
+      if (provider.shouldConnect) startOver();
+    });
     provider.channel?.on("phx_reply", ({ response }) => {
       if (response?.reason === "too many people") showAlert("Too many people are here. You can join when one leaves.");
     });
@@ -78,6 +90,7 @@ class Session {
 
   /** @param {boolean} isSynced */
   #handleSync(isSynced) {
+    if (isSynced) Object.assign(socket, { heartbeatIntervalMs: HEARTBEAT_MS });
     if (isSynced) showAlert("");
     if (isSynced && !this.isEditable) this.#startEditing();
     this.#askToConfirm();

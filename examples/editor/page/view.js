@@ -53,16 +53,23 @@ export function edit(text, awareness) {
   ]);
 }
 
-/** Goes on showing the text, but takes no edits. */
+/** Goes on showing the text, but takes no edits, and says so. */
 export function freeze() {
   show(view.state.doc, EditorState.readOnly.of(true));
 }
 
-/** Leaves the cursor where it is. @param {Text} doc @param {import("@codemirror/state").Extension} extensions */
+/**
+ * Leaves the cursor and the scroll position where they are.
+ * @param {Text} doc
+ * @param {import("@codemirror/state").Extension} extensions
+ */
 function show(doc, extensions) {
   const head = Math.min(view.state.selection.main.head, doc.length);
   const anchor = isInsideCharacter(doc, head) ? head + 1 : head;
+  const scroll = view.scrollSnapshot();
   view.setState(EditorState.create({ doc, selection: { anchor }, extensions: [basics, extensions] }));
+  view.dispatch({ effects: scroll });
+  find("#frozen").textContent = view.state.readOnly ? "The text is loading. You cannot write until it is here." : "";
 }
 
 /** @param {string} status @param {number} unsaved the number of edits */
@@ -71,7 +78,8 @@ export function showStatus(status, unsaved) {
   if (find("#status").textContent !== status) find("#status").textContent = status;
   find("#status").dataset.text = status;
   const warning = `${unsaved} ${unsaved === 1 ? "edit is" : "edits are"} not saved yet. Keep this tab open.`;
-  find("#unsaved").textContent = unsaved > 0 ? warning : "You can go on writing while offline.";
+  const hint = view.state.readOnly ? "" : "You can go on writing while offline.";
+  find("#unsaved").textContent = unsaved > 0 ? warning : hint;
 }
 
 /** @param {string} text */
