@@ -93,7 +93,8 @@ mod tests {
             (8, 2_000, true, 0, 8..=40),
             (100, 1_000, true, 0, 64..=64),
             (100, 8_000, true, 0, 4..=4),
-            (1, 6_000, false, 5, 2..=2),
+            // The first four requests are too many. Each later pair times out until it has made up for that, 3 s a pair.
+            (1, 6_000, false, 10, 2..=2),
         ] {
             let (timeouts, size) = run(threads, millis, keeps_alive);
             assert!(timeouts <= max_timeouts && sizes.contains(&size), "{threads}, {millis} ms: {timeouts}, {size}");
