@@ -14,8 +14,8 @@ pub(crate) struct Agenda {
     /// The tasks that run, by their ids.
     pub(crate) tasks: Map<u64, AbortHandle>,
     pub(crate) timer: Option<Instant>,
-    /// How many requests still go before the timer. They were waiting when `handle_timer` left it due again, and a timer
-    /// that overruns would otherwise starve them.
+    /// How many requests still go before the timer. They were waiting when it had used up its turn, and a timer that
+    /// overruns would otherwise starve them.
     pub(crate) ahead_of_timer: usize,
     /// The node has too many rooms, so the timer does not hold this one until its next use.
     pub(crate) is_evicted: bool,

@@ -160,7 +160,7 @@ impl<R: Room> RoomContext<R> {
     /// The timer keeps the room loaded, unless the node has [too many rooms](crate::RoomOptions::with_max_rooms). It is
     /// not saved, and a drain does not wait for it. So save the deadline with the room, and set the timer again in
     /// [`load`](Room::load). A timer that is due runs before any later join or call, and a delay of zero in `load` makes
-    /// it run before the first one.
+    /// it run before the first one. A timer that is always due again lets the waiting calls through after 16 runs or 1 s.
     ///
     /// ```
     /// # use std::time::Duration;

@@ -186,9 +186,20 @@ fn a_timer_that_becomes_due_during_a_save_runs_before_the_calls_that_wait() {
 }
 
 #[test]
+fn two_deadlines_that_pass_during_a_save_both_run_before_a_later_call() {
+    alone(RoomOptions::new(), async |node, store| {
+        let order = |order| call::<Job>(node.0.handle(), "job:twice", order);
+        store.get().delay = 3 * SECOND;
+        order(Order::Wake { ms: Some(2000) }).await.unwrap();
+        sleep(3 * SECOND).await;
+        assert_eq!(value(&order(Order::Steps).await.unwrap())["steps"], json!([0, 0]));
+    });
+}
+
+#[test]
 fn after_a_load_a_timer_that_is_due_again_runs_first_but_lets_the_call_through() {
     alone(RoomOptions::new(), async |node, _| {
-        for (topic, runs) in [("job:thrice", 3), ("job:restless", 16)] {
+        for (topic, runs) in [("job:thrice", 3), ("job:restless", 16), ("job:late-overrun", 1)] {
             let answer = call::<Job>(node.0.handle(), topic, Order::Steps).await.unwrap();
             assert_eq!(value(&answer)["steps"], json!(vec![0; runs]));
         }

@@ -28,8 +28,11 @@ use crate::slot::{Slot, Work};
 /// After this many requests in a row, a room lets its worker do other things.
 const WORK_PER_TURN: usize = 16;
 
-/// After a load, several deadlines may have passed, of which each sets the next. This many run before the first request.
-const MAX_TIMERS_AFTER_LOAD: usize = 16;
+/// Several deadlines may have passed, of which each sets the next. This many run before the requests that wait.
+const MAX_TIMERS_IN_A_ROW: usize = 16;
+
+/// No further one begins after this time, so that a slow timer leaves the requests most of their timeout.
+const MAX_TIME_FOR_TIMERS: Duration = Duration::from_secs(1);
 
 /// The longest delay of a save in a room that may end soon.
 const MAX_URGENT_DELAY: Duration = Duration::from_millis(500);
@@ -116,18 +119,17 @@ impl Runner {
     }
 
     async fn run(mut self: Box<Self>, mut work: Work) {
-        let (slot, is_new) = (self.slot.clone(), self.phase == Phase::Claiming);
-        if is_new {
+        let slot = self.slot.clone();
+        if self.phase == Phase::Claiming {
             let Some(first) = Box::pin(self.open(work)).await else { return };
             work = first;
         }
         for count in 1.. {
             let is_request = matches!(work, Work::Request(_));
-            let max_runs = if is_new && count == 1 { MAX_TIMERS_AFTER_LOAD } else { 1 };
             // The alarm may not have rung yet, and no call must get past a deadline.
             if self.has_due_agenda()
                 && !(planted!(WaitsForAlarm) && is_request)
-                && let Err(end) = Box::pin(self.run_timer(max_runs, is_request)).await
+                && let Err(end) = Box::pin(self.run_timer(is_request)).await
             {
                 return Box::pin(self.finish(end, Some(work))).await;
             }
@@ -182,11 +184,12 @@ impl Runner {
         self.instance.audience().agenda.as_ref().is_some_and(|agenda| agenda.is_finished || agenda.is_timer_due(now()))
     }
 
-    /// Runs the timer while it is due, at most `max_runs` times. `has_request` if one is already out of the queue.
-    async fn run_timer(&mut self, max_runs: usize, has_request: bool) -> Result<(), End> {
+    /// Runs the timer while it is due, until the requests get their turn. `has_request` if one is already out of the queue.
+    async fn run_timer(&mut self, has_request: bool) -> Result<(), End> {
         self.follow_agenda().await?;
-        for _ in 0..max_runs {
-            if !self.has_due_agenda() {
+        let turn_ends_at = now() + MAX_TIME_FOR_TIMERS;
+        for _ in 0..MAX_TIMERS_IN_A_ROW {
+            if !self.has_due_agenda() || now() >= turn_ends_at {
                 break;
             }
             if !self.serves() {

@@ -73,7 +73,7 @@ impl Room for Job {
         store.get().loads.push(cx.generation());
         let mut steps = store.get().lists.get(topic.as_str()).cloned().unwrap_or_default();
         match topic.subtopic() {
-            "overdue" | "thrice" | "restless" => cx.set_timer(Duration::ZERO),
+            "overdue" | "thrice" | "restless" | "late-overrun" => cx.set_timer(Duration::ZERO),
             "over" if steps.is_empty() => {
                 steps.push(99);
                 cx.end();
@@ -162,9 +162,10 @@ impl Room for Job {
     async fn handle_timer(&mut self, cx: &mut RoomContext<Self>) {
         let steps = self.step(0, cx);
         match cx.topic().subtopic() {
+            "twice" if steps < 2 => cx.set_timer(Duration::ZERO),
             "thrice" if steps < 3 => cx.set_timer(Duration::ZERO),
             "restless" if steps < 1000 => cx.set_timer(Duration::ZERO),
-            "overrun" => {
+            "overrun" | "late-overrun" => {
                 cx.set_timer(Duration::from_millis(100));
                 sleep(Duration::from_secs(1)).await;
             }
