@@ -166,11 +166,12 @@ async function testBroker(t, name) {
   if (name !== "postgres") {
     cases["a trickle of broadcasts does not hide that the output of the subscriber is lost"] = async (t) => {
       const { relay } = await startRoom(t);
-      const since = performance.now();
+      const [since, sessions] = [performance.now(), relay.sessions];
       relay.subscriber.up.stall();
-      while (relay.sessions === 1) {
+      while (relay.sessions === sessions) {
         assert.ok(spareTime(since) < 10_000, "the node has begun another session");
-        await fetch(`http://${other.address}/admin/broadcast?topic=room:trickle&event=drop`, { method: "POST" });
+        const url = `http://${other.address}/admin/broadcast?topic=room:trickle&event=drop`;
+        assert.ok((await fetch(url, { method: "POST" })).ok);
         await pause(500);
       }
     };

@@ -19,7 +19,7 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// which passes the next connections to other servers.
 const REPEATS: usize = 2;
 
-/// The time before each repeat. Both must fit into the second that the lease leaves for connecting to a near server.
+/// The time before each repeat. The lease leaves about a second for connecting to a near server.
 const REPEAT_AFTER: Duration = Duration::from_millis(500);
 
 /// One server of a NATS cluster.

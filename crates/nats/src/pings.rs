@@ -61,26 +61,34 @@ impl Pings {
 
     /// Waits until nothing has arrived for `limit` after a ping, and returns that as the reason.
     pub(crate) async fn silence(&self, limit: impl Fn() -> Duration) -> String {
-        let statistics = self.client.statistics();
-        let input_bytes =
-            || statistics.in_bytes.load(Ordering::Relaxed).wrapping_sub(self.witnessed_bytes.load(Ordering::Relaxed));
         loop {
-            let seen = input_bytes();
+            let seen = self.input_bytes().await;
             sleep(TICK).await;
-            if input_bytes() != seen {
+            if self.input_bytes().await != seen {
                 continue;
             }
             let answer = async {
                 self.ping().await;
-                while input_bytes() == seen {
+                while self.input_bytes().await == seen {
                     sleep(TICK).await;
                 }
             };
             let limit = limit();
-            if timeout(limit, answer).await.is_err() && input_bytes() == seen {
+            if timeout(limit, answer).await.is_err() && self.input_bytes().await == seen {
                 return no_answer(limit);
             }
         }
+    }
+
+    /// Counts the input, without what this connection has got as a witness.
+    async fn input_bytes(&self) -> u64 {
+        let statistics = self.client.statistics();
+        let count =
+            || statistics.in_bytes.load(Ordering::Relaxed).wrapping_sub(self.witnessed_bytes.load(Ordering::Relaxed));
+        // A message to the witness makes the count too high until the task that listens has had its turn.
+        let first = count();
+        tokio::task::yield_now().await;
+        first.min(count())
     }
 
     /// Waits until `witness`, another connection of this node, no longer gets the output of this one.

@@ -3,7 +3,6 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -38,9 +37,17 @@ pub(crate) struct Lines {
 #[derive(Clone, Debug)]
 pub(crate) struct Line {
     connection: MultiplexedConnection,
-    heard_at: Arc<Mutex<Instant>>,
+    heard: Arc<Mutex<Heard>>,
     is_for_leases: bool,
     health: Arc<Health>,
+}
+
+/// The last input of a line that has extended its waits.
+#[derive(Debug)]
+struct Heard {
+    at: Instant,
+    /// The bytes of the published messages since then.
+    published_bytes: usize,
 }
 
 /// What all lines have in common.
@@ -60,22 +67,16 @@ impl Lines {
     ) -> RedisResult<Self> {
         let health = Arc::<Health>::default();
         let open = async |is_for_leases| {
-            let heard_at = Arc::new(Mutex::new(Instant::now()));
-            let (of_line, of_all) = (heard_at.clone(), health.clone());
-            let published_bytes = AtomicUsize::new(0);
+            let heard = Arc::new(Mutex::new(Heard::now()));
+            let (of_line, of_all) = (heard.clone(), health.clone());
             let handle_push = move |push: &PushInfo| match (&push.kind, &push.data[..]) {
                 (PushKind::Disconnection, _) => of_all.fail("the connection was lost".into()),
-                (PushKind::Message, [_, Value::BulkString(payload)]) => {
-                    if published_bytes.fetch_add(payload.len(), Ordering::Relaxed) + payload.len() >= BACKLOG_BYTES {
-                        published_bytes.store(0, Ordering::Relaxed);
-                        *of_line.lock() = Instant::now();
-                    }
-                }
-                _ => *of_line.lock() = Instant::now(),
+                (PushKind::Message, [_, Value::BulkString(payload)]) => of_line.lock().handle_published(payload.len()),
+                _ => *of_line.lock() = Heard::now(),
             };
             let mut connection = listen(address, session, phoenix.cloned(), handle_push).await?;
             connection.set_response_timeout(MAX_WAIT);
-            RedisResult::Ok(Line { connection, heard_at, is_for_leases, health: health.clone() })
+            RedisResult::Ok(Line { connection, heard, is_for_leases, health: health.clone() })
         };
         let leases = async { if session.has_leases() { open(true).await.map(Some) } else { Ok(None) } };
         let (commands, subscriber, leases) = tokio::try_join!(open(false), open(false), leases)?;
@@ -102,11 +103,11 @@ impl Line {
     async fn wait_for<T>(&self, answer: impl Future<Output = RedisResult<T>>) -> RedisResult<T> {
         let (sent_at, round_trip) = (Instant::now(), &self.health.round_trip);
         let limit = if self.is_for_leases { round_trip.lease_timeout() } else { TIMEOUT };
-        let Ok(answer) = idle_timeout(limit, || *self.heard_at.lock(), answer).await else {
+        let Ok(answer) = idle_timeout(limit, || self.heard.lock().at, answer).await else {
             self.health.fail(no_answer(limit));
             return Err(io::Error::new(io::ErrorKind::TimedOut, no_answer(limit)).into());
         };
-        *self.heard_at.lock() = Instant::now();
+        *self.heard.lock() = Heard::now();
         round_trip.handle_answer(sent_at);
         answer
     }
@@ -130,6 +131,19 @@ impl ConnectionLike for Line {
 
     fn get_db(&self) -> i64 {
         self.connection.get_db()
+    }
+}
+
+impl Heard {
+    fn now() -> Self {
+        Self { at: Instant::now(), published_bytes: 0 }
+    }
+
+    fn handle_published(&mut self, bytes: usize) {
+        self.published_bytes += bytes;
+        if self.published_bytes >= BACKLOG_BYTES {
+            *self = Self::now();
+        }
     }
 }
 
