@@ -187,11 +187,12 @@ test("on a silent network, a page marks its unconfirmed edits, asks before it is
 test("while saves fail, all pages warn and ask before they are left, also one that joins later", async (t) => {
   const file = newFile();
   const run = "import sqlite3, sys; sqlite3.connect(sys.argv[1], 30).executescript(sys.argv[2])";
+  const FAIL_SAVES = "CREATE TRIGGER fail BEFORE UPDATE OF cards ON boards BEGIN SELECT raise(ABORT, 'disk full'); END";
   const execute = (/** @type {string} */ sql) => execFileSync("python3", ["-c", run, file, sql]);
   const warning = (/** @type {Character} */ { page }) => page.getByText("The server cannot save the board.");
   const server = await Server.start(t, [BOARD, file]);
   const ada = await arrive(server, "Ada");
-  execute("CREATE TRIGGER fail BEFORE UPDATE OF cards ON boards BEGIN SELECT raise(ABORT, 'disk full'); END");
+  execute(FAIL_SAVES);
   await post(server, "new", {});
   await warning(ada).waitFor();
   const late = await Character.arrive(browser, server.url);
@@ -204,6 +205,13 @@ test("while saves fail, all pages warn and ask before they are left, also one th
   await Promise.all([ada.connected(), late.connected()]);
   assert.equal(await warning(ada).count(), 0);
   assert.deepEqual(Object.keys(stored(file)), ["new"]);
+
+  execute(FAIL_SAVES);
+  await post(server, "doomed", {});
+  await warning(ada).waitFor();
+  await server.stop("SIGKILL");
+  await server.start();
+  await ada.page.getByRole("alert").getByText("Check your recent changes.").waitFor();
 });
 
 test("a page shows what was written offline on cards that somebody else has deleted", async (t) => {

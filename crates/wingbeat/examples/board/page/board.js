@@ -42,6 +42,8 @@ function join() {
     .join()
     .receive("ok", (snapshot) => {
       you = snapshot.you;
+      // The room may have loaded an older board in the meantime.
+      if (isSaveFailing) find("#alert").textContent = "The board was not saved for a while. Check your recent changes.";
       isSaveFailing = snapshot.is_save_failing;
       hideCursors();
       replica.handleSnapshot(channel, snapshot.cards);
