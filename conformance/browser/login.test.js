@@ -17,7 +17,7 @@ function failOnce({ page }, path) {
 
 test("the chat shows a sentence for a proxy's 502, and keeps a login that it could not check", async (t) => {
   const ada = await Character.arrive(browser, (await Server.start(t)).url);
-  const sentence = ada.page.getByText("The server cannot be reached.", { exact: true });
+  const sentence = ada.page.getByText("The server cannot be reached. Please try again.", { exact: true });
   await failOnce(ada, "/login");
   await ada.name.fill("Ada");
   await ada.name.press("Enter");
