@@ -207,6 +207,18 @@ fn after_a_load_a_timer_that_is_due_again_runs_first_but_lets_the_call_through()
 }
 
 #[test]
+fn a_timer_that_is_always_due_leaves_the_worker_to_others() {
+    alone(RoomOptions::new(), async |node, _| {
+        for _ in 0..2 {
+            let answer = call::<Job>(node.0.handle(), "job:restless", Order::Steps).await.unwrap();
+            let runs = value(&answer)["steps"].as_array().unwrap().len();
+            assert!(runs < 500, "{runs}");
+            tokio::task::yield_now().await;
+        }
+    });
+}
+
+#[test]
 fn a_timer_that_overruns_takes_turns_with_all_calls_that_wait() {
     alone(RoomOptions::new(), async |node, _| {
         let order = |order| call::<Job>(node.0.handle(), "job:overrun", order);

@@ -199,6 +199,10 @@ impl Runner {
             self.run_callback(|room| room.handle_timer()).await?;
             self.note_change();
             self.follow_agenda().await?;
+            // The next run can wait for its alarm, which leaves the worker to others.
+            if !has_request && !self.slot.has_requests() {
+                return Ok(());
+            }
         }
         if self.has_due_agenda() {
             self.instance.audience().agenda().ahead_of_timer = self.slot.count_requests() + usize::from(has_request);
