@@ -95,7 +95,7 @@ async function testBroker(t, name) {
     // The node learns the round trip from its last answers.
     await pause(5_000);
     const since = performance.now();
-    for (const connection of relay.opened) if (isChosen(relay.forLeases.has(connection))) fail(connection);
+    for (const connection of relay.opened) if (isChosen(relay.forLeases.has(connection))) fail(connection, relay);
     await eventually("the node has begun another session", () => relay.sessions > 1);
     await untilConfirmed(ledger, [local, remote]);
     t.diagnostic(`the other node reaches the room after ${Math.round(performance.now() - since)} ms`);
@@ -177,15 +177,14 @@ async function testBroker(t, name) {
     };
   }
   if (name === "nats") {
-    cases["a room survives if a load balancer passes a new connection to a frozen server"] = async (t) => {
-      const { relay, ledger, local } = await startRoom(t);
-      const since = performance.now();
-      relay.forget();
-      relay.once("connection", (connection) => connection.forget());
-      await pause(LEASE_SERVES);
-      await untilConfirmed(ledger, [local]);
-      assert.ok(local.joins === 1 || delaySince(since) > MAX_DELAY, "the room has not ended");
-    };
+    cases["a room survives if a load balancer passes a new connection to a frozen server"] = survives(
+      200,
+      () => true,
+      (connection, relay) => {
+        connection.forget();
+        relay.once("connection", (next) => next.forget());
+      },
+    );
   }
   await Promise.all(Object.entries(cases).map(([rule, run]) => t.test(rule, run)));
 }

@@ -19,9 +19,6 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// which passes the next connections to other servers.
 const REPEATS: usize = 2;
 
-/// The time before each repeat. The lease leaves about a second for connecting to a near server.
-const REPEAT_AFTER: Duration = Duration::from_millis(500);
-
 /// One server of a NATS cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Server {
@@ -88,8 +85,7 @@ impl Directory {
         let mut repeats = self.given.iter().cycle().take(REPEATS);
         loop {
             attempts.extend(servers.pop().map(attempt));
-            let wait = if servers.is_empty() { REPEAT_AFTER } else { HEAD_START };
-            match timeout(wait, attempts.next()).await {
+            match timeout(HEAD_START, attempts.next()).await {
                 Ok(Some((Ok(client), server))) => return Ok((server, client)),
                 Ok(Some((Err(error), Server { address, .. }))) => {
                     is_refused |= matches!(error, ConnectError::Refused(_));
@@ -144,6 +140,20 @@ mod tests {
             });
             assert_eq!(found.await.unwrap().0.address.host(), "up");
             assert!(began_at.elapsed() <= HEAD_START);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_address_gets_two_more_attempts_while_the_earlier_ones_hang() {
+        let directory = Directory::new(&[server("balancer").address]);
+        for (frozen, expected) in [(1, Some(250)), (2, Some(500)), (3, None)] {
+            let (began_at, attempts) = (Instant::now(), std::cell::Cell::new(0));
+            let found = directory.find(async |_: &Server| {
+                let is_frozen = attempts.replace(attempts.get() + 1) < frozen;
+                if is_frozen { std::future::pending().await } else { Ok(began_at.elapsed().as_millis()) }
+            });
+            let found = timeout(Duration::from_secs(5), found).await;
+            assert_eq!(found.ok().map(|found| found.unwrap().1), expected);
         }
     }
 }
