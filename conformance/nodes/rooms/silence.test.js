@@ -19,7 +19,7 @@ import { delaySince, spareTime } from "../spare-time.js";
 import { Ledger } from "./ledger.js";
 import { connect, Member } from "./member.js";
 
-/** An owner stops its rooms so many milliseconds after its last renewal. */
+/** The time in milliseconds for which an owner serves its rooms after its last renewal. */
 const LEASE_SERVES = 8_000;
 
 /** The proxy runs in this process. If its timers are later than this in all, the round trip is no longer the chosen one. */

@@ -50,7 +50,7 @@ struct Heard {
     published_bytes: usize,
 }
 
-/// What all lines have in common.
+/// The round trip and the first failure, which the connections of a session share.
 #[derive(Debug, Default)]
 struct Health {
     round_trip: RoundTrip,

@@ -84,7 +84,7 @@ pub(crate) enum Caller {
     Guest { wire: Arc<Wire>, session: SessionId, lane: Lane, id: u64 },
 }
 
-/// What a room has to say to a caller, perhaps only after a save.
+/// A room's answer to a caller. It may have to wait for a save.
 pub(crate) enum Reply {
     Outcome(Outcome),
     /// The caller is a guest that joins, and may now have its snapshot.

@@ -1,4 +1,4 @@
-//! What a reply may report if it waits for a save, and what is saved of a callback that is cancelled.
+//! Tests that replies report only saved states, and that the changes of a cancelled callback are saved.
 
 use futures_util::future::join_all;
 use serde_json::json;

@@ -37,7 +37,7 @@ export const wholeCharacters = EditorState.transactionFilter.of((transaction) =>
 
 const paragraph = Decoration.line({ attributes: { dir: "auto" } });
 const stack = Decoration.mark({ class: "stack" });
-/** A letter with so many accents that they can reach the next line. */
+/** Matches a letter with four or more accents or format characters. Such a stack can reach the next line. */
 const STACK = /.?[\p{Mark}\p{Format}]{4,}/gu;
 
 /** Gives each paragraph the direction of its first letter, and cuts off stacked accents at the height of their line. */
