@@ -17,7 +17,6 @@ mod world;
 
 use std::cell::Cell;
 use std::hash::Hasher as _;
-use std::ops::Range;
 
 use truth::{Broken, Reach, Rule};
 pub(crate) use world::seeded_id;
@@ -172,69 +171,72 @@ fn no_schedule_breaks_a_rule_4_of_4() {
     run_part(3);
 }
 
-/// Plants `fault`, and expects a schedule that breaks `rule`.
-fn assert_noticed(fault: Fault, rule: Rule) {
-    const SEEDS: Range<u64> = 0..3_000;
+/// Plants `fault`, and expects a schedule that breaks `rule`. Some faults show in only one of a thousand schedules, which
+/// take minutes, so the search begins at `first_seed`.
+fn assert_noticed(fault: Fault, rule: Rule, first_seed: u64) {
+    /// A longer search only finds the next `first_seed`. If it passed, it would time out on a busy machine.
+    const QUICK_SEARCH: u64 = 200;
     PLANTED.set(Some(fault));
-    let found = SEEDS.into_iter().find(|seed| matches!(script::run(*seed), Err(Broken(broken, _)) if broken == rule));
+    let mut seeds = first_seed..first_seed + SCHEDULES;
+    let found = seeds.find(|seed| matches!(script::run(*seed), Err(Broken(broken, _)) if broken == rule));
     PLANTED.set(None);
     let seed = found.unwrap_or_else(|| panic!("{fault:?} does not break {rule:?} in any schedule"));
-    println!("{fault:?} breaks {rule:?} with the seed {seed}");
+    assert!(seed < first_seed + QUICK_SEARCH, "the schedules have changed: begin the search for {fault:?} at {seed}");
     script::run(seed).expect("the schedule breaks no rule without the fault");
 }
 
 #[test]
 fn a_second_owner_is_noticed() {
-    assert_noticed(Fault::ServesPastLease, Rule::OneOwner);
-    assert_noticed(Fault::IgnoresEpoch, Rule::OneOwner);
+    assert_noticed(Fault::ServesPastLease, Rule::OneOwner, 85);
+    assert_noticed(Fault::IgnoresEpoch, Rule::OneOwner, 473);
 }
 
 #[test]
 fn a_wrong_view_is_noticed() {
-    assert_noticed(Fault::IgnoresHole, Rule::View);
-    assert_noticed(Fault::IgnoresHeartbeatNumber, Rule::View);
-    assert_noticed(Fault::BroadcastOvertakes, Rule::View);
+    assert_noticed(Fault::IgnoresHole, Rule::View, 0);
+    assert_noticed(Fault::IgnoresHeartbeatNumber, Rule::View, 369);
+    assert_noticed(Fault::BroadcastOvertakes, Rule::View, 1508);
 }
 
 #[test]
 fn a_lost_change_is_noticed() {
-    assert_noticed(Fault::RepliesBeforeSave, Rule::Saved);
-    assert_noticed(Fault::NoSaveInDrain, Rule::Saved);
-    assert_noticed(Fault::NoSaveInDoubt, Rule::Saved);
+    assert_noticed(Fault::RepliesBeforeSave, Rule::Saved, 0);
+    assert_noticed(Fault::NoSaveInDrain, Rule::Saved, 0);
+    assert_noticed(Fault::NoSaveInDoubt, Rule::Saved, 54);
 }
 
 #[test]
 fn a_reply_that_reports_an_unsaved_change_is_noticed() {
-    assert_noticed(Fault::ConfirmsRetryAtOnce, Rule::Saved);
-    assert_noticed(Fault::SendsUnsavedSnapshot, Rule::Saved);
+    assert_noticed(Fault::ConfirmsRetryAtOnce, Rule::Saved, 0);
+    assert_noticed(Fault::SendsUnsavedSnapshot, Rule::Saved, 215);
 }
 
 #[test]
 fn a_hung_callback_without_a_save_is_noticed() {
-    assert_noticed(Fault::ForgetsCancelledCallback, Rule::Saved);
+    assert_noticed(Fault::ForgetsCancelledCallback, Rule::Saved, 0);
 }
 
 #[test]
 fn a_call_that_gets_past_the_timer_is_noticed() {
-    assert_noticed(Fault::WaitsForAlarm, Rule::Timer);
+    assert_noticed(Fault::WaitsForAlarm, Rule::Timer, 0);
 }
 
 #[test]
 fn a_call_that_runs_too_often_is_noticed() {
-    assert_noticed(Fault::RepeatsCall, Rule::AtMostOnce);
-    assert_noticed(Fault::DeniesUnansweredCall, Rule::AtMostOnce);
+    assert_noticed(Fault::RepeatsCall, Rule::AtMostOnce, 0);
+    assert_noticed(Fault::DeniesUnansweredCall, Rule::AtMostOnce, 0);
 }
 
 #[test]
 fn a_hole_in_the_calls_of_a_member_is_noticed() {
-    assert_noticed(Fault::IgnoresWithdrawnCall, Rule::NoHole);
+    assert_noticed(Fault::IgnoresWithdrawnCall, Rule::NoHole, 367);
 }
 
 #[test]
 fn what_stays_for_ever_is_noticed() {
-    assert_noticed(Fault::KeepsGhosts, Rule::Recovery);
-    assert_noticed(Fault::GivesUpRelease, Rule::Recovery);
-    assert_noticed(Fault::WaitsForCallback, Rule::Recovery);
+    assert_noticed(Fault::KeepsGhosts, Rule::Recovery, 0);
+    assert_noticed(Fault::GivesUpRelease, Rule::Recovery, 231);
+    assert_noticed(Fault::WaitsForCallback, Rule::Recovery, 0);
 }
 
 #[test]
