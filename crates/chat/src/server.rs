@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::Router;
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::get;
 use wingbeat::prelude::*;
@@ -23,8 +24,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// Serves `endpoint` with the page, the login and `/ready`. If one of `api_keys` is not empty, it also serves the
-    /// HTTP API at `/api`. Call it in a runtime of tokio.
+    /// Serves `endpoint` with the page, the login, `/ready` and `/live`. If one of `api_keys` is not empty, it also
+    /// serves the HTTP API at `/api`. Call it in a runtime of tokio.
     ///
     /// # Errors
     /// The secret or a key is invalid, or the server cannot listen.
@@ -73,10 +74,14 @@ impl Server {
     }
 }
 
-/// Serves `GET /ready`: 200 when clients can be sent to this node, 503 before that and during the shutdown.
+/// Serves `GET /ready`: 200 when clients can be sent to this node, 503 before that and during the shutdown. Also serves
+/// `GET /live`, which answers 503 only while a worker is stuck.
 pub fn readiness(handle: EndpointHandle) -> Router {
-    let ready = move || async move {
+    let live = async |State(handle): State<EndpointHandle>| {
+        if handle.is_alive() { (StatusCode::OK, "alive\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "stuck\n") }
+    };
+    let ready = async |State(handle): State<EndpointHandle>| {
         if handle.is_ready() { (StatusCode::OK, "ready\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "not ready\n") }
     };
-    Router::new().route("/ready", get(ready))
+    Router::new().route("/ready", get(ready)).route("/live", get(live)).with_state(handle)
 }

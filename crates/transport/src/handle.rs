@@ -11,6 +11,7 @@ use crate::output::policy::Shedding;
 use crate::send_error::SendError;
 use crate::worker::inbox::{Command, Inbox};
 use crate::worker::turn::Turn;
+use crate::worker::watchdog::Activity;
 
 /// A handle to a connection, for any thread. It does not keep the connection open. A clone increments a reference
 /// count. [`Turn::send_to`](crate::Turn::send_to) and similar methods need only the [`id`](Self::id), which is `Copy`.
@@ -39,6 +40,17 @@ pub struct ConnectionHandle {
 wingbeat_base::unwind_safe!(ConnectionHandle);
 
 impl ConnectionHandle {
+    /// For the crates of Wingbeat: runs `poll`, which continues a callback of this connection in a task of its worker. If
+    /// it blocks the worker, the log names the connection's handler.
+    #[doc(hidden)]
+    #[inline]
+    pub fn continue_callback<T>(&self, poll: impl FnOnce() -> T) -> T {
+        self.inbox.observed().note(Activity::AfterAwait, self.id.index);
+        let polled = poll();
+        self.inbox.observed().note(Activity::Task, 0);
+        polled
+    }
+
     /// The connection's id.
     #[must_use]
     pub fn id(&self) -> ConnectionId {

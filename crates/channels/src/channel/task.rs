@@ -6,7 +6,8 @@
 
 use std::cell::Cell;
 use std::collections::VecDeque;
-use std::future::{pending, ready};
+use std::future::{pending, poll_fn, ready};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -198,7 +199,10 @@ impl SpareTask {
 /// Runs a callback, and then those that [`SpareTask::resume`] passes on.
 async fn run_all(mut activation: Activation, mut report: Report, limit: TimeLimit) {
     while let Some(finished) = &mut report.finished {
-        finished.done = Some(run(activation, &mut finished.cancelled, limit, &finished.grace).await);
+        finished.done = {
+            let mut running = pin!(run(activation, &mut finished.cancelled, limit, &finished.grace));
+            Some(poll_fn(|cx| report.connection.continue_callback(|| running.as_mut().poll(cx))).await)
+        };
         if !matches!((limit, &finished.done), (TimeLimit::None, Some(Done::Handled(..)))) {
             return;
         }

@@ -261,7 +261,7 @@ impl EndpointHandle {
     /// With [online reports](crate::online), the node also needs a lease, and a copy of what other nodes have reported.
     ///
     /// The node then stays ready until it [drains](crate::Running::drain), even while its [broker is
-    /// unavailable](Self::is_broker_available).
+    /// unavailable](Self::is_broker_available). The only exception is the time in which it is not [alive](Self::is_alive).
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -275,6 +275,15 @@ impl EndpointHandle {
         self.pubsub().is_ready()
             && self.0.presence.has_greeted()
             && self.online().is_none_or(|online| online.is_ready())
+            && self.is_alive()
+    }
+
+    /// Whether all workers make progress. This is `false` while a callback or a task has blocked a worker for 5 s or
+    /// more. Use it in a probe for liveness, because only a restart ends a deadlock. Unlike [`is_ready`](Self::is_ready),
+    /// it is `true` during the start and the drain.
+    #[must_use]
+    pub fn is_alive(&self) -> bool {
+        !self.workers().is_some_and(Workers::is_any_stuck)
     }
 
     /// Waits until this node knows the recent messages of topics with [history](crate::Endpoint::with_history), and the

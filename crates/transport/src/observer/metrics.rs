@@ -30,6 +30,7 @@ const COUNTERS: &[(&str, Unit, &str)] = &[
 const GAUGES: &[(&str, Unit, &str)] = &[
     ("wingbeat_connections", Unit::Count, "WebSocket connections open now"),
     ("wingbeat_http_connections", Unit::Count, "Connections the HTTP server serves now"),
+    ("wingbeat_workers_stuck", Unit::Count, "Workers that a callback or a task has blocked for 5 s"),
     ("wingbeat_inbox_commands", Unit::Count, "Commands that wait in the workers' inboxes"),
     ("wingbeat_output_bytes", Unit::Bytes, "Bytes that wait for peers that do not read"),
 ];
@@ -97,6 +98,7 @@ pub(crate) fn describe() {
         counter!("wingbeat_limits_total", "limit" => *limit).increment(0);
     }
     counter!("wingbeat_slow_turns_total", "callback" => "unknown").increment(0);
+    gauge!("wingbeat_workers_stuck").increment(0);
     counter!("wingbeat_log_lines_lost_total").increment(0);
 }
 

@@ -31,7 +31,7 @@ use crate::system::{Acceptor, Event, Events, Input};
 use crate::worker::held_output::Holds;
 use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
 use crate::worker::turn::Turn;
-use crate::worker::watchdog::{Activity, Watchdog};
+use crate::worker::watchdog::{Activity, SLOW, Watchdog};
 
 /// The number of readiness events in a batch.
 const EVENTS_PER_BATCH: usize = 1024;
@@ -43,8 +43,6 @@ const MIN_READ_BYTES: usize = 4 << 10;
 const WRITES_PER_BATCH: usize = 128;
 /// How many times a spinning worker polls before it lets other tasks run.
 const POLLS_PER_YIELD: usize = 16;
-/// If a batch takes longer than this, the worker logs a warning, because a callback blocks it.
-const SLOW_BATCH: Duration = Duration::from_millis(100);
 
 pub(crate) struct EventLoop {
     turn: Turn,
@@ -222,8 +220,8 @@ impl EventLoop {
             self.turn.state.deadlines.skip(pauses.end_batch(begun, ended));
         }
         let spent = ended.saturating_duration_since(begun);
-        if spent > SLOW_BATCH {
-            self.note_slow_batch(spent);
+        if spent > SLOW {
+            self.turn.note_slow(self.turn.watchdog.suspect(), spent);
         }
         self.turn.watchdog.end();
         self.publisher.publish_in_time(&mut self.turn);
@@ -403,23 +401,5 @@ impl EventLoop {
             self.shutdown.begin(order, &mut self.turn);
         }
         self.shutdown.proceed(&mut self.turn, now);
-    }
-
-    /// Logs and counts which callback has blocked the worker, if the watchdog has seen it.
-    #[cold]
-    fn note_slow_batch(&mut self, spent: Duration) {
-        let turn = &mut self.turn;
-        let callback = match turn.watchdog.suspect() {
-            None => "unknown".to_owned(),
-            Some((activity, index)) => {
-                let handler = turn.slots.get(index as usize).and_then(|slot| slot.handler.as_ref());
-                match handler.filter(|_| activity.is_of_handler()) {
-                    Some(handler) => format!("{} of {}", activity.name(), handler.name()),
-                    None => activity.name().to_owned(),
-                }
-            }
-        };
-        tracing::warn!(worker = turn.worker().index(), ?spent, callback, "a callback blocks its worker");
-        *turn.state.stats.slow_turns.entry(callback).or_default() += 1;
     }
 }

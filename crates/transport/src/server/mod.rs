@@ -52,7 +52,7 @@ use crate::server::state::ServerState;
 use crate::system::{self, Acceptor};
 use crate::websocket::WebSocket;
 use crate::worker::inbox::{Inbox, InboxReceiver, Workers};
-use crate::worker::watchdog::{self, Watchdog};
+use crate::worker::watchdog::Watchdog;
 
 /// How many refused connections may stay open until their clients have read the refusal. Each takes a file descriptor.
 const MAX_TURNED_AWAY: usize = 64;
@@ -214,7 +214,7 @@ impl Server {
         let distributed = acceptors.pop_if(|set| !is_balanced && !set.is_empty());
         let acceptors = acceptors.into_iter().chain(std::iter::repeat_with(Vec::new));
         let (server, receivers) = self.into_state(listeners)?;
-        let watchdogs = watchdog::start(receivers.len());
+        let watchdogs = Watchdog::start(&server.workers);
         let (stop, stopped) = watch::channel(false);
         let (done, all_done) = mpsc::channel(1);
         for ((id, acceptors), (inbox, watchdog)) in
@@ -295,16 +295,18 @@ fn spawn_worker(
         // `Running::wait` returns when the last worker has dropped this.
         let _done = done;
         let server = handshakes.server.clone();
-        let new_runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let new_builder = tokio::runtime::Builder::new_current_thread;
+        let mut builder = new_builder();
+        watchdog.observe(&mut builder);
         let worker = EventLoop::new(id, handshakes, acceptors, inbox, watchdog);
-        match new_runtime().and_then(|runtime| Ok((runtime, worker?))) {
+        match builder.enable_all().build().and_then(|runtime| Ok((runtime, worker?))) {
             Ok((runtime, worker)) => {
                 let _ = started.send(Ok(()));
                 failure::run_or_exit(|| runtime.block_on(worker.run()));
                 // This drops the worker's remaining tasks, which may leave work for the last task.
                 drop(runtime);
                 if let Some(last_task) = server.last_task.handle_worker_end(server.workers.len()) {
-                    match new_runtime() {
+                    match new_builder().enable_all().build() {
                         Ok(runtime) => runtime.block_on(last_task),
                         Err(error) => tracing::error!(%error, "cannot run the last task of the shutdown"),
                     }

@@ -16,7 +16,6 @@ use crate::connection::keep_alive::KeepAliveState;
 use crate::connection::quota::ConnectionPermit;
 use crate::connection::rate_limit::RateMeter;
 use crate::context::Context;
-use crate::handler::Handler;
 use crate::id::WorkerId;
 use crate::mount::decision::{LaterAnswer, poll_answer};
 use crate::mount::{Answer, Upgrade};
@@ -90,7 +89,10 @@ fn open(cx: &mut Context<'_>, upgrade: Upgrade) {
     connection.note_open(&upgrade.response, upgrade.request_head);
     connection.read_again();
     cx.turn.slots[cx.index as usize].handler = Some(upgrade.handler);
-    cx.call(Activity::Open, Handler::handle_open);
+    cx.call(Activity::Open, |handler, cx| {
+        cx.turn.watchdog.note_handler(cx.index, handler.name());
+        handler.handle_open(cx);
+    });
 }
 
 /// Sends an HTTP response and closes the connection after it.

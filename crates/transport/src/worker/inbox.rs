@@ -28,6 +28,7 @@ use crate::observer::stats::Stats;
 use crate::send_error::SendError;
 use crate::worker::task_guard::{TaskGuard, Tasks};
 use crate::worker::turn::Turn;
+use crate::worker::watchdog::Observed;
 
 /// The number of commands in a batch.
 const COMMANDS_PER_BATCH: usize = 1024;
@@ -178,6 +179,7 @@ struct InboxState {
     waiting: AtomicUsize,
     max_waiting: usize,
     tasks: Arc<Tasks>,
+    observed: Arc<Observed>,
     /// The statistics that the worker has published.
     stats: Mutex<Stats>,
     /// Handshakes that were refused outside of the worker, by HTTP status.
@@ -200,6 +202,7 @@ impl Inbox {
             waiting: AtomicUsize::new(0),
             max_waiting,
             tasks: Arc::default(),
+            observed: Arc::default(),
             stats: Mutex::default(),
             refused: Mutex::default(),
         });
@@ -213,6 +216,10 @@ impl Inbox {
 
     pub(crate) fn tasks(&self) -> &Arc<Tasks> {
         &self.0.tasks
+    }
+
+    pub(crate) fn observed(&self) -> &Arc<Observed> {
+        &self.0.observed
     }
 
     pub(crate) fn publish(&self, stats: &Stats) {
@@ -371,6 +378,13 @@ impl Workers {
         let mut sum = Stats::default();
         self.inboxes.iter().for_each(|inbox| sum.add(&inbox.stats()));
         sum
+    }
+
+    /// Whether a callback or a task has blocked a worker for 5 s, and still does. All clients of that worker wait. Let
+    /// a probe for liveness fail then, because only a restart ends a deadlock.
+    #[must_use]
+    pub fn is_any_stuck(&self) -> bool {
+        self.inboxes.iter().any(|inbox| inbox.observed().is_stuck())
     }
 
     /// The ids of the workers.

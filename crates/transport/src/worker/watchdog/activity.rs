@@ -1,0 +1,129 @@
+//! The activities of a worker, and their names in the log and in metrics.
+
+/// The work that a worker is doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum Activity {
+    /// The worker's own work in a batch, such as TLS and writing.
+    Other,
+    /// A mount answers a request.
+    Request,
+    Open,
+    Message,
+    Info,
+    Drained,
+    Close,
+    /// A job from `Workers::run`.
+    Job,
+    /// A task continues a callback that has waited.
+    AfterAwait,
+    /// Any other task runs, for example that of an HTTP request.
+    Task,
+}
+
+impl Activity {
+    /// In the order of their numbers, because [`Doing::unpack`] uses these as indices.
+    const ALL: [Self; 10] = [
+        Self::Other,
+        Self::Request,
+        Self::Open,
+        Self::Message,
+        Self::Info,
+        Self::Drained,
+        Self::Close,
+        Self::Job,
+        Self::AfterAwait,
+        Self::Task,
+    ];
+
+    /// Whether this is a callback of a handler.
+    pub(super) const fn is_of_handler(self) -> bool {
+        !matches!(self, Self::Other | Self::Request | Self::Job | Self::Task)
+    }
+
+    /// The name of the callback in the log, and in the metric `wingbeat_slow_turns_total`, on which users' dashboards
+    /// depend.
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Other => "no callback",
+            Self::Request => "handle_request",
+            Self::Open => "handle_open",
+            Self::Message => "handle_message",
+            Self::Info => "handle_info",
+            Self::Drained => "handle_drained",
+            Self::Close => "handle_close",
+            Self::Job => "a job",
+            Self::AfterAwait => "code after an await in a callback",
+            Self::Task => "a task",
+        }
+    }
+}
+
+/// An activity, and the index of its connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Doing {
+    pub(crate) activity: Activity,
+    pub(crate) index: u32,
+}
+
+impl Doing {
+    /// One number, so that one store can publish it.
+    #[inline]
+    pub(super) fn pack(self) -> u64 {
+        (self.activity as u64) << 32 | u64::from(self.index)
+    }
+
+    pub(super) fn unpack(packed: u64) -> Self {
+        Self { activity: Activity::ALL[(packed >> 32) as usize], index: packed as u32 }
+    }
+}
+
+/// The name of each connection's handler. The handlers themselves are out of reach while their worker is stuck.
+#[derive(Debug, Default)]
+pub(super) struct HandlerNames {
+    names: Vec<&'static str>,
+    /// For each connection, its index in `names`. Handlers beyond the first 255 names have no name here.
+    of_connections: Vec<u8>,
+}
+
+impl HandlerNames {
+    pub(super) fn set(&mut self, index: u32, name: &'static str) {
+        let number = self.names.iter().position(|known| *known == name).unwrap_or(self.names.len());
+        if number == self.names.len() && number < usize::from(u8::MAX) {
+            self.names.push(name);
+        }
+        if self.of_connections.len() <= index as usize {
+            self.of_connections.resize(index as usize + 1, u8::MAX);
+        }
+        self.of_connections[index as usize] = number as u8;
+    }
+
+    /// The callback with its handler, such as `handle_message of Echo`.
+    pub(super) fn describe(&self, Doing { activity, index }: Doing) -> String {
+        let number = self.of_connections.get(index as usize).filter(|_| activity.is_of_handler());
+        match number.and_then(|number| self.names.get(usize::from(*number))) {
+            Some(handler) => format!("{} of {handler}", activity.name()),
+            None => activity.name().to_owned(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_callback_is_named_with_the_present_handler_of_its_connection() {
+        let mut names = HandlerNames::default();
+        [(3, "Echo"), (1, "Echo"), (3, "Chat")].into_iter().for_each(|(index, name)| names.set(index, name));
+        for (activity, index, expected) in [
+            (Activity::Message, 1, "handle_message of Echo"),
+            (Activity::Close, 3, "handle_close of Chat"),
+            (Activity::Request, 3, "handle_request"),
+            (Activity::Info, 2, "handle_info"),
+            (Activity::Task, 1, "a task"),
+        ] {
+            assert_eq!(names.describe(Doing::unpack(Doing { activity, index }.pack())), expected);
+        }
+    }
+}

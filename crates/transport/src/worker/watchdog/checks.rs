@@ -1,0 +1,241 @@
+//! The thread that observes the workers. It counts its checks instead of reading a clock, so that a process that was
+//! stopped as a whole does not look stuck afterwards.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::thread::Thread;
+use std::time::Duration;
+
+use super::{Activity, Doing, Observed, SLOW};
+use crate::id::WorkerId;
+use crate::worker::inbox::Workers;
+
+/// The time between two checks.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// After this many checks at which all workers slept, the thread sleeps until a worker wakes it.
+const MAX_IDLE_CHECKS: u32 = 50;
+/// A worker is stuck if it makes no progress for this time.
+const STUCK: Duration = Duration::from_secs(5);
+
+/// The thread, as the workers see it.
+#[derive(Debug, Default)]
+pub(super) struct WatchdogThread {
+    sleeps: AtomicBool,
+    thread: OnceLock<Thread>,
+}
+
+impl WatchdogThread {
+    pub(super) fn start(workers: Workers) -> Arc<Self> {
+        let shared = Arc::new(Self::default());
+        let own = shared.clone();
+        match std::thread::Builder::new().name("wingbeat-watchdog".to_owned()).spawn(move || own.run(&workers)) {
+            Ok(thread) => drop(shared.thread.set(thread.thread().clone())),
+            Err(error) => tracing::warn!(%error, "cannot start the thread that reports blocked workers"),
+        }
+        shared
+    }
+
+    pub(super) fn wake_if_asleep(&self) {
+        if self.sleeps.load(Ordering::SeqCst)
+            && let Some(thread) = self.thread.get()
+        {
+            thread.unpark();
+        }
+    }
+
+    fn run(&self, workers: &Workers) {
+        let mut watched: Vec<_> = workers.ids().map(|id| (id, Seen::default())).collect();
+        let mut idle_checks = 0;
+        while !watched.is_empty() {
+            std::thread::sleep(CHECK_INTERVAL);
+            idle_checks += 1;
+            watched.retain_mut(|(id, seen)| {
+                let observed = workers.inbox(*id).observed();
+                if observed.has_ended.load(Ordering::Relaxed) {
+                    set_stuck(observed, false);
+                    return false;
+                }
+                let finding = seen.check(observed);
+                if finding != Finding::Idle {
+                    idle_checks = 0;
+                }
+                report(finding, workers, *id);
+                true
+            });
+            if idle_checks >= MAX_IDLE_CHECKS {
+                self.sleep(watched.iter().map(|(id, _)| &**workers.inbox(*id).observed()));
+                idle_checks = 0;
+            }
+        }
+    }
+
+    /// Sleeps until a worker wakes or ends. A worker stores its change and then reads `sleeps`, and this thread does
+    /// the reverse. With `SeqCst`, at least one of them sees the other.
+    fn sleep<'a>(&self, mut workers: impl Iterator<Item = &'a Observed>) {
+        self.sleeps.store(true, Ordering::SeqCst);
+        let sleeps = |it: &Observed| {
+            it.wakes.load(Ordering::SeqCst).is_multiple_of(2) && !it.has_ended.load(Ordering::SeqCst)
+        };
+        if workers.next().is_some_and(sleeps) && workers.all(sleeps) {
+            std::thread::park();
+        }
+        self.sleeps.store(false, Ordering::Relaxed);
+    }
+}
+
+/// The result of one check of a worker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Finding {
+    Idle,
+    Working,
+    /// The worker runs tasks, and has begun no batch since the last check. Either one task blocks it, or many short ones
+    /// follow each other.
+    InTasks,
+    /// The worker goes on after a task has blocked it for this time. A worker measures its batches itself.
+    TaskWasSlow(Doing, Duration),
+    Stuck(Doing),
+    StillStuck,
+}
+
+fn report(finding: Finding, workers: &Workers, id: WorkerId) {
+    let observed = workers.inbox(id).observed();
+    set_stuck(observed, matches!(finding, Finding::Stuck(_) | Finding::StillStuck));
+    match finding {
+        Finding::Idle | Finding::Working | Finding::StillStuck => {}
+        // Between short tasks, the worker begins a batch for this job, which counts as progress.
+        Finding::InTasks => drop(workers.run_always(id, |_| {})),
+        Finding::TaskWasSlow(doing, spent) => {
+            let _ = workers.run_always(id, move |turn| turn.note_slow(Some(doing), spent));
+        }
+        Finding::Stuck(doing) => tracing::error!(
+            worker = id.index(),
+            since = ?STUCK,
+            callback = observed.describe(doing),
+            "a worker is stuck, and all its clients wait; the server is not ready until the worker goes on"
+        ),
+    }
+}
+
+fn set_stuck(observed: &Observed, is_stuck: bool) {
+    if observed.is_stuck() != is_stuck {
+        observed.is_stuck.store(is_stuck, Ordering::Relaxed);
+        #[cfg(feature = "metrics")]
+        metrics::gauge!("wingbeat_workers_stuck").increment(if is_stuck { 1.0 } else { -1.0 });
+    }
+}
+
+/// The state of a worker at the last check.
+#[derive(Debug, Default)]
+struct Seen {
+    batch: u64,
+    wakes: u64,
+    doing: Option<Doing>,
+    /// The time in which the worker has been awake, and has neither begun nor ended a batch.
+    standing: Duration,
+    /// The number of checks in a row with the same activity.
+    times: u32,
+    /// The activity with the most `times` since the last progress, and that number.
+    longest: Option<(Doing, u32)>,
+}
+
+impl Seen {
+    fn check(&mut self, observed: &Observed) -> Finding {
+        let (batch, wakes) = (observed.batch.load(Ordering::Relaxed), observed.wakes.load(Ordering::Relaxed));
+        let is_in_batch = batch % 2 == 1;
+        if (batch, wakes) != (self.batch, self.wakes) {
+            let before = std::mem::replace(self, Self { batch, wakes, ..Self::default() });
+            self.sample(observed, is_in_batch);
+            let slow_task = before.longest.filter(|_| before.batch.is_multiple_of(2) && before.standing >= SLOW);
+            return slow_task.map_or(Finding::Working, |(doing, _)| Finding::TaskWasSlow(doing, before.standing));
+        }
+        if wakes.is_multiple_of(2) {
+            return Finding::Idle;
+        }
+        self.standing += CHECK_INTERVAL;
+        let suspect = self.sample(observed, is_in_batch);
+        match self.standing {
+            CHECK_INTERVAL if !is_in_batch => Finding::InTasks,
+            STUCK => Finding::Stuck(suspect),
+            standing if standing > STUCK => Finding::StillStuck,
+            _ => Finding::Working,
+        }
+    }
+
+    /// Counts the present activity. Returns the longest one since the last progress.
+    fn sample(&mut self, observed: &Observed, is_in_batch: bool) -> Doing {
+        let mut doing = Doing::unpack(observed.doing.load(Ordering::Relaxed));
+        // Other tasks note nothing, so this is still the last activity of the batch before.
+        if !is_in_batch && doing.activity != Activity::AfterAwait {
+            doing = Doing { activity: Activity::Task, index: 0 };
+        }
+        self.times = if self.doing.replace(doing) == Some(doing) { self.times + 1 } else { 1 };
+        let longest = self.longest.filter(|(_, most)| *most >= self.times).unwrap_or((doing, self.times));
+        self.longest = Some(longest);
+        if is_in_batch {
+            observed.suspect.store(longest.0.pack(), Ordering::Relaxed);
+            observed.suspect_batch.store(self.batch, Ordering::Release);
+        }
+        longest.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Watchdog;
+    use super::*;
+
+    /// A worker that is awake, and a function that checks it `count` times. That returns the findings without repetitions.
+    fn awake() -> (Watchdog, impl FnMut(u32) -> Vec<Finding>) {
+        let watchdog = Watchdog::default();
+        let (observed, mut seen) = (watchdog.observed.clone(), Seen::default());
+        assert_eq!(seen.check(&observed), Finding::Idle);
+        observed.wakes.store(1, Ordering::Relaxed);
+        let check = move |count| {
+            let mut findings: Vec<_> = (0..count).map(|_| seen.check(&observed)).collect();
+            findings.dedup();
+            findings
+        };
+        (watchdog, check)
+    }
+
+    #[test]
+    fn the_longest_activity_of_a_batch_is_the_suspect() {
+        let (mut watchdog, mut check) = awake();
+        watchdog.begin();
+        for (activity, index, checks) in [(Activity::Info, 7, 1), (Activity::Message, 8, 9), (Activity::Close, 9, 2)] {
+            watchdog.note(activity, index);
+            assert_eq!(check(checks), [Finding::Working]);
+        }
+        assert_eq!(watchdog.suspect(), Some(Doing { activity: Activity::Message, index: 8 }));
+        watchdog.end();
+        assert_eq!(check(1), [Finding::Working], "the worker reports a slow batch itself");
+        watchdog.begin();
+        assert_eq!(watchdog.suspect(), None, "that was another batch");
+    }
+
+    #[test]
+    fn a_worker_is_stuck_after_five_seconds_and_until_it_goes_on() {
+        let (mut watchdog, mut check) = awake();
+        watchdog.begin();
+        watchdog.note(Activity::Message, 8);
+        assert_eq!(check(250), [Finding::Working]);
+        let doing = Doing { activity: Activity::Message, index: 8 };
+        assert_eq!(check(1_000), [Finding::Stuck(doing), Finding::StillStuck]);
+        watchdog.end();
+        assert_eq!(check(1), [Finding::Working]);
+    }
+
+    #[test]
+    fn a_task_that_blocks_is_reported_and_a_worker_that_sleeps_is_not() {
+        for (noted, expected) in [((Activity::AfterAwait, 3), (Activity::AfterAwait, 3)), ((Activity::Close, 3), (Activity::Task, 0))] {
+            let (watchdog, mut check) = awake();
+            watchdog.note(noted.0, noted.1);
+            assert_eq!(check(11), [Finding::Working, Finding::InTasks, Finding::Working]);
+            watchdog.observed.wakes.store(2, Ordering::Relaxed);
+            let doing = Doing { activity: expected.0, index: expected.1 };
+            assert_eq!(check(1_000), [Finding::TaskWasSlow(doing, Duration::from_millis(200)), Finding::Idle]);
+            watchdog.observed.wakes.store(3, Ordering::Relaxed);
+            assert_eq!(check(1), [Finding::Working]);
+        }
+    }
+}
