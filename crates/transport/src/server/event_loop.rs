@@ -4,6 +4,7 @@
 //! output. Output that a handler has sent to other connections is written at the end of the batch. It is written for at
 //! most [`WRITES_PER_BATCH`] connections, and for the others in the next batches, so that ready sockets need not wait
 //! for all of them. A batch that has written a few MiB also postpones large writes, and makes the small ones first.
+//! New connections are read after the open ones, as far as the [`HandshakeQueue`] allows.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -23,6 +24,7 @@ use crate::connection::turn_state::TurnState;
 use crate::id::WorkerId;
 use crate::server::accepting::{Acceptors, is_listener};
 use crate::server::handshake::{self, Handshakes};
+use crate::server::handshake_queue::HandshakeQueue;
 use crate::server::pauses::Pauses;
 use crate::server::publisher::Publisher;
 use crate::server::shutdown::{Order, Shutdown};
@@ -47,6 +49,7 @@ const POLLS_PER_YIELD: usize = 16;
 pub(crate) struct EventLoop {
     turn: Turn,
     handshakes: Handshakes,
+    waiting: HandshakeQueue,
     acceptors: Acceptors,
     /// The read buffer that all connections share.
     buffer: Vec<u8>,
@@ -86,6 +89,7 @@ impl EventLoop {
             acceptors: Acceptors::new(acceptors, turn.poller.registry())?,
             turn,
             handshakes,
+            waiting: HandshakeQueue::default(),
             publisher: Publisher::default(),
             pauses: Some(Pauses::new(clock::now())),
         })
@@ -101,7 +105,7 @@ impl EventLoop {
         self.publisher.publish(&mut self.turn);
         while !self.shutdown.is_done(&self.turn) {
             events.clear();
-            if !self.turn.has_work() {
+            if !self.turn.has_work() && self.waiting.is_empty() {
                 let since = spin.is_on().then(Instant::now);
                 if !self.spin(&spin, &mut events).await? {
                     self.wait(alarm.as_mut()).await;
@@ -203,7 +207,13 @@ impl EventLoop {
         }
         self.handle_readiness(events)?;
         for index in std::mem::take(&mut self.turn.state.unread) {
-            self.take_turn(index);
+            match self.turn.connection(index).is_some_and(|connection| HandshakeQueue::is_for(&connection)) {
+                true => self.waiting.push(index),
+                false => self.take_turn(index),
+            }
+        }
+        if !self.waiting.is_empty() {
+            self.serve_waiting(begun);
         }
         self.handle_deadlines();
         if self.acceptors.retry_at.is_some_and(|at| at <= begun) {
@@ -243,20 +253,42 @@ impl EventLoop {
         Ok(())
     }
 
+    /// Reads new connections, until their share of the batch that began at `begun` is over.
+    fn serve_waiting(&mut self, begun: Instant) {
+        let until = HandshakeQueue::serve_until(begun, clock::now());
+        while let Some(index) = self.waiting.pop() {
+            self.turn.watchdog.note(Activity::Other, 0);
+            self.take_turn(index);
+            if clock::now() >= until {
+                break;
+            }
+        }
+    }
+
     fn accept(&mut self) {
+        if self.waiting.is_full() {
+            self.acceptors.retry_at.get_or_insert_with(clock::now);
+            return;
+        }
         self.acceptors.accept(&self.handshakes.server, |arrival| arrival.enter(&mut self.turn));
     }
 
     fn handle_event(&mut self, event: Event) {
         let index = event.token as u32;
         let Some(mut connection) = self.turn.connection(index) else { return };
+        let was_readable = connection.readable;
         connection.hung_up |= event.has_ended;
         connection.readable |= event.is_readable || connection.hung_up;
         if event.is_writable {
             connection.handle_writable();
         }
         if event.is_readable || event.has_ended {
-            self.take_turn(index);
+            if !HandshakeQueue::is_for(&connection) {
+                self.take_turn(index);
+            } else if !was_readable {
+                // A connection that was readable before waits already.
+                self.waiting.push(index);
+            }
         }
     }
 
@@ -380,11 +412,13 @@ impl EventLoop {
     }
 
     /// Reads a connection that is about to time out. Its input may have arrived without an event so far, or the event may
-    /// wait behind those of a full batch.
+    /// wait behind those of a full batch. A new connection that still waits in the queue is not read: the worker cannot
+    /// keep up with the handshakes.
     fn read_before_timeout(&mut self, index: u32, tick: Tick) {
         if let Some(mut connection) = self.turn.connection(index)
             && connection.is_timing_out(tick)
             && connection.may_read()
+            && !(connection.readable && HandshakeQueue::is_for(&connection))
         {
             connection.readable = true;
             self.take_turn(index);

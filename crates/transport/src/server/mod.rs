@@ -7,6 +7,7 @@ pub(crate) mod distributor;
 pub(crate) mod event_loop;
 mod failure;
 pub(crate) mod handshake;
+mod handshake_queue;
 mod last_task;
 pub(crate) mod listener;
 #[cfg(feature = "testing")]
