@@ -199,6 +199,9 @@ const NAMES: [&str; 11] = [
     "WINGBEAT_API_RATE",
 ];
 
+/// The setting that `wingbeat::log::init` reads.
+const LOG_NAME: &str = "WINGBEAT_LOG_FORMAT";
+
 /// The settings of `wingbeat serve` for its broker and for the standalone server. The program reads them itself.
 const PROGRAM_NAMES: [&str; 24] = [
     "WINGBEAT_NATS",
@@ -263,7 +266,7 @@ impl FromStr for RateOrOff {
 /// Refuses unknown names that begin with `WINGBEAT_`, unless they are empty or a platform has set them.
 fn check_name(name: &str, value: &str) -> Result<(), ConfigError> {
     let Some(rest) = name.strip_prefix("WINGBEAT_") else { return Ok(()) };
-    let known = || NAMES.into_iter().chain([KEY_VARIABLE]).chain(PROGRAM_NAMES);
+    let known = || NAMES.into_iter().chain([KEY_VARIABLE, LOG_NAME]).chain(PROGRAM_NAMES);
     if value.is_empty() || known().any(|known| known == name) || is_service_link(rest, value) {
         return Ok(());
     }

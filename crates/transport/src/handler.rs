@@ -121,6 +121,12 @@ pub trait Handler: Any + Send {
     fn name(&self) -> &'static str {
         std::any::type_name::<Self>()
     }
+
+    /// The client's name in the server's log lines about this connection, such as `user:7`. It must not be a secret.
+    /// Default: none, so the lines have only the client's address.
+    fn socket_id(&self) -> Option<&str> {
+        None
+    }
 }
 
 /// The names of the handlers that a warning was logged for. All types that use a trait's default method share its

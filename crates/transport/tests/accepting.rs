@@ -1,12 +1,17 @@
 //! Listeners behave the same on all systems: every worker gets connections, and a port belongs to one server.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
 use std::sync::mpsc::channel;
+use std::time::Duration;
 
 use wingbeat_testkit::{PATIENCE, Peer, upgrade};
-use wingbeat_transport::{Server, not_found};
+use wingbeat_transport::{Context, Message, Request, Server, not_found};
 
-use crate::support::{TestServer, config, echo, options, probe};
+use crate::support::clock::block_for;
+use crate::support::{TestServer, config, echo, hold, options, probe};
 
 /// Whether a thread passes connections to the workers in turn. Otherwise the kernel chooses by a hash.
 fn takes_turns() -> bool {
@@ -69,4 +74,35 @@ fn an_ipv6_listener_accepts_ipv4() {
 fn windows_says_that_it_cannot_share_a_port() {
     let error = Server::new(config().with_shared_port(true)).start(not_found()).expect_err("no listener");
     assert!(error.to_string().ends_with("processes cannot share a port on Windows"), "{error}");
+}
+
+/// Each handshake takes 1 ms on the paused clock, as the signature of TLS does.
+#[test]
+fn an_open_connection_does_not_wait_for_a_crowd_of_handshakes() {
+    const CROWD: usize = 300;
+    let handshakes = Arc::new(AtomicUsize::new(0));
+    let (counter, (seen, sees)) = (handshakes.clone(), channel());
+    let (open, _events) = probe(move |_: Message<'_>, _: &mut Context<'_>| drop(seen.send(counter.load(SeqCst))));
+    let (costly, _crowd_events) = probe(echo);
+    let costly = move |request: &Request| {
+        handshakes.fetch_add(1, SeqCst);
+        block_for(Duration::from_millis(1));
+        costly(request)
+    };
+    let server = Server::new(config().with_threads(1)).handler("/", options(), open);
+    let server = TestServer::start(server.handler("/costly", options(), costly));
+    let (clock, mut bystander) = (server.pause_clock(), server.open("/"));
+    let mut crowd: Vec<_> = (0..CROWD).map(|_| server.connect()).collect();
+    clock.advance_until("all are accepted", || server.running().stats().accepted == CROWD as u64 + 1);
+
+    let held = hold(server.running().workers());
+    crowd.iter_mut().for_each(|peer| peer.write(upgrade("/costly", "h", "").as_bytes()));
+    bystander.send_text("hello");
+    // This one waits in the listener's backlog, because the worker has enough to do.
+    let mut late = server.connect();
+    late.write(upgrade("/costly", "h", "").as_bytes());
+    drop(held);
+    let before = sees.recv_timeout(PATIENCE).expect("the message arrives");
+    assert!(before < 10, "the message has waited for {before} handshakes");
+    crowd.iter_mut().chain([&mut late]).for_each(|peer| assert_eq!(peer.response().status, 101));
 }

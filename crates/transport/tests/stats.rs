@@ -159,7 +159,9 @@ fn who_blocks_a_worker_is_named_in_real_time() {
     let mut expect = |callback: &str| {
         expected.push((callback.to_owned(), 1));
         expected.sort();
-        let counted = || server.running().stats().slow_turns.into_iter().collect::<Vec<_>>();
+        // Tasks are measured on the real clock, so a busy machine is enough to count one.
+        let turns = || server.running().stats().slow_turns.into_iter();
+        let counted = || turns().filter(|(callback, _)| callback != "a task").collect::<Vec<_>>();
         clock.advance_until(callback, || counted() == expected);
     };
     for (text, callback) in [("message", "handle_message of the sleeper"), ("info", "handle_info of the sleeper")] {

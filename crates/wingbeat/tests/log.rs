@@ -3,10 +3,15 @@
 
 #[path = "log/clients.rs"]
 mod clients;
+#[path = "log/naming.rs"]
+mod naming;
+#[path = "log/workers.rs"]
+mod workers;
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Output, Stdio};
 
+use serde_json::Value;
 use wingbeat::transport::{Config, Server, not_found};
 
 /// So many lines of 1 KB fit neither into the queue nor into a pipe.
@@ -80,6 +85,7 @@ fn command(function: &str, rust_log: Option<&str>) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("this program has a path"));
     command.args(["--ignored", "--exact", "--nocapture", function]).env("RUST_BACKTRACE", "0");
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.env_remove("WINGBEAT_LOG_FORMAT");
     command.env_remove("NO_COLOR").env_remove("RUST_LOG").envs(rust_log.map(|value| ("RUST_LOG", value)));
     command
 }
@@ -90,6 +96,32 @@ fn run(function: &str, rust_log: Option<&str>) -> String {
     let stderr = String::from_utf8(stderr).expect("text");
     assert!(status.success(), "{stderr}");
     stderr
+}
+
+/// As [`run`], with JSON lines.
+fn run_json(function: &str, rust_log: Option<&str>) -> Vec<Value> {
+    let output = command(function, rust_log).env("WINGBEAT_LOG_FORMAT", "json").output().expect("it starts");
+    let stderr = String::from_utf8(output.stderr).expect("text");
+    assert!(output.status.success(), "{stderr}");
+    stderr.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"))).collect()
+}
+
+#[test]
+fn json_lines_follow_rust_log_and_report_its_mistakes() {
+    let lines = run_json("program", Some("log=warn,log=loudly"));
+    let said: Vec<_> = lines.iter().map(|line| (line["level"].as_str(), line["target"].as_str())).collect();
+    assert_eq!(said, [(Some("WARN"), Some("wingbeat::log")), (Some("WARN"), Some("log"))], "{lines:?}");
+    assert!(lines[1]["message"] == "a warning" && lines[1]["timestamp"].as_str().unwrap().ends_with('Z'), "{lines:?}");
+}
+
+#[test]
+fn an_unknown_format_is_reported_and_hides_no_line() {
+    let stderr = command("program", None).env("WINGBEAT_LOG_FORMAT", "yaml").output().unwrap().stderr;
+    let stderr = String::from_utf8(stderr).unwrap();
+    assert!(
+        stderr.contains(r#"is "yaml", expected text or json"#) && stderr.contains(" INFO log: a fact\n"),
+        "{stderr}"
+    );
 }
 
 #[test]

@@ -60,6 +60,7 @@ impl<C: Channel> Context<C> {
                 Step::Track { key, meta } => {
                     // Another client may have taken the last place since `join` has checked.
                     if let Err(error) = self.track(key, meta) {
+                        let _client = self.client.name_in_log();
                         warn_throttled!(
                             topic = self.topic.as_str(),
                             error = error.to_string(),

@@ -366,6 +366,7 @@ impl<C: Channel> Context<C> {
     #[cold]
     pub(super) fn end_after_loss(&self) {
         if !self.has_lost_message.swap(true, Ordering::Relaxed) {
+            let _client = self.client.name_in_log();
             warn_throttled!(topic = self.topic.as_str(), "a worker's inbox has no space for a push; its channel ends");
         }
         stop_at_next_wait();
@@ -468,6 +469,7 @@ impl<C: Channel> Context<C> {
         }
         self.endpoint().pubsub().broadcast(&self.topic, event, payload, except).inspect_err(|error| {
             if !matches!(error, BroadcastError::Payload(_) | BroadcastError::Reserved(_)) {
+                let _client = self.client.name_in_log();
                 self.client.telemetry().log_failed_broadcast(&self.topic, event, error);
             }
         })
@@ -542,7 +544,8 @@ impl<C: Channel> Context<C> {
     /// What telemetry reports about this channel.
     pub(super) fn watched(&self) -> Watched<'_> {
         let (telemetry, connection) = (self.client.telemetry(), self.client.connection.id());
-        Watched { telemetry, connection, channel: type_name::<C>(), topic: &self.topic }
+        let (peer, socket_id) = (&self.client.peer, &self.client.id);
+        Watched { telemetry, connection, peer, socket_id, channel: type_name::<C>(), topic: &self.topic }
     }
 
     pub(crate) fn member(&self) -> MemberId {

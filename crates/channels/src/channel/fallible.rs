@@ -158,6 +158,7 @@ impl<C: TryChannel> Channel for C {
     async fn handle_in(&mut self, event: Self::In, cx: &mut Context<Self>) -> Outcome {
         <C as TryChannel>::handle_in(self, event, cx).await.unwrap_or_else(|error| {
             let refusal: Refusal = error.into();
+            let _client = cx.client.name_in_log();
             refusal.log("handle_in", std::any::type_name::<C>(), Some(cx.topic().as_str()));
             cx.explain(refusal).into()
         })
@@ -199,6 +200,7 @@ fn unanswered<C: Channel>(
     handled.unwrap_or_else(|error| {
         let refusal: Refusal = error.into();
         let error = std::error::Error::source(&refusal).map_or_else(|| refusal.to_string(), ToString::to_string);
+        let _client = cx.client.name_in_log();
         tracing::error!(of = std::any::type_name::<C>(), topic = cx.topic().as_str(), error, "{what} failed");
         Outcome::NoReply
     })

@@ -121,10 +121,12 @@ pub(crate) fn join<C: Channel>(request: JoinRequest<'_>) -> Activation {
                 Done::Joined(Box::new(JoinedChannel { channel, cx }), reply, deaf_to)
             }
             Some(Err(refusal)) => {
+                let _client = cx.client.name_in_log();
                 refusal.log("join", std::any::type_name::<C>(), Some(topic.as_str()));
                 Done::Refused(cx.explain(refusal))
             }
             None => {
+                let _client = cx.client.name_in_log();
                 tracing::error!(channel = std::any::type_name::<C>(), topic = topic.as_str(), "join panicked");
                 Done::JoinCrashed
             }
@@ -171,6 +173,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
             Err(_) => {
                 self.cx.client.tally().exceptions.increment();
                 let (channel, event) = (std::any::type_name::<C>(), name.as_str().map(shorten));
+                let _client = self.cx.client.name_in_log();
                 tracing::error!(
                     channel,
                     topic = self.cx.topic.as_str(),
@@ -255,6 +258,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
             self.cx.end_tracked(&reason);
             if ended.is_none() {
                 self.cx.client.tally().exceptions.increment();
+                let _client = self.cx.client.name_in_log();
                 tracing::error!(channel = std::any::type_name::<C>(), topic = topic.as_str(), "terminate panicked");
             }
             discard(self);
@@ -288,12 +292,14 @@ impl<C: Channel> JoinedChannel<C> {
             if let Some(count) = admitted {
                 let (error, suppressed) = (error.outline(), std::num::NonZero::new(count));
                 let text = "the channel ends: its `In` type cannot be read from an event";
+                let _client = self.cx.client.name_in_log();
                 tracing::warn!(channel, topic = topic.as_str(), event, error, suppressed, "{text}");
             }
             return Err(self);
         }
         if let Some(suppressed) = admitted {
             let error = error.outline();
+            let _client = self.cx.client.name_in_log();
             tracing::warn!(
                 channel,
                 topic = topic.as_str(),
@@ -319,6 +325,7 @@ impl<C: Channel> JoinedChannel<C> {
             let handled = renewed.map(|renewed| match renewed {
                 Ok(()) => Reply::status("ok").into(),
                 Err(refusal) => {
+                    let _client = self.cx.client.name_in_log();
                     refusal.log("reauth", std::any::type_name::<C>(), Some(self.cx.topic.as_str()));
                     Reply::from(self.cx.explain(refusal)).into()
                 }
@@ -338,6 +345,7 @@ impl<C: Channel> JoinedChannel<C> {
             Some(outcome) => Done::Handled(self, outcome),
             None => {
                 self.cx.client.tally().exceptions.increment();
+                let _client = self.cx.client.name_in_log();
                 tracing::error!(
                     channel = std::any::type_name::<C>(),
                     topic = self.cx.topic.as_str(),

@@ -12,7 +12,7 @@ use super::handle::ChannelHandle;
 use super::info::Info;
 use crate::callback::discard;
 use crate::reason::Reason;
-use crate::socket::{Socket, TypedClient};
+use crate::socket::{Client, Socket, TypedClient};
 
 /// One client in one topic, without the rules of a [`Channel`](super::Channel). It gets every message of its topic
 /// decoded, including `phx_join`, `phx_leave` and messages with an old `join_ref`, and sends every reply itself. Use it
@@ -106,7 +106,7 @@ pub(crate) fn join_raw<R: RawChannel>(
     send: SendFrame<'_>,
 ) -> Result<Option<Box<dyn Raw>>, Panicked> {
     let client = TypedClient::of(client);
-    let joined = guard(|| R::join(message, &mut join.context(&client, send)))?;
+    let joined = guard(&client, || R::join(message, &mut join.context(&client, send)))?;
     Ok(joined.map(|channel| Box::new(JoinedChannel { channel, client, join }) as Box<dyn Raw>))
 }
 
@@ -125,22 +125,23 @@ struct JoinedChannel<R: RawChannel> {
 
 impl<R: RawChannel> Raw for JoinedChannel<R> {
     fn handle_message(&mut self, message: &Message<'_>, send: SendFrame<'_>) -> Result<ControlFlow<()>, Panicked> {
-        guard(|| self.channel.handle_message(message, &mut self.join.context(&self.client, send)))
+        guard(&self.client, || self.channel.handle_message(message, &mut self.join.context(&self.client, send)))
     }
 
     fn handle_info(&mut self, info: Info, send: SendFrame<'_>) -> Result<ControlFlow<()>, Panicked> {
-        guard(|| self.channel.handle_info(info, &mut self.join.context(&self.client, send)))
+        guard(&self.client, || self.channel.handle_info(info, &mut self.join.context(&self.client, send)))
     }
 
     fn handle_end(mut self: Box<Self>, reason: Reason, send: SendFrame<'_>) {
         // The channel ends here, even if this panics.
-        let _ = guard(|| self.channel.handle_end(reason, &mut self.join.context(&self.client, send)));
+        let _ = guard(&self.client, || self.channel.handle_end(reason, &mut self.join.context(&self.client, send)));
         discard(self);
     }
 }
 
-fn guard<T>(callback: impl FnOnce() -> T) -> Result<T, Panicked> {
+fn guard<T>(client: &Client, callback: impl FnOnce() -> T) -> Result<T, Panicked> {
     catch_unwind(AssertUnwindSafe(callback)).map_err(|_| {
+        let _client = client.name_in_log();
         tracing::error!("a callback of a raw channel panicked; the channel ends");
         Panicked
     })

@@ -4,7 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use wingbeat_base::LogThrottle;
+use tracing::Value;
+use wingbeat_base::LogThrottles;
+use wingbeat_phoenix::shorten;
 use wingbeat_transport::Request;
 
 use super::connects::AddressLimiter;
@@ -53,14 +55,15 @@ pub(crate) struct Limits {
     pub(crate) rates: RateLimits,
     connects: Option<AddressLimiter>,
     pub(crate) ids: Option<Arc<IdLimiter>>,
-    log: LogThrottle,
+    /// Each limit has its own throttle, so that a flood does not hide the line about the close that ends it.
+    log: LogThrottles<Limit>,
 }
 
 impl Limits {
     pub(crate) fn new(rates: RateLimits, max_connections_per_id: Option<usize>) -> Self {
         let connects = rates.connects.map(|rate| AddressLimiter::new(rate, rates.counts_private));
         let ids = max_connections_per_id.map(|most| Arc::new(IdLimiter::new(most)));
-        Self { rates, connects, ids, log: LogThrottle::per_second() }
+        Self { rates, connects, ids, log: LogThrottles::new(Duration::from_secs(1)) }
     }
 
     /// Counts a connection of the client that sent `request`. If it is over the limit, returns the time after which the
@@ -74,19 +77,21 @@ impl Limits {
 
     /// Logs that a client has exceeded a limit, at most once a second. `unsaid` in the log is the number of lines that
     /// were left out since the last one.
-    pub(crate) fn log(&self, limit: Limit, topic: Option<&str>) {
-        let Some(suppressed) = self.log.admit() else { return };
-        let (limit, topic) = (limit.name(), topic.map(wingbeat_phoenix::shorten));
+    pub(crate) fn log(&self, limit: Limit, topic: Option<&str>, peer: Option<impl Value>, socket_id: Option<&str>) {
+        let Some(suppressed) = self.log.admit(limit) else { return };
+        let (limit, topic, socket_id) = (limit.name(), topic.map(shorten), socket_id.map(shorten));
         match self.rates.dry_run {
             true => {
                 tracing::warn!(
                     limit,
                     topic,
+                    peer,
+                    socket_id,
                     unsaid = suppressed,
                     "a client exceeded a limit; dry_run is on, so it is not refused"
                 );
             }
-            false => tracing::warn!(limit, topic, unsaid = suppressed, "a client exceeded a limit"),
+            false => tracing::warn!(limit, topic, peer, socket_id, unsaid = suppressed, "a client exceeded a limit"),
         }
     }
 }

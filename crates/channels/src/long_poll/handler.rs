@@ -138,6 +138,10 @@ impl Handler for SessionHandler {
     fn name(&self) -> &'static str {
         self.handler.name()
     }
+
+    fn socket_id(&self) -> Option<&str> {
+        self.handler.socket_id()
+    }
 }
 
 impl Drop for SessionHandler {

@@ -26,6 +26,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, Uri};
 use http_body::Body as _;
 use tokio::time::Instant;
+use tracing::Instrument as _;
 use wingbeat_transport::{
     BodyError, HttpAnswer, HttpMount, OpenError, Request, RequestBody, note_limit, refuse, timeout,
 };
@@ -39,6 +40,7 @@ use self::posts::{Post, PostId};
 use self::session::{PostPermit, Session};
 use self::sessions::{SessionId, Sessions};
 use crate::params::{Params, ParamsError};
+use crate::telemetry::{Peer, client_span};
 use crate::token::Tokens;
 
 /// The header field with the session's token, which clients send since Phoenix 1.8.10.
@@ -77,7 +79,8 @@ impl LongPollMount {
 impl HttpMount for LongPollMount {
     fn handle_request(&self, request: Request, body: RequestBody) -> HttpAnswer {
         let polling = self.0.clone();
-        Box::pin(async move { polling.answer(request, body).await })
+        let span = client_span(Peer::new(request.peer_addr), None);
+        Box::pin(async move { polling.answer(request, body).await }.instrument(span))
     }
 }
 

@@ -33,7 +33,7 @@ use crate::socket::{
     ConnectInfo, KeptRequest, LoginTime, MountOptions, Mounted, RouteTable, Routes, SessionHook, Socket, Transport,
     expiry_of,
 };
-use crate::telemetry::{Connecting, Histogram, ObservedLimit, Verdict, note_request};
+use crate::telemetry::{Connecting, Histogram, ObservedLimit, Peer, Verdict, note_request};
 use refused::Refused;
 #[cfg(feature = "testing")]
 pub(crate) use subprotocols::offer_token;
@@ -205,9 +205,9 @@ impl Mounted {
             let id = socket.id();
             let expiry = expiry_of(&socket)?.map(|at| Box::new((at, KeptRequest::of(info))));
             let counted = self.count_connection(id.as_deref())?;
-            let mounted = self.clone();
+            let (mounted, peer, login_time) = (self.clone(), Peer::new(info.peer_addr), info.login_time);
             Ok(Multiplexer::new(
-                AcceptedClient { mounted, id, serializer, transport, counted, expiry, login_time: info.login_time },
+                AcceptedClient { mounted, id, peer, serializer, transport, counted, expiry, login_time },
                 socket,
             ))
         })));
@@ -216,14 +216,15 @@ impl Mounted {
             refusal.log("connect", type_name::<S>(), None);
         }
         let serializer = &**self.serializers.get(serializer);
-        connecting.end(transport.name(), params, serializer, Verdict::of(connected.as_ref()));
+        let socket_id = connected.as_ref().and_then(|connected| connected.as_ref().ok()?.socket_id());
+        connecting.end(transport.name(), params, serializer, socket_id, Verdict::of(connected.as_ref()));
         connected
     }
 
     /// Checks the rate limit for connections, before the application's `connect` runs.
     fn admit(&self, request: &Request) -> Result<(), Refusal> {
         let Err(retry_after) = self.limits.take_connect(request) else { return Ok(()) };
-        if self.note_limit(Limit::Connects) { Ok(()) } else { Err(Refusal::rate_limited(retry_after)) }
+        if self.note_limit(Limit::Connects, None) { Ok(()) } else { Err(Refusal::rate_limited(retry_after)) }
     }
 
     /// Counts the connection for its socket id, if the connections per id are limited.
@@ -232,15 +233,16 @@ impl Mounted {
         if let Some(counted) = ids.take(id) {
             return Ok(Some(counted));
         }
-        let is_dry = self.note_limit(Limit::ConnectionsPerId);
+        let is_dry = self.note_limit(Limit::ConnectionsPerId, Some(id));
         if is_dry { Ok(ids.take_anyway(id)) } else { Err(Refusal::too_many("too many connections")) }
     }
 
     /// Reports that a client has exceeded `limit` before it was connected. Returns whether limits are only counted (a
     /// dry run).
-    fn note_limit(&self, limit: Limit) -> bool {
+    fn note_limit(&self, limit: Limit, socket_id: Option<&str>) -> bool {
         let is_dry = self.limits.rates.dry_run;
-        self.limits.log(limit, None);
+        // The span of the request has the client's address.
+        self.limits.log(limit, None, None::<&str>, socket_id);
         self.telemetry.note_limit(&ObservedLimit { connection: None, limit, topic: None, event: None, is_dry });
         is_dry
     }

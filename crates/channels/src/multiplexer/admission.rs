@@ -72,7 +72,7 @@ impl OpenSocket<'_> {
         let limits = &client.mounted.limits;
         let is_dry = limits.rates.dry_run;
         let (topic, event) = (message.topic.as_str(), message.event.as_str());
-        limits.log(limit, topic);
+        limits.log(limit, topic, client.peer.field(), client.id.as_deref());
         let connection = Some(client.connection.id());
         client.telemetry().note_limit(&ObservedLimit { connection, limit, topic, event, is_dry });
         if is_dry {
@@ -82,7 +82,7 @@ impl OpenSocket<'_> {
             && self.buckets().refusals.take(most.refill(), 1, rate::now()).is_err()
         {
             let limit = Limit::Refusals;
-            limits.log(limit, topic);
+            limits.log(limit, topic, client.peer.field(), client.id.as_deref());
             client.telemetry().note_limit(&ObservedLimit { connection, limit, topic, event, is_dry });
             return Admission::TooMany;
         }

@@ -131,6 +131,7 @@ impl OpenSocket<'_> {
             let (join_ref, message_ref) = (join.join_ref.stamp().as_ref(), message_ref.clone());
             let reply = Outgoing::Reply { join_ref, message_ref, topic, status, payload };
             if let Err(error) = self.try_send(&reply, cx) {
+                let _client = self.client.name_in_log();
                 tracing::error!(
                     topic = self.slots[index].topic.as_str(),
                     error = error.to_string(),

@@ -187,6 +187,7 @@ impl OpenSocket<'_> {
             if let Some(suppressed) = self.client.mounted.unmatched_log.admit().map(NonZero::new) {
                 let (topic, served) = (message.topic.as_json().map(shorten), routes.patterns());
                 let text = "a client joins a topic that no channel serves; see Socket::channels";
+                let _client = self.client.name_in_log();
                 tracing::warn!(topic, served, suppressed, "{text}");
             }
             Halt::Unmatched
@@ -200,6 +201,7 @@ impl OpenSocket<'_> {
         let max_channels = self.client.mounted.options.max_channels_per_transport;
         if self.slots.len() + self.ending() >= max_channels {
             if let Some(unsaid) = transport::count_limit("channels") {
+                let _client = self.client.name_in_log();
                 tracing::error!(topic, max_channels, unsaid, "a client joins more channels than it may");
             }
             return Err(Halt::Refused("too many channels joined".into()));
@@ -336,6 +338,7 @@ impl OpenSocket<'_> {
         let Err(error) = answer(status, payload.as_ref()) else {
             return accepted.inspect(|_| self.client.tally().joins.increment());
         };
+        let _client = self.client.name_in_log();
         tracing::error!(
             topic = topic.as_str(),
             error = error.to_string(),
@@ -366,7 +369,7 @@ impl OpenSocket<'_> {
     /// Logs and counts a join that took too long. Returns the reason for its client.
     fn note_join_timeout(&self, topic: &str) -> &'static str {
         self.client.tally().joins_timed_out.increment();
-        transport::note_limit("join_timeout", Some(shorten(topic)));
+        self.client.note_limit("join_timeout", Some(topic));
         "join timeout"
     }
 

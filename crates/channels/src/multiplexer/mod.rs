@@ -46,7 +46,7 @@ use std::time::SystemTime;
 use admission::Admission;
 use mailbox::Notification;
 use open_socket::{OpenSocket, Queued, SocketState};
-use wingbeat_phoenix::{DecodeError, UncheckedMessage};
+use wingbeat_phoenix::{DecodeError, UncheckedMessage, shorten};
 use wingbeat_transport::{self as transport, Closed, Handler};
 use wingbeat_websocket::CloseCode;
 
@@ -57,12 +57,13 @@ use crate::limits::CountedConnection;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, with_scratch};
 use crate::socket::{Control, KeptRequest, LoginTime, Mounted, Socket, Transport, TypedClient};
-use crate::telemetry::Telemetry;
+use crate::telemetry::{Peer, Telemetry};
 
 /// A client that `Socket::connect` has accepted, before its connection is open.
 pub(crate) struct AcceptedClient {
     pub(crate) mounted: Arc<Mounted>,
     pub(crate) id: Option<String>,
+    pub(crate) peer: Peer,
     pub(crate) serializer: SerializerId,
     pub(crate) transport: Transport,
     pub(crate) counted: Option<CountedConnection>,
@@ -176,6 +177,14 @@ impl<S: Socket> Handler for Multiplexer<S> {
             telemetry.note_disconnect(cx.id(), &closed);
         }
     }
+
+    fn socket_id(&self) -> Option<&str> {
+        match &self.phase {
+            Phase::Opening(opening) => opening.as_ref()?.0.id.as_deref().map(shorten),
+            Phase::Open(client, _) => client.logged_id(),
+            Phase::Closed(_) => None,
+        }
+    }
 }
 
 impl OpenSocket<'_> {
@@ -272,11 +281,14 @@ impl OpenSocket<'_> {
         let malformed = self.rare.as_ref().map_or(0, |rare| rare.malformed);
         if malformed < limit {
             self.rare().malformed += 1;
+            let client = self.client.name_in_log();
             tracing::debug!(error = error.to_string(), "ignoring a malformed message from a client");
+            client.exit();
             return self.refuse_malformed(cx);
         }
         let code = if limit == 0 { CloseCode::INTERNAL_ERROR } else { CloseCode::POLICY };
         if let Some(unsaid) = transport::count_limit("malformed") {
+            let _client = self.client.name_in_log();
             tracing::warn!(error = error.to_string(), %code, unsaid, "closing the connection: the client sent a malformed message");
         }
         self.disconnect(code, "", cx);

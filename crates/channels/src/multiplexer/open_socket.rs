@@ -89,7 +89,7 @@ pub(super) enum Queued {
 
 impl SocketState {
     pub(super) fn new(accepted: AcceptedClient, cx: &mut transport::Context<'_>) -> (Client, Self) {
-        let AcceptedClient { mounted, id, serializer, transport, counted, expiry, .. } = accepted;
+        let AcceptedClient { mounted, id, peer, serializer, transport, counted, expiry, .. } = accepted;
         let connection = cx.handle();
         let member_index = id.as_deref().map(|id| {
             let id_of_socket = MemberId { connection: connection.id(), instance: SOCKET };
@@ -101,8 +101,8 @@ impl SocketState {
         let online = mounted.endpoint.online().and_then(|online| online.count_socket(id.as_deref()?));
         let (id, logged_out) = (id.map(Into::into), false.into());
         let checked = mounted.removals.up_to_now();
-        let client =
-            Client { id, serializer, transport, logged_out, checked, heartbeat_ms: 0.into(), connection, mounted };
+        let heartbeat_ms = 0.into();
+        let client = Client { id, peer, serializer, transport, logged_out, checked, heartbeat_ms, connection, mounted };
         client.note_heartbeat();
         let counted = counted.map(Box::new);
         let rare = (counted.is_some() || online.is_some() || expiry.is_some())
@@ -205,7 +205,7 @@ impl OpenSocket<'_> {
 
     /// Refuses a message beyond a limit that the application has set for waiting messages.
     pub(super) fn refuse_as_busy(&self, message: &Message<'_>, cx: &mut transport::Context<'_>) {
-        transport::note_limit("mailbox", message.topic.as_str().map(wingbeat_phoenix::shorten));
+        self.client.note_limit("mailbox", message.topic.as_str());
         self.refuse(&message.join_ref, message, "busy", cx);
     }
 
@@ -320,6 +320,7 @@ impl OpenSocket<'_> {
     /// The transport guarantees the order between the two.
     pub(super) fn send(&self, outgoing: &Outgoing<'_>, cx: &mut transport::Context<'_>) {
         if let Err(error) = self.try_send(outgoing, cx) {
+            let _client = self.client.name_in_log();
             error_throttled!(error = error.to_string(), "cannot send a message to a client");
         }
     }

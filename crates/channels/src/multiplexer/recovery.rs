@@ -38,6 +38,7 @@ impl OpenSocket<'_> {
         cx: &mut transport::Context<'_>,
     ) -> MemberIndex {
         let Some(history) = history else {
+            let _client = self.client.name_in_log();
             warn_throttled!(
                 topic = topic.as_str(),
                 "a client asks for the history of a topic that has none; see Endpoint::with_history"

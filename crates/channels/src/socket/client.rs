@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
+use tracing::span::EnteredSpan;
 use wingbeat_base::LogThrottle;
-use wingbeat_phoenix::{Requirement, Serializer};
+use wingbeat_phoenix::{Requirement, Serializer, shorten};
 use wingbeat_transport::{ConnectionHandle, SocketOptions};
 
 use super::options::MountOptions;
@@ -20,7 +21,7 @@ use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, Serializers};
-use crate::telemetry::{Histogram, Tally, Telemetry};
+use crate::telemetry::{Histogram, Peer, Tally, Telemetry, client_span};
 use crate::worker::{CheckedUpTo, Removals};
 
 const STATE_OF_SOCKET: &str = "a socket is mounted only on an endpoint with its type of state";
@@ -57,6 +58,7 @@ impl<S> Deref for TypedClient<S> {
 /// The part of a connected client that is the same for all types of sockets.
 pub(crate) struct Client {
     pub(crate) id: Option<Box<str>>,
+    pub(crate) peer: Peer,
     pub(crate) serializer: SerializerId,
     pub(crate) transport: Transport,
     /// The application has disconnected the client by its id, or the socket has expired.
@@ -70,6 +72,24 @@ pub(crate) struct Client {
 }
 
 impl Client {
+    /// The socket id as the log shows it.
+    pub(crate) fn logged_id(&self) -> Option<&str> {
+        self.id.as_deref().map(shorten)
+    }
+
+    /// Log lines have the client's address and socket id until the result is dropped.
+    #[cold]
+    pub(crate) fn name_in_log(&self) -> EnteredSpan {
+        client_span(self.peer, self.id.as_deref()).entered()
+    }
+
+    /// Counts that the client has reached `limit`, and logs it at most once a second.
+    #[cold]
+    pub(crate) fn note_limit(&self, limit: &'static str, topic: Option<&str>) {
+        let _client = self.name_in_log();
+        wingbeat_transport::note_limit(limit, topic.map(shorten));
+    }
+
     pub(crate) fn is_logged_out(&self) -> bool {
         self.logged_out.load(Ordering::Relaxed) || self.removal(None).is_some()
     }

@@ -120,7 +120,10 @@ impl<S: Socket> Renewal<S> {
             Ok(expires_at)
         }));
         match timeout(TIME_LIMIT, catch(checked)).await {
-            Ok(Some(checked)) => checked.inspect_err(|refusal| refusal.log("reauth", type_name::<S>(), None)),
+            Ok(Some(checked)) => checked.inspect_err(|refusal| {
+                let _client = client.name_in_log();
+                refusal.log("reauth", type_name::<S>(), None);
+            }),
             Ok(None) => Err(Refusal::reason("reauth crashed")),
             Err(_) => Err(Refusal::reason("reauth timeout")),
         }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use tracing::instrument::{Instrument, Instrumented};
 use tracing::{Level, Span};
 use wingbeat_base::escaped::Escaped;
-use wingbeat_phoenix::{Payload, PayloadRef, RefBuf, Serializer, Topic};
+use wingbeat_phoenix::{Payload, PayloadRef, RefBuf, Serializer, Topic, shorten};
 use wingbeat_transport::{ConnectionId, Redaction, Request};
 
 use crate::params::Params;
@@ -16,7 +16,7 @@ use crate::reason::Reason;
 use crate::telemetry::level::{enabled, log_at, span_at};
 use crate::telemetry::observer::{ObservedConnect, ObservedJoin, ObservedPush, ObservedTerminate, Verdict};
 use crate::telemetry::tally::Tally;
-use crate::telemetry::{Telemetry, filter};
+use crate::telemetry::{Peer, Telemetry, filter};
 
 /// The prefix of Phoenix's own topics, which are not logged.
 const OWN_TOPICS: &str = "phoenix";
@@ -56,6 +56,7 @@ impl<'a> Connecting<'a> {
         transport: &'static str,
         params: &Params,
         serializer: &dyn Serializer,
+        socket_id: Option<&str>,
         result: Verdict<'_>,
     ) {
         let Self { telemetry, socket, begun, level, span } = self;
@@ -75,7 +76,7 @@ impl<'a> Connecting<'a> {
         let Some(level) = level else { return };
         let (params, result) = (filter::params(params, &telemetry.redaction), failure(result));
         let what = if result.is_none() { "CONNECTED" } else { "REFUSED CONNECTION" };
-        span.in_scope(|| log_at!(level, result, transport, vsn, params, ?duration, "{what}"));
+        span.in_scope(|| log_at!(level, socket_id, result, transport, vsn, params, ?duration, "{what}"));
     }
 }
 
@@ -84,6 +85,8 @@ impl<'a> Connecting<'a> {
 pub(crate) struct Watched<'a> {
     pub(crate) telemetry: &'a Arc<Telemetry>,
     pub(crate) connection: ConnectionId,
+    pub(crate) peer: &'a Peer,
+    pub(crate) socket_id: &'a Option<Box<str>>,
     pub(crate) channel: &'static str,
     pub(crate) topic: &'a Topic,
 }
@@ -133,7 +136,8 @@ impl Watch {
     #[cold]
     fn begin_join(watched: Watched<'_>, level: Option<Level>, payload: &Payload, timeout: Duration) -> Self {
         let Watched { channel, topic, .. } = watched;
-        let span = |level| span_at!(level, "join", topic = topic.as_str(), channel);
+        let (peer, socket_id) = (watched.peer.field(), watched.socket_id.as_deref().map(shorten));
+        let span = |level| span_at!(level, "join", topic = topic.as_str(), channel, peer, socket_id);
         Self::begin(watched, level, level.map_or_else(Span::none, span), payload.clone(), What::Join(timeout))
     }
 
@@ -168,7 +172,8 @@ impl Watch {
         payload: PayloadRef<'_>,
     ) -> Self {
         let Watched { channel, topic, .. } = watched;
-        let span = |level| span_at!(level, "handle_in", topic = topic.as_str(), channel, event);
+        let (peer, socket_id) = (watched.peer.field(), watched.socket_id.as_deref().map(shorten));
+        let span = |level| span_at!(level, "handle_in", topic = topic.as_str(), channel, event, peer, socket_id);
         let what = What::HandleIn { event: event.into(), message_ref: message_ref.as_ref().as_json().into() };
         Self::begin(watched, level, level.map_or_else(Span::none, span), payload.to_payload(), what)
     }
@@ -183,7 +188,7 @@ impl Watch {
     }
 
     fn begin(watched: Watched<'_>, level: Option<Level>, span: Span, payload: Payload, what: What) -> Self {
-        let Watched { telemetry, connection, channel, topic } = watched;
+        let Watched { telemetry, connection, channel, topic, .. } = watched;
         let (telemetry, topic, begun) = (telemetry.clone(), topic.clone(), Instant::now());
         Self(Some(Box::new(Callback { begun, level, span, telemetry, connection, channel, topic, payload, what })))
     }

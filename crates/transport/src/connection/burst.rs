@@ -5,7 +5,6 @@ use wingbeat_websocket::CloseCode;
 
 use crate::closed::Cause;
 use crate::connection::{Connection, ConnectionMut};
-use crate::observer::limits::note_limit;
 use crate::output::burst::{Burst, CHECK_INTERVAL};
 use crate::output::policy::OutputLimits;
 
@@ -58,7 +57,7 @@ impl ConnectionMut<'_> {
     /// Closes the connection, because its peer does not read enough of the output.
     #[cold]
     pub(crate) fn close_as_too_slow(&mut self) {
-        note_limit("output", None);
+        self.note_limit("output");
         self.close(Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER, "too slow");
     }
 }

@@ -8,7 +8,6 @@ use wingbeat_websocket::{CloseCode, CloseFrame, ProtocolError};
 
 use crate::closed::{Cause, Closed};
 use crate::connection::{Connection, ConnectionMut, Phase};
-use crate::observer::limits::note_limit;
 use crate::send_error::SendError;
 
 /// How long a shutdown waits for a peer to close its TCP connection, unless it still reads. Otherwise one silent peer
@@ -74,8 +73,8 @@ impl ConnectionMut<'_> {
         // If the server has already sent a Close, the cause of that one stays.
         let (cause, code) = (Cause::from(error), error.close_code());
         match code {
-            CloseCode::TOO_BIG => note_limit("message_size", None),
-            CloseCode::POLICY => note_limit("fragments", None),
+            CloseCode::TOO_BIG => self.note_limit("message_size"),
+            CloseCode::POLICY => self.note_limit("fragments"),
             _ => {}
         }
         let closed = match self.connection.closing {

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use crate::connection::turn_state::Event;
 use crate::connection::{ConnectionMut, Phase};
-use crate::observer::limits::note_limit;
 use crate::output::policy::Dropped;
 
 /// The minimum time between two reports of dropped messages while a connection stays congested.
@@ -82,10 +81,10 @@ impl ConnectionMut<'_> {
     pub(crate) fn count_dropped(&mut self, Dropped { group, messages }: Dropped) {
         self.note_drop(messages);
         self.turn.stats.messages_dropped += messages;
-        let connection = &mut *self.connection;
-        if connection.rare_mut().dropped == 0 {
-            note_limit("dropped_messages", None);
+        if self.rare_mut().dropped == 0 {
+            self.note_limit("dropped_messages");
         }
+        let connection = &mut *self.connection;
         connection.rare_mut().dropped += messages;
         if group == 0 {
             return;

@@ -91,7 +91,7 @@ impl ConnectionQuota {
     pub(crate) fn take(&self) -> Option<ConnectionPermit> {
         let permit = self.try_take();
         if permit.is_none() {
-            self.log_refusal("connections");
+            self.log_refusal("connections", None);
         }
         permit
     }
@@ -135,7 +135,7 @@ impl ConnectionQuota {
                 shard.remove(&key);
             }
             drop(shard);
-            self.log_refusal("connections_per_address");
+            self.log_refusal("connections_per_address", Some(address));
             return false;
         }
         counted.connections += 1;
@@ -149,9 +149,10 @@ impl ConnectionQuota {
 
     /// Names the limit in the log, at most once a second.
     #[cold]
-    fn log_refusal(&self, limit: &'static str) {
+    fn log_refusal(&self, limit: &'static str, peer: Option<IpAddr>) {
         if let Some(unsaid) = self.log.admit() {
-            tracing::warn!(limit, unsaid, "a client exceeded a limit");
+            let peer = peer.map(|peer| tracing::field::display(peer.to_canonical()));
+            tracing::warn!(peer, limit, unsaid, "a client exceeded a limit");
         }
     }
 }

@@ -13,7 +13,6 @@ use crate::connection::deadlines::{NEVER, TICK, Tick, ticks};
 use crate::connection::keep_alive::Silence;
 use crate::connection::rate_limit::Rate;
 use crate::connection::{Connection, ConnectionMut, Phase};
-use crate::observer::limits::note_limit;
 
 /// How the worker has to end a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -246,7 +245,7 @@ impl ConnectionMut<'_> {
             *by = self.turn.deadlines.after(timeout);
             return;
         }
-        note_limit("message_timeout", None);
+        self.note_limit("message_timeout");
         self.close(Cause::Protocol, CloseCode::POLICY, "a message took too long");
     }
 
@@ -264,13 +263,13 @@ impl ConnectionMut<'_> {
         match meter.judge(now) {
             Rate::Within => Ok(true),
             Rate::Paused => {
-                note_limit("rate", None);
+                self.note_limit("rate");
                 self.connection.paused = true;
                 self.schedule_timers();
                 Ok(false)
             }
             Rate::Exceeded => {
-                note_limit("rate", None);
+                self.note_limit("rate");
                 self.close(Cause::Protocol, CloseCode::POLICY, "too many messages");
                 Err(End::Finish)
             }

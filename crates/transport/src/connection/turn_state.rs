@@ -15,6 +15,7 @@ use crate::observer::stats::Stats;
 use crate::observer::watch::Watcher;
 use crate::output::answers::Answers;
 use crate::output::store::Store;
+use crate::worker::client_log::ReachedLimit;
 
 pub(crate) struct TurnState {
     pub(crate) worker: WorkerId,
@@ -42,6 +43,7 @@ pub(crate) struct TurnState {
     pub(crate) stats: Stats,
     /// Connections whose socket has refused data. Some are listed twice, or accept data again.
     pub(crate) stalled: Vec<u32>,
+    pub(crate) reached_limits: Vec<ReachedLimit>,
     pub(crate) watcher: Watcher,
     /// Masks secrets for the log and the observer.
     pub(crate) redaction: Redaction,
@@ -86,6 +88,7 @@ impl TurnState {
             large_buffers: LargeBuffers::default(),
             stats: Stats::default(),
             stalled: Vec::new(),
+            reached_limits: Vec::new(),
             watcher: Watcher::new(observer),
             redaction,
             drop_listener: None,

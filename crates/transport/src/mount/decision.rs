@@ -15,16 +15,20 @@ use crate::mount::http_mount::{HttpMount, RequestBody, ResponseBody};
 use crate::mount::refusal::refuse;
 use crate::mount::{Answer, Mount, Request, Upgrade};
 use crate::observer::redaction::Redaction;
+use crate::worker::client_log::client_span;
 
 pub(crate) type LaterAnswer = Pin<Box<dyn Future<Output = Answer> + Send>>;
 
 /// Calls a mount with a request.
 pub(crate) fn ask(mount: &Arc<dyn Mount>, request: Request, redaction: &Redaction) -> Answer {
-    let span = tracing::debug_span!(
+    let mut span = tracing::debug_span!(
         "handshake",
         peer = request.peer_addr.map(tracing::field::display),
         target = redaction.target(&request.head.uri, &request.path_params),
     );
+    if span.is_disabled() {
+        span = client_span(request.peer_addr.map(|peer| peer.ip()), None);
+    }
     let answer = || {
         catch_unwind(AssertUnwindSafe(|| mount.handle_request(request))).unwrap_or_else(|_| Answer::Respond(failed()))
     };

@@ -13,8 +13,12 @@ static THROTTLES: LogThrottles<&str> = LogThrottles::new(Duration::from_secs(1))
 #[cold]
 pub fn note_limit(limit: &'static str, topic: Option<&str>) {
     if let Some(unsaid) = count_limit(limit) {
-        tracing::warn!(limit, topic, unsaid, "a client exceeded a limit");
+        log_limit(limit, topic, unsaid);
     }
+}
+
+pub(crate) fn log_limit(limit: &str, topic: Option<&str>, unsaid: u64) {
+    tracing::warn!(limit, topic, unsaid, "a client exceeded a limit");
 }
 
 /// As [`note_limit`], for a caller with a log line of its own. Returns the number of lines that were left out since the

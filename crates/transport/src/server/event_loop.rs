@@ -224,6 +224,7 @@ impl EventLoop {
         self.turn.flush(WRITES_PER_BATCH);
         self.turn.write_postponed();
         self.turn.carry_out();
+        self.turn.log_limits();
         self.holds.release_later(&self.turn);
         let ended = clock::now();
         if let Some(pauses) = &mut self.pauses {

@@ -1,5 +1,5 @@
-//! The new connections that have input, and wait until their worker has time for it. A handshake can cost a thousand times
-//! as much as a message, because of the signature of TLS. So a batch serves the open connections first, and limits its
+//! The new connections that have input, and wait until their worker has time for it. A handshake can cost as much as
+//! hundreds of messages, because of the signature of TLS. So a batch serves the open connections first, and limits its
 //! time for new ones.
 
 use std::collections::VecDeque;

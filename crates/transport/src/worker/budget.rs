@@ -6,7 +6,6 @@ use std::collections::BinaryHeap;
 use wingbeat_websocket::CloseCode;
 
 use crate::closed::Cause;
-use crate::observer::limits::note_limit;
 use crate::worker::turn::Turn;
 
 impl Turn {
@@ -47,7 +46,7 @@ impl Turn {
                 ranking.extend(self.rank(index));
                 continue;
             }
-            note_limit("output_budget", None);
+            connection.note_limit("output_budget");
             connection.closing.get_or_insert((Cause::SlowConsumer, CloseCode::TRY_AGAIN_LATER));
             connection.mark_lost();
         }

@@ -180,7 +180,9 @@ impl Context<'_> {
 
     #[cold]
     pub(crate) fn handle_panic(&mut self) {
+        let client = self.turn.client_span(self.id(), self.peer_addr()).entered();
         tracing::error!(connection = ?self.id(), "a callback panicked; its connection is closed with 1011");
+        client.exit();
         self.connection().close(Cause::Panic, CloseCode::INTERNAL_ERROR, "");
         self.finish_unanswered();
     }
@@ -218,9 +220,13 @@ impl Context<'_> {
     fn tell_closed(&mut self, closed: Closed) {
         let id = self.id();
         if self.turn.slots[self.index as usize].handler.is_some() {
+            self.turn.log_limits();
+            if tracing::enabled!(tracing::Level::DEBUG) {
+                let _client = self.turn.client_span(id, self.peer_addr()).entered();
+                tracing::debug!(connection = %id, code = closed.code.value(), cause = ?closed.cause, "a connection closed");
+            }
             let state = &mut self.turn.state;
             state.stats.count_close(&closed);
-            tracing::debug!(connection = %id, code = closed.code.value(), cause = ?closed.cause, "a connection closed");
             state.watcher.tell(|observer| observer.handle_close(id, &closed));
         }
         self.call(Activity::Close, |handler, cx| handler.handle_close(closed, cx));

@@ -2,6 +2,7 @@
 
 mod budget;
 pub(crate) mod callbacks;
+pub(crate) mod client_log;
 pub(crate) mod held_output;
 pub(crate) mod inbox;
 pub(crate) mod messages;

@@ -5,26 +5,43 @@
 
 mod fields;
 mod filter;
+mod json;
 mod panics;
 mod queue;
 mod system;
 
 use std::io::{self, IsTerminal as _};
+use std::sync::OnceLock;
 
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
+use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use fields::EscapedFields;
+use json::{Fields, JsonLines};
 use queue::Queue;
 
 static QUEUE: Queue = Queue::new();
+/// Set when the log has started.
+static FORMAT: OnceLock<Format> = OnceLock::new();
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Format {
+    Text,
+    Json,
+}
 
 /// Writes log lines to standard error from now on. Call it first in `main`.
 ///
 /// The environment variable `RUST_LOG` selects what is logged: `debug`, or `info,wingbeat_transport=debug`. The default
 /// is `info`. An invalid directive is reported in the log, and the others apply. The client libraries of brokers log
 /// only with `debug` or `trace`, or if `RUST_LOG` names them.
+///
+/// With `WINGBEAT_LOG_FORMAT=json`, each line is a JSON object with `timestamp`, `level`, `target`, `message`, and the
+/// fields of the line and of its spans. The default is `text`.
 ///
 /// A separate thread writes the lines, so a slow or broken standard error does not stop the program. Up to 4 MiB wait
 /// for this thread; further lines are dropped and counted. Panic messages take the same way, unless the program has its
@@ -44,18 +61,59 @@ static QUEUE: Queue = Queue::new();
 /// # Panics
 /// The operating system cannot start a thread.
 pub fn init() {
-    let (filter, mistakes) = filter::parse(&std::env::var_os("RUST_LOG").unwrap_or_default().to_string_lossy());
-    let wants_colours = io::stderr().is_terminal() && !anstyle_query::no_color();
-    // A console of Windows must be told to interpret colour codes.
-    let has_colours = wants_colours && anstyle_query::windows::enable_ansi_colors().unwrap_or(true);
-    let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Lines).with_ansi(has_colours);
+    let (filter, mut mistakes) = filter::parse(&std::env::var_os("RUST_LOG").unwrap_or_default().to_string_lossy());
+    let format = match std::env::var_os("WINGBEAT_LOG_FORMAT").unwrap_or_default().to_string_lossy().trim() {
+        "" | "text" => Format::Text,
+        "json" => Format::Json,
+        other => {
+            mistakes.push(format!("WINGBEAT_LOG_FORMAT is {other:?}, expected text or json: writing text"));
+            Format::Text
+        }
+    };
     // This fails if the program already has a subscriber. It also fails if the program has a logger of the crate `log`,
     // but our subscriber is installed then.
-    let is_installed = subscriber.fmt_fields(EscapedFields).finish().try_init().is_ok();
-    if is_installed || tracing::dispatcher::get_default(tracing::Dispatch::is::<Lines>) {
-        static STARTED: std::sync::Once = std::sync::Once::new();
-        STARTED.call_once(|| start(&mistakes));
+    let installed = match format {
+        Format::Text => {
+            let subscriber = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Lines);
+            subscriber.with_ansi(has_colours()).fmt_fields(EscapedFields).finish().try_init()
+        }
+        Format::Json => tracing_subscriber::registry().with(JsonLines).with(filter).try_init(),
+    };
+    let is_ours = |dispatch: &tracing::Dispatch| dispatch.is::<Lines>() || dispatch.is::<JsonLines>();
+    if (installed.is_ok() || tracing::dispatcher::get_default(is_ours)) && FORMAT.set(format).is_ok() {
+        start(&mistakes);
     }
+}
+
+fn has_colours() -> bool {
+    let wants_colours = io::stderr().is_terminal() && !anstyle_query::no_color();
+    // A console of Windows must be told to interpret colour codes.
+    wants_colours && anstyle_query::windows::enable_ansi_colors().unwrap_or(true)
+}
+
+fn is_json() -> bool {
+    FORMAT.get() == Some(&Format::Json)
+}
+
+/// The time at the start of a line.
+fn now() -> String {
+    let mut time = String::new();
+    let _ = SystemTime.format_time(&mut Writer::new(&mut time));
+    time
+}
+
+/// A line about the log itself, with the number of `lost` lines. It does not pass the filter, which could hide it.
+fn warning(message: &str, lost: Option<u64>) -> String {
+    if !is_json() {
+        let lost = lost.map(|lost| format!(" lost={lost}")).unwrap_or_default();
+        return format!("{}  WARN wingbeat::log: {message}{lost}\n", now());
+    }
+    let mut fields = Fields::default();
+    fields.set("message", message);
+    if let Some(lost) = lost {
+        fields.set("lost", lost);
+    }
+    fields.into_line(Level::WARN, "wingbeat::log")
 }
 
 fn start(mistakes: &[String]) {
@@ -63,7 +121,7 @@ fn start(mistakes: &[String]) {
         QUEUE.finish();
     }
     for mistake in mistakes {
-        QUEUE.push(queue::warning(mistake).as_bytes());
+        QUEUE.push(warning(mistake, None).as_bytes());
     }
     let thread = std::thread::Builder::new().name("wingbeat-log".to_owned());
     thread.spawn(|| QUEUE.write_to(io::stderr())).expect("cannot start the thread of the log");

@@ -4,8 +4,11 @@
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::{panic, ptr, thread};
 
+use tracing::Level;
 use wingbeat_channels::hooks::Escaped;
 
+use super::is_json;
+use super::json::Fields;
 use super::queue::Queue;
 
 /// Replaces the default panic hook. A hook of the application stays.
@@ -16,15 +19,27 @@ pub(super) fn send_to(queue: &'static Queue) {
         return panic::set_hook(current);
     }
     panic::set_hook(Box::new(|panic| {
-        // The message may quote a client, so it must not begin a line. The first line break is that after the location.
-        let panic = Escaped(panic.to_string().replacen('\n', " ", 1));
-        let mut message = format!("thread '{}' {panic}\n", thread::current().name().unwrap_or("<unnamed>"));
-        let backtrace = Backtrace::capture();
-        if backtrace.status() == BacktraceStatus::Captured {
-            message += &format!("stack backtrace:\n{backtrace}");
-        }
-        queue.push(message.as_bytes());
+        // The first line break is that after the location.
+        queue.push(line(&panic.to_string().replacen('\n', " ", 1)).as_bytes());
         // A panic may abort the process, which then calls no exit handler.
         if cfg!(panic = "abort") { queue.finish() } else { queue.wait_unless_behind() }
     }));
+}
+
+fn line(panic: &str) -> String {
+    let thread = thread::current();
+    let thread = thread.name().unwrap_or("<unnamed>");
+    let backtrace = Some(Backtrace::capture()).filter(|backtrace| backtrace.status() == BacktraceStatus::Captured);
+    if !is_json() {
+        let backtrace = backtrace.map(|backtrace| format!("stack backtrace:\n{backtrace}")).unwrap_or_default();
+        // The message may quote a client, so it must not begin a line.
+        return format!("thread '{thread}' {}\n{backtrace}", Escaped(panic));
+    }
+    let mut fields = Fields::default();
+    fields.set("message", panic);
+    fields.set("thread", thread);
+    if let Some(backtrace) = backtrace {
+        fields.set("backtrace", backtrace.to_string());
+    }
+    fields.into_line(Level::ERROR, "panic")
 }

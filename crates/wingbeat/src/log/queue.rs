@@ -6,8 +6,7 @@ use std::io::{self, ErrorKind, Write};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use tracing_subscriber::fmt::format::Writer;
-use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
+use super::warning;
 
 /// How much may wait. The writer holds at most as much again.
 const MAX_BYTES: usize = 4 << 20;
@@ -129,13 +128,6 @@ impl<W: Write> Write for Blocking<W> {
     }
 }
 
-/// A line about the log itself. It does not pass the filter, which could hide it.
-pub(super) fn warning(message: &str) -> String {
-    let mut time = String::new();
-    let _ = SystemTime.format_time(&mut Writer::new(&mut time));
-    format!("{time}  WARN wingbeat::log: {message}\n")
-}
-
 /// Writes `lines`, and then reports the `lost` ones. Returns the number of lost lines that are not reported yet.
 fn write(output: &mut impl Write, mut lines: &[u8], mut lost: u64) -> u64 {
     let is_end = |byte: &u8| *byte == b'\n';
@@ -150,7 +142,7 @@ fn write(output: &mut impl Write, mut lines: &[u8], mut lost: u64) -> u64 {
         }
         lines = rest;
     }
-    let report = || warning(&format!("log lines were dropped: standard error was too slow or failed lost={lost}"));
+    let report = || warning("log lines were dropped: standard error was too slow or failed", Some(lost));
     if lost > 0 && output.write_all(report().as_bytes()).is_err() { lost } else { 0 }
 }
 

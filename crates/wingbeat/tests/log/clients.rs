@@ -6,7 +6,7 @@ use wingbeat::prelude::*;
 use wingbeat::{LongPollOptions, Running};
 use wingbeat_testkit::{Peer, ask, upgrade};
 
-use super::run;
+use super::{run, run_json};
 
 const FORGED: &str = "a\nFORGED\u{1b}[2J";
 
@@ -60,6 +60,15 @@ fn program_that_quotes_a_client() {
 fn spans_fields_messages_and_panics_are_escaped() {
     let stderr = run("clients::program_that_quotes_a_client", None);
     assert_eq!((stderr.lines().count(), stderr.matches(r"a\nFORGED\").count()), (2, 5), "{stderr}");
+}
+
+#[test]
+fn json_lines_keep_the_text_of_spans_fields_messages_and_panics() {
+    let [line, panic] = &run_json("clients::program_that_quotes_a_client", None)[..] else {
+        panic!("expected two lines")
+    };
+    assert!(["message", "text", "error"].iter().all(|key| line[key] == FORGED), "{line}");
+    assert!(panic["level"] == "ERROR" && panic["message"].as_str().unwrap().ends_with(FORGED), "{panic}");
 }
 
 #[test]

@@ -49,8 +49,8 @@ fn all_work_finishes_at_sigterm(setup: Setup) {
     }
     assert!(std::io::read_to_string(saving).expect("a response").starts_with("HTTP/1.1 200"));
     assert_eq!(count(&log, "wrote after the request"), 1);
-    // The server measures its turns on the real clock, so a busy machine is enough for this warning.
-    let mut lines = log.iter().filter(|line| !line.contains("a callback blocks its worker"));
+    // The server measures its turns on the real clock, so a busy machine is enough for the warnings about them.
+    let mut lines = log.iter().filter(|line| !(line.contains(" worker=") && line.contains(" spent=")));
     assert_eq!(lines.find(|line| line.contains("WARN") || line.contains("ERROR")), None);
 }
 

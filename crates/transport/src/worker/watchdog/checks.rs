@@ -63,7 +63,7 @@ impl WatchdogThread {
                 true
             });
             if idle_checks >= MAX_IDLE_CHECKS {
-                self.sleep(watched.iter().map(|(id, _)| &**workers.inbox(*id).observed()));
+                self.sleep(workers, &watched);
                 idle_checks = 0;
             }
         }
@@ -71,12 +71,11 @@ impl WatchdogThread {
 
     /// Sleeps until a worker wakes or ends. A worker stores its change and then reads `sleeps`, and this thread does
     /// the reverse. With `SeqCst`, at least one of them sees the other.
-    fn sleep<'a>(&self, mut workers: impl Iterator<Item = &'a Observed>) {
+    fn sleep(&self, workers: &Workers, watched: &[(WorkerId, Seen)]) {
         self.sleeps.store(true, Ordering::SeqCst);
-        let sleeps = |it: &Observed| {
-            it.wakes.load(Ordering::SeqCst).is_multiple_of(2) && !it.has_ended.load(Ordering::SeqCst)
-        };
-        if workers.next().is_some_and(sleeps) && workers.all(sleeps) {
+        let sleeps =
+            |it: &Observed| it.wakes.load(Ordering::SeqCst).is_multiple_of(2) && !it.has_ended.load(Ordering::SeqCst);
+        if !watched.is_empty() && watched.iter().all(|(id, _)| sleeps(workers.inbox(*id).observed())) {
             std::thread::park();
         }
         self.sleeps.store(false, Ordering::Relaxed);
@@ -227,7 +226,9 @@ mod tests {
 
     #[test]
     fn a_task_that_blocks_is_reported_and_a_worker_that_sleeps_is_not() {
-        for (noted, expected) in [((Activity::AfterAwait, 3), (Activity::AfterAwait, 3)), ((Activity::Close, 3), (Activity::Task, 0))] {
+        for (noted, expected) in
+            [((Activity::AfterAwait, 3), (Activity::AfterAwait, 3)), ((Activity::Close, 3), (Activity::Task, 0))]
+        {
             let (watchdog, mut check) = awake();
             watchdog.note(noted.0, noted.1);
             assert_eq!(check(11), [Finding::Working, Finding::InTasks, Finding::Working]);

@@ -1,0 +1,31 @@
+//! Names the client in log lines, so that an operator can disconnect or ban it.
+
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+
+use tracing::Span;
+use tracing::field::{DisplayValue, display};
+use wingbeat_phoenix::shorten;
+
+/// The IP address of a client, if it is known. Every idle client keeps one, and `Option<IpAddr>` would be larger.
+#[derive(Clone, Copy)]
+pub(crate) struct Peer(Ipv6Addr);
+
+impl Peer {
+    pub(crate) fn new(address: Option<SocketAddr>) -> Self {
+        Self(match address.map(|address| address.ip()) {
+            Some(IpAddr::V4(address)) => address.to_ipv6_mapped(),
+            Some(IpAddr::V6(address)) => address,
+            None => Ipv6Addr::UNSPECIFIED,
+        })
+    }
+
+    /// The value of the field `peer`.
+    pub(crate) fn field(self) -> Option<DisplayValue<IpAddr>> {
+        (!self.0.is_unspecified()).then(|| display(self.0.to_canonical()))
+    }
+}
+
+/// The span of the lines about a client. It has the highest level, so that it shows wherever a line does.
+pub(crate) fn client_span(peer: Peer, socket_id: Option<&str>) -> Span {
+    tracing::error_span!("client", peer = peer.field(), socket_id = socket_id.map(shorten))
+}
