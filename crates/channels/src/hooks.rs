@@ -47,6 +47,12 @@ pub fn redaction(endpoint: &EndpointHandle) -> &Redaction {
     &endpoint.telemetry().redaction
 }
 
+/// Log lines have the address and the socket id of the channel's client until the result is dropped.
+#[must_use]
+pub fn name_in_log<C: Channel>(cx: &Context<C>) -> tracing::span::EnteredSpan {
+    cx.client.name_in_log()
+}
+
 /// Logs a broadcast that did not reach all subscribers, as [`Context::broadcast`] does.
 pub fn log_failed_broadcast(endpoint: &EndpointHandle, topic: &Topic, event: &str, error: &BroadcastError) {
     endpoint.telemetry().log_failed_broadcast(topic, event, error);

@@ -148,6 +148,7 @@ impl<A: Send + Sync + 'static> Channel for RealtimeChannel<A> {
                     replay.send(cx);
                 }
                 if asks_for_changes {
+                    let _client = wingbeat_channels::hooks::name_in_log(cx);
                     warn_throttled!(
                         topic = ?cx.topic(),
                         "a client asks for postgres_changes, which are not supported: it gets no changes of the database"

@@ -1,14 +1,14 @@
 //! Listeners behave the same on all systems: every worker gets connections, and a port belongs to one server.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::mpsc::channel;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use wingbeat_testkit::{PATIENCE, Peer, upgrade};
-use wingbeat_transport::{Context, Message, Request, Server, not_found};
+use wingbeat_transport::{Context, Handler, Message, Request, Server, not_found};
 
 use crate::support::clock::block_for;
 use crate::support::{TestServer, config, echo, hold, options, probe};
@@ -79,15 +79,22 @@ fn windows_says_that_it_cannot_share_a_port() {
 /// Each handshake takes 1 ms on the paused clock, as the signature of TLS does.
 #[test]
 fn an_open_connection_does_not_wait_for_a_crowd_of_handshakes() {
-    const CROWD: usize = 300;
+    const CROWD: usize = 400;
     let handshakes = Arc::new(AtomicUsize::new(0));
     let (counter, (seen, sees)) = (handshakes.clone(), channel());
-    let (open, _events) = probe(move |_: Message<'_>, _: &mut Context<'_>| drop(seen.send(counter.load(SeqCst))));
-    let (costly, _crowd_events) = probe(echo);
-    let costly = move |request: &Request| {
-        handshakes.fetch_add(1, SeqCst);
+    let (open, _events) = probe(move |_: Message<'_>, _: &mut Context<'_>| {
+        let _ = seen.send(counter.load(SeqCst));
+    });
+    let (reached, is_reached) = channel();
+    let (go_on, goes_on) = channel::<()>();
+    let goes_on = Mutex::new(goes_on);
+    let costly = move |_: &Request| {
+        if handshakes.fetch_add(1, SeqCst) == 20 {
+            reached.send(()).expect("the test waits");
+            let _ = goes_on.lock().expect("no panic").recv();
+        }
         block_for(Duration::from_millis(1));
-        costly(request)
+        Ok(Silent)
     };
     let server = Server::new(config().with_threads(1)).handler("/", options(), open);
     let server = TestServer::start(server.handler("/costly", options(), costly));
@@ -97,12 +104,20 @@ fn an_open_connection_does_not_wait_for_a_crowd_of_handshakes() {
 
     let held = hold(server.running().workers());
     crowd.iter_mut().for_each(|peer| peer.write(upgrade("/costly", "h", "").as_bytes()));
+    drop(held);
+    is_reached.recv_timeout(PATIENCE).expect("the handshakes begin");
     bystander.send_text("hello");
-    // This one waits in the listener's backlog, because the worker has enough to do.
     let mut late = server.connect();
     late.write(upgrade("/costly", "h", "").as_bytes());
-    drop(held);
+    drop(go_on);
     let before = sees.recv_timeout(PATIENCE).expect("the message arrives");
-    assert!(before < 10, "the message has waited for {before} handshakes");
+    assert!(before < 30, "the message has waited for {} handshakes", before - 20);
+    // The late client waits in the listener's backlog at first, and is not forgotten there.
     crowd.iter_mut().chain([&mut late]).for_each(|peer| assert_eq!(peer.response().status, 101));
+}
+
+struct Silent;
+
+impl Handler for Silent {
+    fn handle_message(&mut self, _: Message<'_>, _: &mut Context<'_>) {}
 }

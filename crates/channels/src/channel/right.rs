@@ -5,18 +5,21 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use tokio::time::{Instant, timeout_at};
+use tracing::{Instrument as _, Span};
 use wingbeat_phoenix::Topic;
 
 use super::task::dismiss_current;
 use crate::delivery::MemberId;
 use crate::reason::Reason;
 use crate::socket::{Client, Mounted};
+use crate::telemetry::{Peer, client_span};
 use crate::worker::CheckedUpTo;
 
 /// See the [module](self).
 pub(crate) struct Right {
     mounted: Arc<Mounted>,
     id: Option<Box<str>>,
+    peer: Peer,
     topic: Topic,
     channel: MemberId,
     checked: CheckedUpTo,
@@ -32,6 +35,7 @@ impl Right {
         Self {
             mounted: client.mounted.clone(),
             id: client.id.clone(),
+            peer: client.peer,
             topic: topic.clone(),
             channel,
             checked,
@@ -47,9 +51,11 @@ impl Right {
         self.mounted.removals.find_or_assume(self.id.as_deref()?, &self.topic, &self.checked)
     }
 
-    /// Runs `work` to its end. If the right ends meanwhile, the channel's presences end at once.
+    /// Runs `work` to its end. If the right ends meanwhile, the channel's presences end at once. Log lines of
+    /// `work` name the client.
     pub(super) async fn watch_during(right: Option<&Self>, work: impl Future<Output = ()>) {
-        let mut work = pin!(work);
+        let span = right.map_or_else(Span::none, |right| client_span(right.peer, right.id.as_deref()));
+        let mut work = pin!(work.instrument(span));
         if let Some(right) = right {
             tokio::select! {
                 biased;

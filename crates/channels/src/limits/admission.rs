@@ -79,7 +79,7 @@ impl Limits {
     /// were left out since the last one.
     pub(crate) fn log(&self, limit: Limit, topic: Option<&str>, peer: Option<impl Value>, socket_id: Option<&str>) {
         let Some(suppressed) = self.log.admit(limit) else { return };
-        let (limit, topic, socket_id) = (limit.name(), topic.map(shorten), socket_id.map(shorten));
+        let (limit, topic) = (limit.name(), topic.map(shorten));
         match self.rates.dry_run {
             true => {
                 tracing::warn!(

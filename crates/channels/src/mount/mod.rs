@@ -33,7 +33,7 @@ use crate::socket::{
     ConnectInfo, KeptRequest, LoginTime, MountOptions, Mounted, RouteTable, Routes, SessionHook, Socket, Transport,
     expiry_of,
 };
-use crate::telemetry::{Connecting, Histogram, ObservedLimit, Peer, Verdict, note_request};
+use crate::telemetry::{Connecting, Histogram, ObservedLimit, Peer, Verdict, logged_id, note_request};
 use refused::Refused;
 #[cfg(feature = "testing")]
 pub(crate) use subprotocols::offer_token;
@@ -242,7 +242,7 @@ impl Mounted {
     fn note_limit(&self, limit: Limit, socket_id: Option<&str>) -> bool {
         let is_dry = self.limits.rates.dry_run;
         // The span of the request has the client's address.
-        self.limits.log(limit, None, None::<&str>, socket_id);
+        self.limits.log(limit, None, None::<&str>, socket_id.map(logged_id));
         self.telemetry.note_limit(&ObservedLimit { connection: None, limit, topic: None, event: None, is_dry });
         is_dry
     }

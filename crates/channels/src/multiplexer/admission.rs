@@ -10,7 +10,7 @@ use super::open_socket::OpenSocket;
 use super::slots::Stage;
 use crate::limits::{BucketKey, Limit, rate};
 use crate::refusal::Refusal;
-use crate::telemetry::ObservedLimit;
+use crate::telemetry::{ObservedLimit, logged_id};
 
 /// Smaller messages are checked only if they have to wait, because the callback of a channel holds at most one of them.
 const SMALL_BYTES: usize = 4 << 10;
@@ -72,7 +72,7 @@ impl OpenSocket<'_> {
         let limits = &client.mounted.limits;
         let is_dry = limits.rates.dry_run;
         let (topic, event) = (message.topic.as_str(), message.event.as_str());
-        limits.log(limit, topic, client.peer.field(), client.id.as_deref());
+        limits.log(limit, topic, client.peer.field(), client.id.as_deref().map(logged_id));
         let connection = Some(client.connection.id());
         client.telemetry().note_limit(&ObservedLimit { connection, limit, topic, event, is_dry });
         if is_dry {
@@ -82,7 +82,7 @@ impl OpenSocket<'_> {
             && self.buckets().refusals.take(most.refill(), 1, rate::now()).is_err()
         {
             let limit = Limit::Refusals;
-            limits.log(limit, topic, client.peer.field(), client.id.as_deref());
+            limits.log(limit, topic, client.peer.field(), client.id.as_deref().map(logged_id));
             client.telemetry().note_limit(&ObservedLimit { connection, limit, topic, event, is_dry });
             return Admission::TooMany;
         }

@@ -134,6 +134,7 @@ impl OpenSocket<'_> {
             }
             Err(refusal) => {
                 if let Some(level) = enabled(self.client.mounted.options.log) {
+                    let _client = self.client.name_in_log();
                     log_at!(
                         level,
                         socket = self.client.mounted.routes.socket_name(),

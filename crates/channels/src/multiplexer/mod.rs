@@ -46,7 +46,7 @@ use std::time::SystemTime;
 use admission::Admission;
 use mailbox::Notification;
 use open_socket::{OpenSocket, Queued, SocketState};
-use wingbeat_phoenix::{DecodeError, UncheckedMessage, shorten};
+use wingbeat_phoenix::{DecodeError, UncheckedMessage};
 use wingbeat_transport::{self as transport, Closed, Handler};
 use wingbeat_websocket::CloseCode;
 
@@ -57,7 +57,7 @@ use crate::limits::CountedConnection;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, with_scratch};
 use crate::socket::{Control, KeptRequest, LoginTime, Mounted, Socket, Transport, TypedClient};
-use crate::telemetry::{Peer, Telemetry};
+use crate::telemetry::{Peer, Telemetry, logged_id};
 
 /// A client that `Socket::connect` has accepted, before its connection is open.
 pub(crate) struct AcceptedClient {
@@ -180,8 +180,8 @@ impl<S: Socket> Handler for Multiplexer<S> {
 
     fn socket_id(&self) -> Option<&str> {
         match &self.phase {
-            Phase::Opening(opening) => opening.as_ref()?.0.id.as_deref().map(shorten),
-            Phase::Open(client, _) => client.logged_id(),
+            Phase::Opening(opening) => opening.as_ref()?.0.id.as_deref().map(logged_id),
+            Phase::Open(client, _) => client.id.as_deref().map(logged_id),
             Phase::Closed(_) => None,
         }
     }

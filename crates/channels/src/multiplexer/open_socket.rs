@@ -26,6 +26,7 @@ use crate::pubsub::PubSub;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 use crate::socket::{Client, Transport};
+use crate::telemetry::client_span;
 use crate::worker::Deliveries;
 
 /// The state of a client's open connection.
@@ -98,7 +99,10 @@ impl SocketState {
             Deliveries::of(cx.turn()).add_member(&Topic::from(id), member, interest)
         });
         let expiry = expiry.map(|expiry| Box::new(Expiry::new(expiry.0, expiry.1, cx)));
-        let online = mounted.endpoint.online().and_then(|online| online.count_socket(id.as_deref()?));
+        let online = mounted.endpoint.online().and_then(|online| {
+            let _client = client_span(peer, id.as_deref()).entered();
+            online.count_socket(id.as_deref()?)
+        });
         let (id, logged_out) = (id.map(Into::into), false.into());
         let checked = mounted.removals.up_to_now();
         let heartbeat_ms = 0.into();

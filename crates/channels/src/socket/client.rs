@@ -72,11 +72,6 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// The socket id as the log shows it.
-    pub(crate) fn logged_id(&self) -> Option<&str> {
-        self.id.as_deref().map(shorten)
-    }
-
     /// Log lines have the client's address and socket id until the result is dropped.
     #[cold]
     pub(crate) fn name_in_log(&self) -> EnteredSpan {

@@ -28,7 +28,7 @@ use durations::Recorder;
 pub(crate) use durations::{Histogram, RouteHistograms, Stopwatch};
 pub(crate) use level::{enabled, log_at};
 pub use observer::{ObservedConnect, ObservedJoin, ObservedLimit, ObservedPush, ObservedTerminate, Observer, Verdict};
-pub(crate) use peer::{Peer, client_span};
+pub(crate) use peer::{Peer, client_span, logged_id};
 pub use tally::ChannelStats;
 pub(crate) use tally::Tally;
 pub(crate) use watch::{Connecting, Watch, Watched, note_request};

@@ -4,7 +4,9 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use tracing::Span;
 use tracing::field::{DisplayValue, display};
-use wingbeat_phoenix::shorten;
+
+/// A client may choose its socket id, so the log cuts it. Ids of real users are much shorter.
+const MAX_ID_CHARS: usize = 256;
 
 /// The IP address of a client, if it is known. Every idle client keeps one, and `Option<IpAddr>` would be larger.
 #[derive(Clone, Copy)]
@@ -25,7 +27,12 @@ impl Peer {
     }
 }
 
+/// The value of the field `socket_id`.
+pub(crate) fn logged_id(id: &str) -> &str {
+    id.char_indices().nth(MAX_ID_CHARS).map_or(id, |(end, _)| &id[..end])
+}
+
 /// The span of the lines about a client. It has the highest level, so that it shows wherever a line does.
 pub(crate) fn client_span(peer: Peer, socket_id: Option<&str>) -> Span {
-    tracing::error_span!("client", peer = peer.field(), socket_id = socket_id.map(shorten))
+    tracing::error_span!("client", peer = peer.field(), socket_id = socket_id.map(logged_id))
 }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use tracing::instrument::{Instrument, Instrumented};
 use tracing::{Level, Span};
 use wingbeat_base::escaped::Escaped;
-use wingbeat_phoenix::{Payload, PayloadRef, RefBuf, Serializer, Topic, shorten};
+use wingbeat_phoenix::{Payload, PayloadRef, RefBuf, Serializer, Topic};
 use wingbeat_transport::{ConnectionId, Redaction, Request};
 
 use crate::params::Params;
@@ -16,7 +16,7 @@ use crate::reason::Reason;
 use crate::telemetry::level::{enabled, log_at, span_at};
 use crate::telemetry::observer::{ObservedConnect, ObservedJoin, ObservedPush, ObservedTerminate, Verdict};
 use crate::telemetry::tally::Tally;
-use crate::telemetry::{Peer, Telemetry, filter};
+use crate::telemetry::{Peer, Telemetry, filter, logged_id};
 
 /// The prefix of Phoenix's own topics, which are not logged.
 const OWN_TOPICS: &str = "phoenix";
@@ -25,7 +25,7 @@ const OWN_TOPICS: &str = "phoenix";
 pub(crate) fn note_request(level: Option<Level>, request: &Request, redaction: &Redaction) {
     if let Some(level) = enabled(level) {
         let target = Escaped(redaction.target(&request.head.uri, &request.path_params));
-        log_at!(level, peer = ?request.peer_addr, "{} {target}", request.head.method);
+        log_at!(level, "{} {target}", request.head.method);
     }
 }
 
@@ -136,7 +136,7 @@ impl Watch {
     #[cold]
     fn begin_join(watched: Watched<'_>, level: Option<Level>, payload: &Payload, timeout: Duration) -> Self {
         let Watched { channel, topic, .. } = watched;
-        let (peer, socket_id) = (watched.peer.field(), watched.socket_id.as_deref().map(shorten));
+        let (peer, socket_id) = (watched.peer.field(), watched.socket_id.as_deref().map(logged_id));
         let span = |level| span_at!(level, "join", topic = topic.as_str(), channel, peer, socket_id);
         Self::begin(watched, level, level.map_or_else(Span::none, span), payload.clone(), What::Join(timeout))
     }
@@ -172,7 +172,7 @@ impl Watch {
         payload: PayloadRef<'_>,
     ) -> Self {
         let Watched { channel, topic, .. } = watched;
-        let (peer, socket_id) = (watched.peer.field(), watched.socket_id.as_deref().map(shorten));
+        let (peer, socket_id) = (watched.peer.field(), watched.socket_id.as_deref().map(logged_id));
         let span = |level| span_at!(level, "handle_in", topic = topic.as_str(), channel, event, peer, socket_id);
         let what = What::HandleIn { event: event.into(), message_ref: message_ref.as_ref().as_json().into() };
         Self::begin(watched, level, level.map_or_else(Span::none, span), payload.to_payload(), what)

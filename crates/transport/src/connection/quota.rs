@@ -88,15 +88,7 @@ impl ConnectionQuota {
             })
     }
 
-    pub(crate) fn take(&self) -> Option<ConnectionPermit> {
-        let permit = self.try_take();
-        if permit.is_none() {
-            self.log_refusal("connections", None);
-        }
-        permit
-    }
-
-    /// As [`take`](Self::take), without a log line.
+    /// Returns a permit that counts for no address. A refusal is not logged.
     pub(crate) fn try_take(&self) -> Option<ConnectionPermit> {
         if self.taken.fetch_add(1, Ordering::Relaxed) < self.most {
             return Some(ConnectionPermit(self.uncounted.clone()));
@@ -107,7 +99,10 @@ impl ConnectionQuota {
 
     /// Returns a permit that also counts for the address `counted_for`, if that is known.
     pub(crate) fn take_for(&self, counted_for: Option<IpAddr>) -> Result<ConnectionPermit, QuotaExceeded> {
-        let mut permit = self.take().ok_or(QuotaExceeded::Server)?;
+        let Some(mut permit) = self.try_take() else {
+            self.log_refusal("connections", counted_for);
+            return Err(QuotaExceeded::Server);
+        };
         match counted_for {
             Some(address) if !self.assign(&mut permit, address) => Err(QuotaExceeded::Address),
             _ => Ok(permit),
@@ -184,7 +179,7 @@ mod tests {
     use super::*;
 
     fn permit(quota: &ConnectionQuota, address: &str) -> Option<ConnectionPermit> {
-        let mut permit = quota.take()?;
+        let mut permit = quota.try_take()?;
         quota.assign(&mut permit, address.parse().expect(address)).then_some(permit)
     }
 

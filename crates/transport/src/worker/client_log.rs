@@ -2,6 +2,7 @@
 //! during its callbacks. So the line about a limit waits until the batch or the connection ends.
 
 use std::net::{IpAddr, SocketAddr};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use tracing::Span;
 
@@ -53,6 +54,8 @@ impl Turn {
     /// The span for the connection `id`, with the socket id if its handler is there.
     pub(crate) fn client_span(&self, id: ConnectionId, peer: Option<SocketAddr>) -> Span {
         let slot = self.slots.get(id.index as usize).filter(|slot| slot.connection.generation == id.generation);
-        client_span(peer.map(|peer| peer.ip()), slot.and_then(|slot| slot.handler.as_ref()?.socket_id()))
+        // The handler may have panicked before, and left its state incomplete.
+        let socket_id = catch_unwind(AssertUnwindSafe(|| slot?.handler.as_ref()?.socket_id())).ok().flatten();
+        client_span(peer.map(|peer| peer.ip()), socket_id)
     }
 }

@@ -6,6 +6,8 @@ use wingbeat_testkit::{Peer, ask, upgrade};
 
 use super::{run, run_json};
 
+const ID: &str = "user_socket:6f1c2a9e-8f43-4a5b-9d27-3b1e5c7d9a02";
+
 struct User;
 
 impl Socket for User {
@@ -20,7 +22,7 @@ impl Socket for User {
     }
 
     fn id(&self) -> Option<String> {
-        Some("user:7".into())
+        Some(ID.into())
     }
 }
 
@@ -91,8 +93,8 @@ fn each_line_about_a_client_names_it() {
     let objects = run_json("naming::server_with_a_rude_user", None);
     for (part, has_id) in LINES {
         let line = text.lines().find(|line| line.contains(part)).unwrap_or_else(|| panic!("no {part} in {text}"));
-        assert!(line.contains("peer=127.0.0.1") && line.contains(r#"socket_id="user:7""#) == has_id, "{line}");
+        assert!(line.contains("peer=127.0.0.1") && line.contains(&format!("socket_id={ID:?}")) == has_id, "{line}");
         let line = objects.iter().find(|line| line.to_string().contains(part)).unwrap_or_else(|| panic!("no {part}"));
-        assert!(line["peer"] == "127.0.0.1" && (line["socket_id"] == "user:7") == has_id, "{line}");
+        assert!(line["peer"] == "127.0.0.1" && (line["socket_id"] == ID) == has_id, "{line}");
     }
 }

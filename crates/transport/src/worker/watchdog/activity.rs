@@ -61,9 +61,9 @@ impl Activity {
 
 /// An activity, and the index of its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Doing {
-    pub(crate) activity: Activity,
-    pub(crate) index: u32,
+pub(super) struct Doing {
+    pub(super) activity: Activity,
+    pub(super) index: u32,
 }
 
 impl Doing {

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
 use std::time::Duration;
 
-use super::{Activity, Doing, Observed, SLOW};
+use super::{Activity, Doing, Observed, SLOW, Suspect};
 use crate::id::WorkerId;
 use crate::worker::inbox::Workers;
 
@@ -14,7 +14,9 @@ use crate::worker::inbox::Workers;
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// After this many checks at which all workers slept, the thread sleeps until a worker wakes it.
 const MAX_IDLE_CHECKS: u32 = 50;
-/// A worker is stuck if it makes no progress for this time.
+/// An activity blocks its worker if the thread sees it at this many checks in a row.
+const BLOCKING_CHECKS: u32 = 3;
+/// A worker is stuck if it stays in one activity for this time. A batch of many callbacks may take longer.
 const STUCK: Duration = Duration::from_secs(5);
 
 /// The thread, as the workers see it.
@@ -98,13 +100,12 @@ enum Finding {
 
 fn report(finding: Finding, workers: &Workers, id: WorkerId) {
     let observed = workers.inbox(id).observed();
-    set_stuck(observed, matches!(finding, Finding::Stuck(_) | Finding::StillStuck));
     match finding {
         Finding::Idle | Finding::Working | Finding::StillStuck => {}
         // Between short tasks, the worker begins a batch for this job, which counts as progress.
         Finding::InTasks => drop(workers.run_always(id, |_| {})),
         Finding::TaskWasSlow(doing, spent) => {
-            let _ = workers.run_always(id, move |turn| turn.note_slow(Some(doing), spent));
+            let _ = workers.run_always(id, move |turn| turn.note_slow(Some(Suspect { doing, blocks: true }), spent));
         }
         Finding::Stuck(doing) => tracing::error!(
             worker = id.index(),
@@ -113,6 +114,7 @@ fn report(finding: Finding, workers: &Workers, id: WorkerId) {
             "a worker is stuck, and all its clients wait; the server is not ready until the worker goes on"
         ),
     }
+    set_stuck(observed, matches!(finding, Finding::Stuck(_) | Finding::StillStuck));
 }
 
 fn set_stuck(observed: &Observed, is_stuck: bool) {
@@ -151,16 +153,16 @@ impl Seen {
             return Finding::Idle;
         }
         self.standing += CHECK_INTERVAL;
-        let suspect = self.sample(observed, is_in_batch);
-        match self.standing {
-            CHECK_INTERVAL if !is_in_batch => Finding::InTasks,
-            STUCK => Finding::Stuck(suspect),
-            standing if standing > STUCK => Finding::StillStuck,
+        let doing = self.sample(observed, is_in_batch);
+        match CHECK_INTERVAL * (self.times - 1) {
+            _ if self.standing == CHECK_INTERVAL && !is_in_batch => Finding::InTasks,
+            STUCK => Finding::Stuck(doing),
+            time if time > STUCK => Finding::StillStuck,
             _ => Finding::Working,
         }
     }
 
-    /// Counts the present activity. Returns the longest one since the last progress.
+    /// Counts the present activity, and returns it.
     fn sample(&mut self, observed: &Observed, is_in_batch: bool) -> Doing {
         let mut doing = Doing::unpack(observed.doing.load(Ordering::Relaxed));
         // Other tasks note nothing, so this is still the last activity of the batch before.
@@ -172,9 +174,10 @@ impl Seen {
         self.longest = Some(longest);
         if is_in_batch {
             observed.suspect.store(longest.0.pack(), Ordering::Relaxed);
+            observed.suspect_blocks.store(longest.1 >= BLOCKING_CHECKS, Ordering::Relaxed);
             observed.suspect_batch.store(self.batch, Ordering::Release);
         }
-        longest.0
+        doing
     }
 }
 
@@ -205,11 +208,23 @@ mod tests {
             watchdog.note(activity, index);
             assert_eq!(check(checks), [Finding::Working]);
         }
-        assert_eq!(watchdog.suspect(), Some(Doing { activity: Activity::Message, index: 8 }));
+        let doing = Doing { activity: Activity::Message, index: 8 };
+        assert_eq!(watchdog.suspect(), Some(Suspect { doing, blocks: true }));
         watchdog.end();
         assert_eq!(check(1), [Finding::Working], "the worker reports a slow batch itself");
         watchdog.begin();
         assert_eq!(watchdog.suspect(), None, "that was another batch");
+    }
+
+    #[test]
+    fn many_short_callbacks_neither_block_nor_are_stuck() {
+        let (mut watchdog, mut check) = awake();
+        watchdog.begin();
+        for index in 0..1_000 {
+            watchdog.note(Activity::Message, index);
+            assert_eq!(check(2), [Finding::Working]);
+        }
+        assert!(watchdog.suspect().is_some_and(|suspect| !suspect.blocks));
     }
 
     #[test]

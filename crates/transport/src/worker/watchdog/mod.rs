@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use activity::HandlerNames;
-pub(crate) use activity::{Activity, Doing};
+pub(crate) use activity::Activity;
+use activity::{Doing, HandlerNames};
 use checks::WatchdogThread;
 
 use crate::worker::inbox::Workers;
@@ -34,6 +34,8 @@ pub(crate) struct Observed {
     /// The activity that the thread has seen for the longest time in `suspect_batch`.
     suspect: AtomicU64,
     suspect_batch: AtomicU64,
+    /// The thread has seen `suspect` at several checks in a row.
+    suspect_blocks: AtomicBool,
     handlers: Mutex<HandlerNames>,
     is_stuck: AtomicBool,
     has_ended: AtomicBool,
@@ -53,6 +55,14 @@ impl Observed {
     fn describe(&self, doing: Doing) -> String {
         self.handlers.lock().describe(doing)
     }
+}
+
+/// The activity that has most likely made a worker slow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Suspect {
+    doing: Doing,
+    /// `false` if it may just as well be one of many short activities.
+    blocks: bool,
 }
 
 /// The worker's end. By default, no thread observes it.
@@ -111,9 +121,10 @@ impl Watchdog {
     }
 
     /// The longest activity of the current batch, if the thread has seen one.
-    pub(crate) fn suspect(&self) -> Option<Doing> {
+    pub(crate) fn suspect(&self) -> Option<Suspect> {
         let is_of_this_batch = self.observed.suspect_batch.load(Ordering::Acquire) == self.batch;
-        is_of_this_batch.then(|| Doing::unpack(self.observed.suspect.load(Ordering::Relaxed)))
+        let doing = Doing::unpack(self.observed.suspect.load(Ordering::Relaxed));
+        is_of_this_batch.then(|| Suspect { doing, blocks: self.observed.suspect_blocks.load(Ordering::Relaxed) })
     }
 }
 
@@ -128,10 +139,10 @@ impl Drop for Watchdog {
 impl Turn {
     /// Logs and counts that `suspect` has kept the worker from its other work.
     #[cold]
-    pub(crate) fn note_slow(&mut self, suspect: Option<Doing>, spent: Duration) {
+    pub(crate) fn note_slow(&mut self, suspect: Option<Suspect>, spent: Duration) {
         let worker = self.worker().index();
-        let callback = suspect.map_or_else(|| "unknown".to_owned(), |doing| self.watchdog.observed.describe(doing));
-        if suspect.is_some_and(|doing| doing.activity != Activity::Other) {
+        let callback = suspect.map_or_else(|| "unknown".to_owned(), |it| self.watchdog.observed.describe(it.doing));
+        if suspect.is_some_and(|it| it.blocks && it.doing.activity != Activity::Other) {
             tracing::warn!(worker, ?spent, callback, "a callback blocks its worker");
         } else {
             tracing::warn!(worker, ?spent, "a turn of a worker was slow; the machine may be overloaded");
