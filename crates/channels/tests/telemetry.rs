@@ -330,7 +330,7 @@ async fn ch_c35_the_request_is_logged_if_a_mount_asks_for_it() {
         (None, vec![]),
         (
             Some(Level::INFO),
-            vec![r#"INFO [] GET /socket/websocket?vsn=2.0.0&token=*** peer=Some(127.0.0.1:40000)"#.to_owned()],
+            vec![r#"INFO [] GET /socket/websocket?vsn=2.0.0&token=*** peer=127.0.0.1"#.to_owned()],
         ),
     ] {
         let options = MountOptions::new().with_log(None).with_transport_log(level);
@@ -359,8 +359,8 @@ async fn ch_x6_joins_and_events_are_logged() {
     let channel = r#"channel="telemetry::Room""#;
     let expected = [
         r#"connect socket="telemetry::UserSocket""#.to_owned(),
-        format!(r#"join topic="room:1" {channel}"#),
-        format!(r#"handle_in topic="room:1" {channel} event="wait""#),
+        format!(r#"join topic="room:1" {channel} peer=127.0.0.1"#),
+        format!(r#"handle_in topic="room:1" {channel} event="wait" peer=127.0.0.1"#),
     ];
     assert_eq!(spans, expected);
     socket.join("room:closed", json!({})).await.expect_err("refused");
@@ -368,7 +368,7 @@ async fn ch_x6_joins_and_events_are_logged() {
     socket.join("room:crash", json!({})).await.expect_err("crashed");
     let crashed = log.take();
     assert!(crashed[0].contains(r#"REFUSED JOIN result="crashed""#), "{crashed:?}");
-    assert!(crashed[1].starts_with("ERROR [] join panicked"), "{crashed:?}");
+    assert!(crashed[1].starts_with("ERROR [client] join panicked"), "{crashed:?}");
     socket.join("room:endless", json!({})).await.expect_err("timed out");
     log.expect(&[r#"INFO [join] REFUSED JOIN result="timed_out" duration=30s"#]);
 
@@ -377,13 +377,13 @@ async fn ch_x6_joins_and_events_are_logged() {
     log.expect(&[]);
 
     socket.join("nowhere", json!({})).await.expect_err("no channel");
-    log.expect(&[r#"WARN [] a client joins a topic that no channel serves; see Socket::channels topic="\"nowhere\"" served="room:*, phoenix:*, quiet:*, loud:*, desk, typed:*""#]);
+    log.expect(&[r#"WARN [client] a client joins a topic that no channel serves; see Socket::channels topic="\"nowhere\"" served="room:*, phoenix:*, quiet:*, loud:*, desk, typed:*""#]);
     socket.join("room:1", json!({})).await.expect("joined anew");
     assert!(log.take()[0].starts_with("DEBUG [] a client joins anew"));
     socket.join("room:3", json!({})).await.expect("the third");
     log.take();
     socket.join("room:4", json!({})).await.expect_err("one too many");
-    log.expect(&[r#"ERROR [] a client joins more channels than it may topic="room:4" max_channels=3 unsaid=0"#]);
+    log.expect(&[r#"ERROR [client] a client joins more channels than it may topic="room:4" max_channels=3 unsaid=0"#]);
     endpoint
         .connecting::<UserSocket>()
         .at("/socket/websocket")
@@ -428,7 +428,7 @@ async fn ch_a27_unreadable_events_are_logged_with_the_field_but_without_its_valu
     assert_eq!(log.take().iter().filter(|line| line.starts_with("WARN")).count(), 1, "one line a second");
     socket.join(long.as_str(), json!({})).await.expect_err("no channel");
     log.expect(&[&format!(
-        r#"WARN [] a client joins a topic that no channel serves; see Socket::channels topic="\"{}" served="room:*, phoenix:*, quiet:*, loud:*, desk, typed:*""#,
+        r#"WARN [client] a client joins a topic that no channel serves; see Socket::channels topic="\"{}" served="room:*, phoenix:*, quiet:*, loud:*, desk, typed:*""#,
         &shown[..39]
     )]);
     for level in ["DEBUG", "WARN"] {
@@ -449,7 +449,7 @@ async fn ch_a27_a_join_with_a_wrong_payload_is_logged_with_the_field() {
     let refused = socket.join("typed:a", json!({ "pin": "hunter2" })).await.expect_err("refused");
     assert_eq!(refused.as_json(), Some(r#"{"reason":"invalid payload"}"#));
     log.expect(&[
-        r#"WARN [] join: the client sent a payload of the wrong shape of="Typed" topic="typed:a" error="pin: invalid type: string, expected u32 at line 1 column 16""#,
+        r#"WARN [client] join: the client sent a payload of the wrong shape of="Typed" topic="typed:a" error="pin: invalid type: string, expected u32 at line 1 column 16""#,
     ]);
     socket.join("typed:a", json!({ "pin": "again" })).await.expect_err("refused");
     log.expect(&[]);
@@ -480,7 +480,7 @@ async fn ch_a32_a_callback_may_fail_with_any_error() {
         endpoint.run(sleep(Duration::from_millis(1))).await;
         let lines = log.take();
         assert_eq!(lines.len(), 1, "{lines:?}");
-        assert!(lines[0].starts_with(&format!("ERROR [] {what} failed")), "{lines:?}");
+        assert!(lines[0].starts_with(&format!("ERROR [client] {what} failed")), "{lines:?}");
         assert!(lines[0].contains(r#"of="Typed" topic="#) && lines[0].contains("the disk is gone"), "{lines:?}");
     }
     let answered = typed.push("read", json!({ "name": "there" }));
@@ -524,7 +524,7 @@ async fn ch_a21_a28_a_panic_while_reading_an_event_counts_as_an_exception() {
     desk.push("explode", json!({}));
     assert_push!(desk, "phx_error");
     log.expect(&[
-        r#"ERROR [] reading an event panicked; the channel ends channel="Desk" topic="desk" event="explode""#,
+        r#"ERROR [client] reading an event panicked; the channel ends channel="Desk" topic="desk" event="explode""#,
     ]);
     assert_eq!(endpoint.handle().stats().exceptions, 1);
 }

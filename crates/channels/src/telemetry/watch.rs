@@ -25,7 +25,7 @@ const OWN_TOPICS: &str = "phoenix";
 pub(crate) fn note_request(level: Option<Level>, request: &Request, redaction: &Redaction) {
     if let Some(level) = enabled(level) {
         let target = Escaped(redaction.target(&request.head.uri, &request.path_params));
-        log_at!(level, "{} {target}", request.head.method);
+        log_at!(level, peer = Peer::new(request.peer_addr).field(), "{} {target}", request.head.method);
     }
 }
 
