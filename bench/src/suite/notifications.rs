@@ -103,7 +103,8 @@ fn measure(
     }
     drop((server, users));
     if protocol == Protocol::Wingbeat {
-        // With huge pages, the first users make megabytes resident that later ones fill. These would look too cheap.
+        // Earlier releases use huge pages. Their first users then make megabytes resident that later ones fill, so these
+        // would look too cheap.
         let server = Server::start_as(command(program).env("MIMALLOC_ALLOW_THP", "0"), program, placement)?;
         (_, memory) = Users::new(server.target(), protocol).connect(USERS)?;
     }

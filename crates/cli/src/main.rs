@@ -3,6 +3,7 @@
 // `println!` panics if its pipe is closed. Print with the module `output`.
 #![warn(clippy::print_stdout, clippy::print_stderr)]
 
+mod allocator;
 mod bench;
 mod client;
 mod completions;
@@ -37,9 +38,6 @@ mod token;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// WebSockets and real-time channels.
 #[derive(Debug, Parser)]
@@ -83,7 +81,10 @@ fn main() -> ExitCode {
     // If this fails, the default stays, and the server warns when it gets near it.
     let _ = wingbeat::transport::raise_open_files_limit();
     let outcome = match cli.command.unwrap_or(Command::Serve(cli.serve)) {
-        Command::Serve(serve) => serve.run().map(|()| ExitCode::SUCCESS),
+        Command::Serve(serve) => {
+            allocator::keep_small();
+            serve.run().map(|()| ExitCode::SUCCESS)
+        }
         Command::Connect(connect) => connect.run(),
         Command::Join(join) => join.run(),
         Command::Inspect(inspect) => inspect.run(),

@@ -11,6 +11,7 @@ mod inspect;
 mod inspect_tui;
 mod join;
 mod listen;
+mod memory;
 mod metrics;
 mod new;
 mod nodes;

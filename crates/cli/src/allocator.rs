@@ -1,0 +1,34 @@
+//! The allocator of the program, and its settings for a server that runs for a long time in little memory.
+
+use std::time::Duration;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// How often the allocator gets the chance to return free memory to the system.
+const COLLECT_INTERVAL: Duration = Duration::from_secs(5);
+
+// SAFETY: this is the declaration in `mimalloc.h`. The function has no preconditions, and any thread may call it.
+#[allow(unsafe_code, reason = "the crate `mimalloc` has no safe form of this function")]
+unsafe extern "C" {
+    safe fn mi_collect(force: bool);
+}
+
+/// Keeps the resident memory of the process close to what it uses. Call this before the workers start.
+pub(crate) fn keep_small() {
+    // With transparent huge pages, each thread would take 4 MiB for its first few allocations.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
+    // mimalloc returns free memory only during later calls, and an idle server makes none.
+    let collect = || {
+        loop {
+            std::thread::sleep(COLLECT_INTERVAL);
+            // mimalloc collects only for a thread that has allocated.
+            drop(std::hint::black_box(Box::new(0_u8)));
+            mi_collect(true);
+        }
+    };
+    if let Err(error) = std::thread::Builder::new().name("allocator".into()).spawn(collect) {
+        crate::output::remark(format_args!("wingbeat: cannot start the thread that returns free memory: {error}"));
+    }
+}
