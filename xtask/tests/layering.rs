@@ -190,6 +190,7 @@ const PURE_FILES: &[&str] = &[
 /// own.
 const TRANSPORT_LAYERS: &[&[&str]] = &[
     &["clock.rs", "closed.rs", "id.rs", "message.rs", "observer", "send_error.rs", "system"],
+    &["budget.rs", "budget"],
     &["stream"],
     &["output"],
     &["connection", "options"],

@@ -63,6 +63,7 @@ impl Config {
     /// | `WINGBEAT_LISTEN` | the address to listen on, such as `0.0.0.0:4000` |
     /// | `PORT` | the port to listen on at `127.0.0.1`; `WINGBEAT_LISTEN` overrides it |
     /// | `WINGBEAT_THREADS` | the number of workers |
+    /// | `WINGBEAT_MEMORY` | the [memory](transport::Config::memory_bytes) that the process may use, such as `512MiB` |
     /// | `WINGBEAT_SECRET` | the secret that signs tokens |
     /// | `WINGBEAT_MAX_CONNECTIONS`, `WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS` | a number |
     /// | `WINGBEAT_CONNECT_RATE`, `WINGBEAT_JOIN_RATE` | a [`Rate`](crate::Rate) such as `20/s:100`, or `off` |
@@ -99,6 +100,9 @@ impl Config {
         }
         if let Some(threads) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_THREADS")? {
             config.transport.threads = threads.get();
+        }
+        if let Some(Memory(bytes)) = read(&variable, "WINGBEAT_MEMORY")? {
+            config.transport.memory_bytes = bytes;
         }
         if let Some(most) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_MAX_CONNECTIONS")? {
             config.transport.max_connections = most.get();
@@ -185,9 +189,10 @@ impl Config {
 }
 
 /// All settings whose names begin with `WINGBEAT_`.
-const NAMES: [&str; 11] = [
+const NAMES: [&str; 12] = [
     "WINGBEAT_LISTEN",
     "WINGBEAT_THREADS",
+    "WINGBEAT_MEMORY",
     "WINGBEAT_SECRET",
     "WINGBEAT_MAX_CONNECTIONS",
     "WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS",
@@ -248,6 +253,26 @@ fn rate_limits(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<Ra
         }
     }
     Ok(limits)
+}
+
+/// A size in bytes, or with a binary unit as Kubernetes writes it.
+struct Memory(usize);
+
+impl FromStr for Memory {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let (number, unit) = text.split_at(text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len()));
+        let factor: usize = match unit.trim_start() {
+            "" => 1,
+            "Mi" | "MiB" => 1 << 20,
+            "Gi" | "GiB" => 1 << 30,
+            _ => return Err(()),
+        };
+        // A smaller number most likely lacks its unit.
+        let bytes = number.parse().ok().and_then(|number| factor.checked_mul(number));
+        bytes.filter(|bytes| *bytes >= 16 << 20).map(Self).ok_or(())
+    }
 }
 
 struct RateOrOff(Option<Rate>);
@@ -361,6 +386,7 @@ fn expected(name: &str) -> &'static str {
     match name {
         "PORT" => "a port such as 4000",
         "WINGBEAT_LISTEN" => "an address such as 127.0.0.1:4000",
+        "WINGBEAT_MEMORY" => "a size of at least 16MiB, such as 512MiB, 2GiB or a number of bytes",
         "WINGBEAT_RATE_LIMITS" => "on, off or dry_run",
         name if name.ends_with("_RATE") => "a rate such as 20/s, 20/s:100 or 30/min, or off",
         _ => "a number above 0",
@@ -386,6 +412,20 @@ mod tests {
                 variables.iter().find(|(key, _)| *key == name).map(|(_, value)| value.into())
             });
             assert!(error.unwrap_err().to_string().starts_with(variables[0].0));
+        }
+    }
+
+    #[test]
+    fn the_memory_is_a_size_with_a_binary_unit() {
+        let read = |value: &str| {
+            let config = Config::from_variables(|name| (name == "WINGBEAT_MEMORY").then(|| value.into()));
+            config.map(|config| config.transport.memory_bytes >> 20)
+        };
+        for (value, mib) in [("512MiB", 512), ("512Mi", 512), ("2 GiB", 2048), ("536870912", 512)] {
+            assert_eq!(read(value), Ok(mib), "{value}");
+        }
+        for value in ["512", "512M", "1.5GiB", "GiB", "-1", "0GiB", "99999999999999GiB"] {
+            assert!(read(value).unwrap_err().to_string().contains("expected a size of at least 16MiB"), "{value}");
         }
     }
 

@@ -8,11 +8,15 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 use wingbeat_channels::testing::{TestChannel, TestEndpoint, assert_push, assert_reply, refute_push};
 use wingbeat_channels::{
-    Channel, Config, ConnectInfo, Context, Endpoint, Joined, Outcome, Params, Payload, Refusal, Routes, Socket, Topic,
+    Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, Outcome, Params, Payload, Refusal, Routes,
+    Running, Socket, Topic, not_found,
 };
+use wingbeat_testkit::frame::{FIN, TEXT, masked};
+use wingbeat_testkit::{Peer, eventually};
 use wingbeat_transport::{CloseCode, Drain};
 
 const SECOND: Duration = Duration::from_secs(1);
+const KB: usize = 1000;
 const MB: usize = 1_000_000;
 
 struct Anyone;
@@ -23,7 +27,15 @@ struct Worker(Vec<u32>);
 #[derive(Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 enum Job {
-    Work { n: u32, ms: u64 },
+    Work {
+        n: u32,
+        ms: u64,
+    },
+    /// Has a large reply.
+    Load {
+        n: u32,
+        ms: u64,
+    },
 }
 
 /// The numbers that the channels which have ended had handled.
@@ -39,6 +51,10 @@ impl Socket for Anyone {
     async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
         Ok(Self)
     }
+
+    fn id(&self) -> Option<String> {
+        Some("anyone".into())
+    }
 }
 
 impl Channel for Worker {
@@ -49,11 +65,15 @@ impl Channel for Worker {
         Ok(Self(Vec::new()).into())
     }
 
-    async fn handle_in(&mut self, Job::Work { n, ms }: Job, _: &mut Context<Self>) -> Outcome {
+    async fn handle_in(&mut self, job: Job, _: &mut Context<Self>) -> Outcome {
+        let (Job::Work { n, ms } | Job::Load { n, ms }) = job;
         if ms > 0 {
             sleep(Duration::from_millis(ms)).await;
         }
         self.0.push(n);
+        if let Job::Load { .. } = job {
+            return Outcome::ok(Payload::Binary(vec![0; 500 * KB].into()));
+        }
         if n == LAST { Outcome::ok(json!({ "numbers": self.0 })) } else { Outcome::NoReply }
     }
 
@@ -66,7 +86,13 @@ impl Channel for Worker {
 const LAST: u32 = u32::MAX;
 
 fn start() -> TestEndpoint {
-    TestEndpoint::start(Endpoint::new(Config::new()).socket::<Anyone>("/socket"))
+    start_with_budget(256 * MB)
+}
+
+fn start_with_budget(input_bytes: usize) -> TestEndpoint {
+    let mut config = Config::new();
+    config.transport.memory_bytes = 4 * input_bytes;
+    TestEndpoint::start(Endpoint::new(config).socket::<Anyone>("/socket"))
 }
 
 async fn join(endpoint: &TestEndpoint, topic: &str) -> TestChannel {
@@ -90,19 +116,19 @@ async fn expect_all(channel: &TestChannel, count: u32) {
 }
 
 fn handled_until_end(channel: &TestChannel) -> Option<Vec<u32>> {
-    ENDED.lock().unwrap().iter().find(|(topic, _)| topic == channel.topic()).map(|(_, all)| all.clone())
+    handled_in(channel.topic())
 }
 
-/// Clients whose waiting pushes take all shared memory of the mount for 10 s.
-async fn crowd(endpoint: &TestEndpoint) -> Vec<TestChannel> {
-    let mut crowd = Vec::new();
-    for _ in 0..9 {
-        let channel = join(endpoint, "work:crowd").await;
-        push_all(&channel, 2, 10_000, 7_400_000);
-        channel.socket().heartbeat().await;
-        crowd.push(channel);
-    }
-    crowd
+fn handled_in(name: &str) -> Option<Vec<u32>> {
+    ENDED.lock().unwrap().iter().find(|(topic, _)| topic.as_str() == name).map(|(_, all)| all.clone())
+}
+
+/// A client with `count` pushes of `bytes`, each of which takes 4 s.
+async fn holding(endpoint: &TestEndpoint, topic: &str, count: u32, bytes: usize) -> TestChannel {
+    let channel = join(endpoint, topic).await;
+    push_all(&channel, count, 4000, bytes);
+    endpoint.run(sleep(SECOND / 100)).await;
+    channel
 }
 
 /// How long the server takes to read what the client has sent so far.
@@ -156,29 +182,87 @@ async fn one_large_push_may_take_any_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_clients_of_a_mount_share_128_mib_and_give_them_back() {
-    let endpoint = start();
-    let crowd = crowd(&endpoint).await;
-    let slow = join(&endpoint, "work:slow").await;
-    let (_, other) = slow.socket().join("work:other", json!({})).await.unwrap();
-    push_all(&slow, 2, 1000, MB);
-    assert!(time_to_read(&other).await >= SECOND);
-    expect_all(&crowd[8], 2).await;
-    push_all(&slow, 2, 1000, MB);
-    assert!(time_to_read(&other).await < SECOND);
+async fn a_short_budget_slows_only_the_clients_above_their_share() {
+    let endpoint = start_with_budget(16 * MB);
+    let mut crowd = Vec::new();
+    for _ in 0..3 {
+        crowd.push(holding(&endpoint, "work:crowd", 2, 1500 * KB).await);
+    }
+    for (bytes, is_slowed) in [(100 * KB, false), (1500 * KB, true)] {
+        let slow = join(&endpoint, "work:slow").await;
+        let (_, other) = slow.socket().join("work:other", json!({})).await.unwrap();
+        push_all(&slow, 2, 1000, bytes);
+        assert_eq!(time_to_read(&other).await >= SECOND, is_slowed, "{bytes} bytes");
+        expect_all(&slow, 2).await;
+    }
+    for channel in &crowd {
+        expect_all(channel, 2).await;
+    }
+    let (_, other) = crowd[0].socket().join("work:other", json!({})).await.unwrap();
+    push_all(&crowd[0], 2, 1000, 3 * MB);
+    assert!(time_to_read(&other).await < SECOND, "the memory is free again");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_budget_ends_the_client_with_the_most_and_its_callback() {
+    let endpoint = start_with_budget(MB);
+    let largest = holding(&endpoint, "work:largest", 1, 3 * MB).await;
+    let others = [holding(&endpoint, "work:a", 1, 600 * KB).await, holding(&endpoint, "work:b", 1, 600 * KB).await];
+    assert_eq!(largest.socket().close_code(), Some(CloseCode::TRY_AGAIN_LATER));
+    for channel in &others {
+        expect_all(channel, 1).await;
+    }
+    assert_eq!(handled_until_end(&largest), None, "the callback had no grace period");
 }
 
 #[tokio::test(start_paused = true)]
 async fn pushes_that_outlive_their_connection_still_count() {
-    let endpoint = start();
-    for channel in crowd(&endpoint).await {
-        channel.socket().__memory_client().close(CloseCode::NORMAL, "");
-        channel.socket().closed().await;
+    for (topic, rejoins, others, handled) in
+        [("work:kept", false, 1, Some(vec![0])), ("work:lost", false, 2, None), ("work:rejoined", true, 2, None)]
+    {
+        let endpoint = start_with_budget(MB);
+        let gone = holding(&endpoint, topic, 1, 3 * MB).await;
+        if rejoins {
+            gone.socket().send_text(&format!(r#"["9","9","{topic}","phx_join",{{}}]"#));
+        }
+        gone.socket().__memory_client().close(CloseCode::NORMAL, "");
+        gone.socket().closed().await;
+        let mut channels = Vec::new();
+        for _ in 0..others {
+            channels.push(holding(&endpoint, "work:other", 1, 600 * KB).await);
+        }
+        endpoint.run(sleep(10 * SECOND)).await;
+        assert_eq!(handled_until_end(&gone), handled, "{topic}");
     }
-    let slow = join(&endpoint, "work:slow").await;
-    let (_, other) = slow.socket().join("work:other", json!({})).await.unwrap();
-    push_all(&slow, 2, 1000, MB);
-    assert!(time_to_read(&other).await >= SECOND);
+}
+
+/// Asks for 100 large replies, of which only the first has to wait, and does not read. This needs a real socket, because
+/// a client of the kit takes all output.
+fn ask_without_reading(topic: &str) -> (Running, EndpointHandle, Peer) {
+    let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
+    let endpoint = Endpoint::new(config).socket::<Anyone>("/socket");
+    let (handle, running) = (endpoint.handle(), endpoint.start(not_found()).unwrap());
+    let mut peer = Peer::open(running.local_addr(), "/socket/websocket?vsn=2.0.0");
+    peer.send_text(&json!(["1", "1", topic, "phx_join", {}]).to_string());
+    peer.recv_text();
+    let load = |n: u32| json!(["1", "2", topic, "load", { "n": n, "ms": u64::from(n == 0) }]).to_string();
+    peer.write(&(0..100).flat_map(|n| masked(FIN | TEXT, load(n).as_bytes())).collect::<Vec<_>>());
+    eventually("the output is congested", || running.workers().stats().output_bytes > 0);
+    (running, handle, peer)
+}
+
+#[test]
+fn queued_pushes_wait_until_their_client_reads() {
+    let (_running, _, mut peer) = ask_without_reading("work:reader");
+    (0..100).for_each(|_| drop(peer.recv_binary()));
+}
+
+#[test]
+fn a_channel_that_waits_for_its_client_to_read_terminates_when_it_is_kicked() {
+    let (_running, handle, _peer) = ask_without_reading("work:kicked");
+    handle.kick("anyone", "work:kicked").unwrap();
+    eventually("the channel terminates", || handled_in("work:kicked").is_some());
+    assert!(handled_in("work:kicked").unwrap().len() < 100);
 }
 
 #[tokio::test(start_paused = true)]

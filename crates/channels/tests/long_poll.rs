@@ -2,6 +2,7 @@
 //! older clients of this project, which must continue to work. Each row of `conformance/rows/channels.tsv` needs a test
 //! with its id in the name, such as `ch_l1`.
 
+mod budgets;
 mod repeats;
 mod slow_links;
 

@@ -4,12 +4,20 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::budget::Budgets;
 use crate::http::config::{Http2Config, IDLE_TIMEOUT};
 use crate::observer::redaction::Redaction;
 use crate::server::listener::Listener;
+use crate::system::memory_limit;
 
 /// The maximum of [`Config::spin`].
 pub(crate) const MAX_SPIN: Duration = Duration::from_micros(50);
+
+/// The memory that the budgets assume if the process has no limit.
+const DEFAULT_MEMORY_BYTES: usize = 1 << 30;
+
+/// Beyond this number of workers, the default budget for each one's output shrinks no further: it must hold a burst.
+const MAX_OUTPUT_SHARES: usize = 8;
 
 /// The options of a server: its addresses, limits and timeouts. The defaults suit a public server.
 #[derive(Clone, Debug)]
@@ -66,8 +74,18 @@ pub struct Config {
     /// The size of the operating system's send buffer for each TCP connection (SO_SNDBUF). The system treats it as a
     /// hint. Default: `None`, the system decides. It may then buffer megabytes for a peer that does not read.
     pub send_buffer_bytes: Option<usize>,
-    /// The memory for all output that waits for the peers of one worker, in bytes. Default: `None`, which divides
-    /// 256 MiB among the workers, but gives each at least 32 MiB. A message for many connections counts once.
+    /// The memory that the process may use, in bytes. Default: the limit of its cgroup on Linux, or 1 GiB if it has
+    /// none. A quarter of it is the default for the [output](Self::output_budget_bytes) of all workers.
+    ///
+    /// Another quarter is the budget for input: messages that are arriving or wait to be handled, and the bodies that
+    /// mounts read. When that is exceeded, the server closes the connection that holds the most with 1013, or refuses
+    /// the request with [`BodyError::Busy`](crate::BodyError::Busy). The largest holder may exceed the budget while all
+    /// others fit into it. Up to 16 KiB for each connection do not count.
+    pub memory_bytes: usize,
+    /// The memory for all output that waits for the peers of one worker, in bytes. Default: `None`, which divides a
+    /// quarter of [`memory_bytes`](Self::memory_bytes) among the workers, but gives each at least an eighth of that
+    /// quarter. A message for many connections counts once. The copies that long polling makes count, too, and may take
+    /// half of the budgets of all workers.
     ///
     /// Beyond it the worker drops the connections whose peers have read nothing for the longest time, without a Close.
     /// Their handlers get [`Cause::SlowConsumer`](crate::Cause::SlowConsumer). It never drops the only connection that
@@ -107,6 +125,7 @@ impl Default for Config {
             max_headers: 100,
             read_buffer_bytes: 512 << 10,
             send_buffer_bytes: None,
+            memory_bytes: memory_limit().unwrap_or(DEFAULT_MEMORY_BYTES),
             output_budget_bytes: None,
             max_inbox_commands: 1 << 20,
             spin: Duration::ZERO,
@@ -135,6 +154,8 @@ impl Config {
         fn with_read_buffer_bytes(read_buffer_bytes: usize);
         /// Sets the size of the operating system's send buffer for each TCP connection; `None` lets the system decide.
         fn with_send_buffer_bytes(send_buffer_bytes: Option<usize>);
+        /// Sets the memory that the process may use, from which the budgets for input and output follow.
+        fn with_memory_bytes(memory_bytes: usize);
         /// Sets the memory for all output that waits for the peers of one worker.
         fn with_output_budget_bytes(output_budget_bytes: usize);
         /// Sets the maximum number of commands from other threads in one worker's inbox.
@@ -151,9 +172,16 @@ impl Config {
         fn with_redaction(redaction: Redaction);
     }
 
-    /// The budget for the output of each worker, in bytes. The smallest default has space for one whole burst.
+    /// The budget for the output of each worker, in bytes.
     pub(crate) fn worker_output_bytes(&self) -> usize {
-        self.output_budget_bytes.unwrap_or(((256 << 20) / self.threads.max(1)).max(32 << 20))
+        self.output_budget_bytes.unwrap_or(self.memory_bytes / 4 / self.threads.clamp(1, MAX_OUTPUT_SHARES))
+    }
+
+    /// The budgets that the workers share.
+    pub(crate) fn budgets(&self) -> Budgets {
+        let quarter = self.memory_bytes / 4;
+        let output_bytes = self.output_budget_bytes.map_or(quarter, |each| each.saturating_mul(self.threads.max(1)));
+        Budgets::new(quarter, output_bytes / 2)
     }
 
     /// Adds an address to listen on. [`listen`](Self::listen) is then ignored.
@@ -181,5 +209,21 @@ impl Config {
     #[must_use]
     pub fn with_spin(self, spin: Duration) -> Self {
         Self { spin: spin.min(MAX_SPIN), ..self }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_output_budget_follows_the_memory() {
+        for (memory_bytes, threads, mib) in
+            [(DEFAULT_MEMORY_BYTES, 1, 256), (DEFAULT_MEMORY_BYTES, 64, 32), (512 << 20, 2, 64), (512 << 20, 64, 16)]
+        {
+            let config = Config::default().with_memory_bytes(memory_bytes).with_threads(threads);
+            assert_eq!(config.worker_output_bytes(), mib << 20);
+            assert_eq!(config.with_output_budget_bytes(7).worker_output_bytes(), 7);
+        }
     }
 }

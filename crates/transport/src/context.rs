@@ -279,6 +279,19 @@ impl Context<'_> {
         self.connection().is_congested()
     }
 
+    /// For `wingbeat-channels`: if so much output is queued that the server does not read from the peer, returns a
+    /// future that waits until it reads again or the connection ends.
+    #[doc(hidden)]
+    #[inline]
+    pub fn wait_for_space(&mut self) -> Option<impl Future<Output = ()> + Send + use<>> {
+        if !self.is_congested() || !self.is_open() || self.connection_ref().has_space() {
+            return None;
+        }
+        let (notifier, space) = tokio::sync::oneshot::channel();
+        self.connection().wait_instead_of_cancelled(notifier);
+        Some(async { _ = space.await })
+    }
+
     /// Returns a group whose messages to this connection were dropped, and how many were dropped since this method last
     /// returned the group. Returns `None` if there is no such group, or if the output queue has no space for a message
     /// about it. [`handle_drained`](crate::Handler::handle_drained) is called when there is space, and when the peer

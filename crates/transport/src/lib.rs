@@ -41,6 +41,7 @@ macro_rules! setters {
     )*};
 }
 
+mod budget;
 mod clock;
 mod closed;
 mod config;
@@ -65,6 +66,8 @@ mod system;
 mod websocket;
 mod worker;
 
+#[doc(hidden)]
+pub use crate::budget::Claim;
 pub use crate::clock::timeout;
 pub use crate::closed::{Cause, Closed};
 pub use crate::config::Config;

@@ -10,6 +10,7 @@ use futures_util::{FutureExt as _, StreamExt};
 use tokio::sync::{mpsc, oneshot};
 use wingbeat_websocket::{CloseCode, Fragment, Message, MessageKind, OwnedMessage};
 
+use crate::budget::Claim;
 use crate::closed::Closed;
 use crate::context::Context;
 use crate::handle::ConnectionHandle;
@@ -22,6 +23,9 @@ use crate::worker::task_guard::TaskGuard;
 
 /// The size of the queue, in messages. The docs of [`WebSocket::waiting_messages`] and `README.md` name it, too.
 const MAX_WAITING: usize = 16;
+
+/// When large messages of this size are queued, the server reads on only after the task has received them.
+const MAX_WAITING_BYTES: usize = 4 << 20;
 
 /// What [`WebSocket::recv_any`] returns: by default, only messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +95,7 @@ impl WebSocket {
         F: FnOnce(WebSocket) -> Fut + Send + 'static,
         Fut: Future<Output = ()> + Send + 'static,
     {
-        Accepted { serve: Some(serve), messages: None, closed: None }
+        Accepted { serve: Some(serve), messages: None, closed: None, queued: None }
     }
 
     /// Returns the next message, or `None` once the connection is closed. Cancel-safe: no message is lost if the future
@@ -167,7 +171,7 @@ impl WebSocket {
         }
     }
 
-    /// The number of messages in the queue. At 16 the server stops reading from the peer.
+    /// The number of messages in the queue. At 16, or at 4 MiB of large ones, the server stops reading from the peer.
     #[must_use]
     pub fn waiting_messages(&self) -> usize {
         self.messages.len()
@@ -201,6 +205,8 @@ struct Accepted<F> {
     serve: Option<F>,
     messages: Option<mpsc::Sender<Incoming>>,
     closed: Option<oneshot::Sender<Closed>>,
+    /// Counts the large messages that were queued since the queue was last empty.
+    queued: Option<Box<Claim>>,
 }
 
 impl<F, Fut> Handler for Accepted<F>
@@ -248,7 +254,11 @@ where
     /// Continues to read if the queue has space. This must be checked again here, because the queue may have filled up
     /// since the task sent [`ResumeReading`].
     fn handle_info(&mut self, _: Info, cx: &mut Context<'_>) {
-        if self.messages.as_ref().is_some_and(|messages| messages.capacity() > 0 || messages.is_closed()) {
+        let Some(messages) = &self.messages else { return };
+        if messages.capacity() == MAX_WAITING || messages.is_closed() {
+            self.queued = None;
+        }
+        if !self.is_full() {
             cx.resume();
         }
     }
@@ -262,12 +272,25 @@ where
 }
 
 impl<F> Accepted<F> {
-    fn hand_over(&self, incoming: Incoming, cx: &mut Context<'_>) {
+    fn is_full(&self) -> bool {
+        let has_large = self.queued.as_ref().is_some_and(|claim| claim.bytes() >= MAX_WAITING_BYTES);
+        self.messages.as_ref().is_some_and(|messages| (messages.capacity() == 0 || has_large) && !messages.is_closed())
+    }
+
+    fn hand_over(&mut self, incoming: Incoming, cx: &mut Context<'_>) {
         let Some(messages) = &self.messages else { return };
+        let bytes = match &incoming {
+            Incoming::Message(message) => message.as_message().as_bytes().len(),
+            Incoming::Fragment(fragment) => fragment.bytes().len(),
+            Incoming::UncheckedText(bytes) | Incoming::Ping(bytes) | Incoming::Pong(bytes) => bytes.len(),
+        };
         // An open connection has space in the queue, because reading pauses when it is full. If the task has dropped the
         // queue, the message is not needed.
-        let _ = messages.try_send(incoming);
-        if messages.capacity() == 0 && !messages.is_closed() {
+        if messages.try_send(incoming).is_ok() && bytes > Claim::UNCOUNTED_BYTES {
+            let claim = self.queued.get_or_insert_with(|| Box::new(cx.claim_input()));
+            claim.set(claim.bytes() + bytes);
+        }
+        if self.is_full() {
             cx.pause();
         }
     }

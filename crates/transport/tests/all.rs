@@ -23,6 +23,7 @@ mod http;
 mod http_answers;
 #[cfg(feature = "axum")]
 mod http_mount;
+mod input_budget;
 mod keep_alive;
 mod lanes;
 mod memory;

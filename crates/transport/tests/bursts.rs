@@ -264,6 +264,20 @@ fn the_only_peer_with_waiting_output_may_exceed_the_budget() {
     peer.expect(0..2, 3 * MIB);
 }
 
+#[test]
+fn the_copies_of_long_polling_count_towards_the_budget() {
+    let (server, _clock) = start(config().with_output_budget_bytes(4 * MIB));
+    let stuck = [(); 2].map(|()| open(&server, options()));
+    let is_open = |peer: &&Peer| peer.is_open(&server);
+    // The first message of each leaves the worker.
+    stuck.iter().for_each(|peer| assert_eq!(broadcast(&server, &[peer], 4, MIB / 2), 4));
+    assert_eq!(stuck.iter().filter(is_open).count(), 2);
+    let polled = open(&server, options());
+    server.running().workers().count_memory_of(&polled.client, |_| ());
+    broadcast(&server, &[&polled], 1, 2 * MIB);
+    eventually("one is dropped", || stuck.iter().filter(is_open).count() == 1);
+}
+
 /// The server stops reading from such a peer, and keeps what it has read and not handled.
 #[test]
 fn peers_that_send_and_never_read_count_towards_the_budget() {

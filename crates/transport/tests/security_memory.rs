@@ -188,6 +188,31 @@ fn ws_sec10_sec33_peers_that_ask_and_never_read_cost_a_bounded_sum() {
     eventually("they are gone", || server.running().connections() == 0);
 }
 
+#[test]
+fn an_idle_http_connection_keeps_no_buffer_of_its_upload() {
+    let _alone = alone();
+    const PEERS: usize = 20;
+    let upload = axum::routing::post(async |body: axum::body::Bytes| body.len().to_string());
+    let server = TestServer::of(Server::new(config()).start(axum::Router::new().route("/", upload)).expect("a port"));
+    let request = format!("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 2000000\r\n\r\n{}", "x".repeat(2_000_000));
+    let mut peers: Vec<_> = (0..PEERS).map(|_| server.connect()).collect();
+    let before = HELD.load(Relaxed);
+    peers.iter_mut().for_each(|peer| assert_eq!(peer.ask(&request).status, 200));
+    let each = (HELD.load(Relaxed) - before) / PEERS as isize;
+    assert!(each < 64 << 10, "{each} bytes");
+}
+
+#[test]
+fn an_idle_worker_frees_the_buffer_of_a_large_message() {
+    let _alone = alone();
+    let (server, events) = support::probe_server(options(), support::silent);
+    let (mut peer, frame) = (server.open("/"), masked(FIN | TEXT, &vec![b'x'; 4_000_000]));
+    let before = HELD.load(Relaxed);
+    peer.write(&frame);
+    drop((events.opened(), events.text()));
+    eventually("the buffer is freed", || HELD.load(Relaxed) - before < 500_000);
+}
+
 /// How many connections each address has, and the most it has had.
 type ByAddress = Arc<Mutex<HashMap<IpAddr, (usize, usize)>>>;
 

@@ -58,6 +58,15 @@ impl Assembler {
         self.frame.is_some()
     }
 
+    pub(crate) fn buffer_bytes(&self) -> usize {
+        self.payload.capacity()
+    }
+
+    /// The size of the message at the end of its current frame.
+    pub(crate) fn announced_bytes(&self) -> usize {
+        self.payload.len() + self.frame.as_ref().map_or(0, PartialFrame::remaining_bytes)
+    }
+
     /// Begins the next frame of the message and checks the limits. No memory is reserved for its payload.
     pub(crate) fn begin(&mut self, frame: PartialFrame, limits: &Limits) -> Result<(), ProtocolError> {
         self.fragments += 1;

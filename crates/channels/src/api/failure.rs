@@ -107,6 +107,7 @@ impl From<BodyError> for Failure {
         match error {
             BodyError::TooLarge(max) => Self::too_large("body", format!("expected at most {max} bytes, found more")),
             BodyError::TooSlow => Self::new(StatusCode::REQUEST_TIMEOUT, "timeout", error).at("body"),
+            BodyError::Busy => Self::unavailable(error.to_string()),
             _ => Invalid::new("body", error.to_string()).into(),
         }
     }

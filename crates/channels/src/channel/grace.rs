@@ -1,11 +1,13 @@
 //! The last callbacks of a channel that has to end. Each has a time limit, and a shutdown waits for them.
 
 use std::collections::VecDeque;
+use std::future::pending;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{MessageBuf, Topic};
-use wingbeat_transport::TaskGuard;
+use wingbeat_transport::{Claim, TaskGuard};
 
 use super::actor::{Activation, Done};
 use super::info::Info;
@@ -28,9 +30,17 @@ pub(crate) struct Grace {
 }
 
 impl Grace {
-    /// Lets a callback run for the grace period, then drops it at its `await`.
-    async fn run(&self, mut activation: Activation) -> Option<Done> {
-        let done = within(self.period, &mut activation).await;
+    /// Lets a callback run for the grace period, then drops it at its `await`. The period ends early if the server's
+    /// budget needs the memory of `claim`.
+    async fn run(&self, mut activation: Activation, claim: Option<&Claim>) -> Option<Done> {
+        let done = tokio::select! {
+            biased;
+            done = within(self.period, &mut activation) => done,
+            () = async { if let Some(claim) = claim { claim.ended().await } else { pending().await } } => {
+                warn_throttled!(topic = self.topic.as_str(), "ending a shutdown_grace early: the input budget is full");
+                None
+            }
+        };
         discard(activation);
         done
     }
@@ -42,9 +52,10 @@ impl Grace {
         activation: Activation,
         mut queued: VecDeque<QueuedWork>,
         right: Option<&Right>,
+        claim: Option<&Claim>,
     ) -> Option<Done> {
         let (begun, topic) = (Instant::now(), &self.topic);
-        let mut done = self.run(activation).await;
+        let mut done = self.run(activation, claim).await;
         while begun.elapsed() < self.period && !queued.is_empty() {
             let actor = match done {
                 Some(Done::Joined(actor, ..) | Done::Handled(actor, Outcome::NoReply | Outcome::Reply(_))) => actor,
@@ -63,7 +74,7 @@ impl Grace {
                 }
             };
             done = match activation {
-                Ok(activation) => self.run(activation).await,
+                Ok(activation) => self.run(activation, claim).await,
                 Err(actor) => Some(Done::Crashed(actor)),
             };
         }
@@ -82,7 +93,7 @@ impl Grace {
 
     /// Lets `terminate` run for the grace period.
     pub(super) async fn terminate(&self, terminating: Activation) {
-        if self.run(terminating).await.is_none() {
+        if self.run(terminating, None).await.is_none() {
             self.log_cancelled_terminate();
         }
     }

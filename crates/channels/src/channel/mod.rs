@@ -32,7 +32,7 @@ pub use outcome::{Outcome, Reply};
 pub(crate) use raw::{Panicked, Raw, RawJoin};
 pub use raw::{RawChannel, RawContext};
 pub(crate) use right::Right;
-pub(crate) use task::{Finished, SpareTask, Task, TimeLimit, Units};
+pub(crate) use task::{Finished, SpareTask, Task, TimeLimit};
 use tracing::Level;
 use wingbeat_base::warn_throttled;
 use wingbeat_phoenix::{FromEvent, Payload, Topic};

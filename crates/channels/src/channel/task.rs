@@ -12,9 +12,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 use wingbeat_phoenix::Topic;
-use wingbeat_transport::{ConnectionHandle, timeout};
+use wingbeat_transport::{Claim, ConnectionHandle, timeout};
 
 use super::actor::{Activation, Done};
 use super::command::ChannelCommand;
@@ -61,16 +61,14 @@ pub(crate) struct Finished {
 struct Cancel {
     reason: Reason,
     queued: VecDeque<QueuedWork>,
-    units: Units,
+    /// Counts the client's messages that the channel still holds.
+    claim: Option<Box<Claim>>,
     /// Set if the connection has ended.
     right: Option<Box<Right>>,
 }
 
-/// The share of a mount's memory that the waiting pushes of one client hold.
-pub(crate) type Units = Option<Arc<OwnedSemaphorePermit>>;
-
 impl Cancel {
-    const CLOSED: Self = Self { reason: Reason::Closed, queued: VecDeque::new(), units: None, right: None };
+    const CLOSED: Self = Self { reason: Reason::Closed, queued: VecDeque::new(), claim: None, right: None };
 }
 
 impl Finished {
@@ -119,6 +117,8 @@ impl Report {
 pub(crate) struct Task {
     cancel: Option<oneshot::Sender<Cancel>>,
     is_dismissed: Arc<AtomicBool>,
+    /// Set if the task waits only for the client to read. Dropping it ends the wait.
+    pub(crate) wait: Option<oneshot::Sender<()>>,
 }
 
 /// How long a waiting callback may take if its channel is not told to end.
@@ -146,7 +146,7 @@ impl Task {
         let report = Report { connection, finished: Some(finished) };
         let is_dismissed = Arc::<AtomicBool>::default();
         guard.spawn(IS_DISMISSED.scope(is_dismissed.clone(), run_all(activation, report, limit)));
-        Self { cancel: Some(cancel), is_dismissed }
+        Self { cancel: Some(cancel), is_dismissed, wait: None }
     }
 
     /// From now on, what the callback pushes or tracks has no effect.
@@ -155,21 +155,28 @@ impl Task {
     }
 
     /// Tells the callback to end within its grace period, then terminates the channel with `reason`. The task then
-    /// reports `Terminated`.
-    pub(crate) fn cancel(&mut self, reason: Reason) {
-        self.send(Cancel { reason, ..Cancel::CLOSED });
+    /// reports `Terminated`. It holds `claim` until then, and loses its grace period if the budget needs the memory.
+    pub(crate) fn cancel(&mut self, reason: Reason, claim: Option<Claim>) {
+        self.send(Cancel { reason, claim: claim.map(Box::new), ..Cancel::CLOSED });
     }
 
     /// As [`cancel`](Self::cancel), for a connection that has ended. The channel also handles `queued` within its grace
-    /// period, for as long as `right` lasts. It holds `units` until it has ended.
-    pub(crate) fn cancel_after(&mut self, queued: VecDeque<QueuedWork>, units: Units, right: Right, reason: Reason) {
-        self.send(Cancel { reason, queued, units, right: Some(Box::new(right)) });
+    /// period, for as long as `right` lasts.
+    pub(crate) fn cancel_after(
+        &mut self,
+        queued: VecDeque<QueuedWork>,
+        claim: Option<Claim>,
+        right: Right,
+        reason: Reason,
+    ) {
+        self.send(Cancel { reason, queued, claim: claim.map(Box::new), right: Some(Box::new(right)) });
     }
 
     fn send(&mut self, cancel: Cancel) {
         if let Some(sender) = self.cancel.take() {
             let _ = sender.send(cancel);
         }
+        self.wait = None;
     }
 }
 
@@ -245,10 +252,12 @@ async fn run(
 }
 
 /// Lets the channel finish its work, and terminates it.
-async fn end(activation: Activation, Cancel { reason, queued, units: _units, right }: Cancel, grace: &Grace) {
+async fn end(activation: Activation, Cancel { reason, queued, claim, right }: Cancel, grace: &Grace) {
     let right = right.as_deref();
     let work = async {
-        if let Some(actor) = grace.run_with(activation, queued, right).await.and_then(Done::into_actor) {
+        let done = grace.run_with(activation, queued, right, claim.as_deref()).await;
+        drop(claim);
+        if let Some(actor) = done.and_then(Done::into_actor) {
             let reason = match right {
                 Some(_) if actor.has_expired() => Reason::Expired,
                 _ => right.and_then(Right::loss).cloned().unwrap_or(reason),

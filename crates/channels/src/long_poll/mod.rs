@@ -125,7 +125,7 @@ impl Polling {
             status: if is_empty { Status::Nothing } else { Status::Ok },
             token: &token,
         };
-        let response = polled.respond();
+        let response = polled.respond().map(|body| session.count_response(body));
         session.handle_response(response.body().size_hint().lower());
         if is_empty || counted.is_some() {
             return response;
@@ -196,6 +196,7 @@ impl Polling {
         let body = body.with_max_pause(self.options.body_timeout);
         let body = match body.read(self.options.max_body_bytes, self.options.max_body_time()).await {
             Ok(body) => body,
+            Err(BodyError::Busy) => return answer::failed(StatusCode::SERVICE_UNAVAILABLE),
             Err(error) => {
                 tracing::debug!(%error, "cannot read the body of a request");
                 if matches!(error, BodyError::TooLarge(_) | BodyError::TooSlow) {

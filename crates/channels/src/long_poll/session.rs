@@ -14,10 +14,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use http_body::Body as _;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 use wingbeat_phoenix::Serializer;
-use wingbeat_transport::{MemoryClient, Message, OwnedMessage, SendError, timeout};
+use wingbeat_transport::{Claim, MemoryClient, Message, OwnedMessage, ResponseBody, SendError, timeout};
 
 use super::answer::Status;
 use super::intake::Intake;
@@ -105,6 +106,7 @@ impl Session {
             let mut delivery = self.delivery();
             if let Some(cursor) = cursor {
                 delivery.acknowledge(cursor);
+                self.client.set_kept_bytes(delivery.bytes);
             }
             delivery.poll += 1;
             let acknowledged = delivery.cursor - delivery.unacknowledged.len() as u64;
@@ -150,7 +152,29 @@ impl Session {
 
     /// The first `cursor` messages have arrived.
     pub(super) fn acknowledge(&self, cursor: u64) {
-        self.delivery().acknowledge(cursor);
+        let mut delivery = self.delivery();
+        delivery.acknowledge(cursor);
+        self.client.set_kept_bytes(delivery.bytes);
+    }
+
+    /// Counts a large response in the server's budget for output.
+    pub(super) fn count_response(&self, body: ResponseBody) -> ResponseBody {
+        let is_large = body.size_hint().lower() > Claim::UNCOUNTED_BYTES as u64;
+        match is_large.then(|| self.client.claim_output()).flatten() {
+            Some(claim) => body.with_claim(claim),
+            None => body,
+        }
+    }
+
+    /// Frees the messages of a session that was removed, although its requests may still refer to it. These requests
+    /// end, and deliver nothing more.
+    pub(super) fn abort(&self) {
+        self.intake.handle_end();
+        let mut delivery = self.delivery();
+        self.client.abort();
+        let cursor = delivery.cursor;
+        delivery.acknowledge(cursor);
+        delivery.poll += 1;
     }
 
     /// Waits for earlier POSTs to end. `None` if that takes longer than `window`.

@@ -2,15 +2,15 @@
 //! all requests of a client must reach the same one.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use wingbeat_base::random_bytes;
-use wingbeat_transport::{MemoryLimits, OpenError, Request, Upgrade, memory};
+use wingbeat_transport::{MemoryLimits, OpenError, Request, Upgrade, memory, note_limit};
 
 use super::handler::{PolledSocket, SessionHandler};
 use super::opener::Opened;
@@ -83,6 +83,8 @@ impl Sessions {
         let Opened { handler, options, hooks, serializer } = opened;
         let id = random();
         let (stream, client) = memory(MemoryLimits::default());
+        let (sessions, runtime) = (Arc::downgrade(self), Handle::current());
+        request.workers.count_memory_of(&client, move |limit| Self::end_for_budget(&sessions, id, limit, &runtime));
         let owned = Arc::new(Session::new(client, serializer));
         let session = Arc::downgrade(&owned);
         self.shard(id).insert(id, owned);
@@ -116,6 +118,18 @@ impl Sessions {
             tokio::time::sleep(max_wait).await;
             if let Some(sessions) = sessions.upgrade() {
                 sessions.remove(id);
+            }
+        });
+    }
+
+    /// Removes a session with all its messages. A task does this, because the caller may hold a lock of the session.
+    fn end_for_budget(sessions: &Weak<Self>, id: SessionId, limit: &'static str, runtime: &Handle) {
+        let Some(sessions) = sessions.upgrade() else { return };
+        runtime.spawn(async move {
+            let session = sessions.shard(id).remove(&id);
+            if let Some(session) = session {
+                note_limit(limit, None);
+                session.abort();
             }
         });
     }

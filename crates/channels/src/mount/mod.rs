@@ -23,7 +23,6 @@ use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::{CountedConnection, Limit, Limits, RateLimits};
 use crate::long_poll::{LongPollMount, Opened, Opener, Opening, SocketHooks};
-use crate::multiplexer::backpressure::SHARED_UNITS;
 use crate::multiplexer::listing::list;
 use crate::multiplexer::{AcceptedClient, Multiplexer};
 use crate::params::{Param, Params};
@@ -111,7 +110,6 @@ impl Mounted {
             versions,
             socket_options,
             polled_options,
-            waiting_units: Arc::new(tokio::sync::Semaphore::new(SHARED_UNITS)),
             started_at: tokio::time::Instant::now(),
         }))
     }

@@ -13,7 +13,7 @@ use crate::refusal::Refusal;
 use crate::telemetry::ObservedLimit;
 
 /// Smaller messages are checked only if they have to wait, because the callback of a channel holds at most one of them.
-const SMALL_BYTES: usize = 4 << 10;
+pub(super) const SMALL_BYTES: usize = 4 << 10;
 
 /// Whether a message may be handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,21 +1,21 @@
 //! Slows down a client that pushes faster than its channels work. No push is refused for that, because later ones would
 //! run without it.
 //!
-//! Pushes first wait in memory, so that heartbeats and other topics go on. When that memory is used up, the server
-//! stops reading, and TCP stops the client. Its next heartbeat then waits behind its pushes. Before the client would
-//! give up on that heartbeat, the server ends the channel with the most pushes, and reads on.
+//! Pushes first wait in memory, so that heartbeats and other topics go on. When the client has used up its own limit
+//! or its share of the server's budget for input, the server stops reading, and TCP stops the client. Its next
+//! heartbeat then waits behind its pushes. Before the client would give up on that heartbeat, the server ends the
+//! channel with the most pushes, and reads on.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::OwnedSemaphorePermit;
-use wingbeat_transport::{self as transport, note_limit};
+use wingbeat_transport::{self as transport, Claim, note_limit};
 use wingbeat_websocket::CloseCode;
 
+use super::admission::SMALL_BYTES;
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
-use super::slots::{Activity, Slot, Stage};
-use crate::channel::{Alarm, AlarmKind, FiredAlarm, Units};
+use super::slots::{Activity, Slot, Stage, WaitingPushes};
+use crate::channel::{Alarm, AlarmKind, FiredAlarm};
 use crate::delivery::SOCKET;
 use crate::reason::Reason;
 use crate::socket::{DEFAULT_TIMEOUT, Transport};
@@ -23,21 +23,13 @@ use crate::socket::{DEFAULT_TIMEOUT, Transport};
 /// The memory for the waiting pushes of one client.
 const MAX_CLIENT_BYTES: usize = 16 << 20;
 
-/// Each client has one such unit of its own. It borrows further ones from those that all clients of the mount share.
-const UNIT_BYTES: usize = 16 << 10;
-
-/// The number of units that the clients of a mount share: 128 MiB.
-pub(crate) const SHARED_UNITS: usize = (128 << 20) / UNIT_BYTES;
-
 /// The longest pause for a client that does not depend on heartbeats. A POST of long polling waits twice as long.
 const PAUSE_WITHOUT_HEARTBEATS: Duration = Duration::from_secs(5);
 
-/// The state of a client whose waiting pushes need more than its own unit.
+/// The state of a client whose waiting pushes count in the server's budget for input.
 #[derive(Default)]
 pub(super) struct Backpressure {
-    borrowed: Option<OwnedSemaphorePermit>,
-    /// The mount had too few units for what waits.
-    lacks_units: bool,
+    claim: Option<Claim>,
     pause: Option<Pause>,
     /// The next heartbeat may be among the input that the server has not read.
     awaits_heartbeat: bool,
@@ -50,10 +42,13 @@ struct Pause {
     _end: Alarm,
 }
 
-impl Backpressure {
-    fn units(&self) -> usize {
-        self.borrowed.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
-    }
+/// Counts the messages of a channel that has to end, for its task. The task can outlive the connection.
+pub(super) fn claim_for_task(bytes: usize, cx: &mut transport::Context<'_>) -> Option<Claim> {
+    (bytes > SMALL_BYTES).then(|| {
+        let mut claim = cx.claim_input();
+        claim.set(bytes);
+        claim
+    })
 }
 
 impl OpenSocket<'_> {
@@ -69,26 +64,31 @@ impl OpenSocket<'_> {
         state.is_some_and(|state| state.pause.is_some()) && !cx.is_open()
     }
 
-    /// The connection has ended. Returns the units of its waiting pushes, which channels must hold while they still
-    /// handle them, or `None` if the mount has no memory for that.
-    pub(super) fn take_units(&mut self) -> Option<Units> {
-        let state = self.rare.as_mut().and_then(|rare| rare.backpressure.take()).unwrap_or_default();
-        (!state.lacks_units).then(|| state.borrowed.map(Arc::new))
+    /// Stops counting the waiting pushes, because the connection has ended.
+    pub(super) fn end_backpressure(&mut self) {
+        self.rare.iter_mut().for_each(|rare| rare.backpressure = None);
     }
 
-    /// Stops or continues reading. Call this when more waits than before, or less while there is backpressure.
+    /// Counts the waiting pushes, and stops or continues reading. Call this when more waits than before, or less while
+    /// there is backpressure.
     pub(super) fn regulate(&mut self, cx: &mut transport::Context<'_>) {
-        // The application's `max_waiting_bytes` does not count the overhead of each push. Only memory beyond that
-        // limit stops the reading.
-        let allowed = Some(self.client.mounted.options.max_waiting_bytes).filter(|bytes| *bytes != usize::MAX);
-        let bytes = self.slots.queued_bytes().saturating_sub(allowed.unwrap_or(0));
-        if (bytes <= UNIT_BYTES && !self.has_backpressure()) || self.ignores_messages(cx) {
+        let WaitingPushes { memory_bytes, count } = self.slots.waiting_pushes();
+        let is_counted = memory_bytes > Claim::UNCOUNTED_BYTES;
+        if (!is_counted && !self.has_backpressure()) || self.ignores_messages(cx) {
             return;
         }
         let mut state = self.rare().backpressure.take().unwrap_or_default();
-        state.lacks_units = !self.borrow(&mut state, bytes);
+        state.claim = state.claim.take().filter(|_| is_counted);
+        if is_counted {
+            state.claim.get_or_insert_with(|| cx.claim_input()).set(memory_bytes);
+        }
+        // The application's `max_waiting_bytes` does not count the overhead of each push. Only memory beyond that
+        // limit stops the reading. A single push never does, because it may take any time.
+        let allowed = Some(self.client.mounted.options.max_waiting_bytes).filter(|bytes| *bytes != usize::MAX);
+        let bytes = if count > 1 { memory_bytes.saturating_sub(allowed.unwrap_or(0)) } else { 0 };
+        let is_above_share = || bytes > 0 && state.claim.as_ref().is_some_and(Claim::is_above_share);
         match &state.pause {
-            None if state.lacks_units || bytes > MAX_CLIENT_BYTES => {
+            None if bytes > MAX_CLIENT_BYTES || is_above_share() => {
                 note_limit("waiting_pushes", None);
                 cx.pause();
                 let max_pause = self.max_pause(&mut state);
@@ -102,24 +102,8 @@ impl OpenSocket<'_> {
             }
             _ => {}
         }
-        let is_needed = state.pause.is_some() || state.units() > 0 || state.awaits_heartbeat && self.is_overdue();
+        let is_needed = state.pause.is_some() || is_counted || state.awaits_heartbeat && self.is_overdue();
         self.rare().backpressure = is_needed.then_some(state);
-    }
-
-    /// Borrows or returns units, so that they suffice for `bytes`. Returns `false` if the mount has too few.
-    fn borrow(&self, state: &mut Backpressure, bytes: usize) -> bool {
-        let (needed, units) = (bytes.saturating_sub(1).min(MAX_CLIENT_BYTES) / UNIT_BYTES, state.units());
-        if needed <= units {
-            drop(state.borrowed.as_mut().and_then(|borrowed| borrowed.split(units - needed)));
-            return true;
-        }
-        let shared = self.client.mounted.waiting_units.clone();
-        let Ok(more) = shared.try_acquire_many_owned((needed - units) as u32) else { return false };
-        match &mut state.borrowed {
-            Some(borrowed) => borrowed.merge(more),
-            none => *none = Some(more),
-        }
-        true
     }
 
     /// How long the server may stop reading from now on. A client sends a heartbeat after half of the mount's timeout,

@@ -3,6 +3,7 @@
 
 use std::task::Poll;
 
+use tokio::sync::oneshot;
 use wingbeat_phoenix::{Message, Name, Outgoing, Ref, Topic};
 use wingbeat_transport as transport;
 
@@ -64,6 +65,9 @@ impl OpenSocket<'_> {
                     self.hide_if_dismissed(&self.slots[index].topic, instance, &Reason::Expired);
                 }
                 busy.mailbox.push_notification(instance, notification, &self.slots[index].topic);
+                if !busy.mailbox.may_wait_for_output() {
+                    busy.task.wait = None;
+                }
                 self.slots[index].stage = Stage::Busy(busy);
             }
             Stage::Raw(join, raw) => match notification {
@@ -102,6 +106,29 @@ impl OpenSocket<'_> {
                 busy.callback_bytes = message.map_or(0, |(_, bytes)| bytes);
                 self.slots[index].stage = Stage::Busy(busy);
             }
+        }
+    }
+
+    /// Keeps an idle channel busy until the client's output has `space`, as if a callback waited for that.
+    #[cold]
+    pub(super) fn wait_for_output(
+        &mut self,
+        index: usize,
+        space: impl Future<Output = ()> + Send + 'static,
+        cx: &mut transport::Context<'_>,
+    ) {
+        let Stage::Idle(join, actor) = self.slots.take(index) else { unreachable!("the caller has checked it") };
+        let (wait, given_up) = oneshot::channel();
+        let activation = Box::pin(async move {
+            tokio::select! {
+                () = space => {}
+                _ = given_up => {}
+            }
+            Done::Handled(actor, Outcome::NoReply)
+        });
+        self.run(index, join, activation, None, cx);
+        if let Stage::Busy(busy) = &mut self.slots[index].stage {
+            busy.task.wait = Some(wait);
         }
     }
 

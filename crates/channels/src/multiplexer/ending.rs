@@ -8,6 +8,7 @@ use wingbeat_phoenix::{Message, MessageBuf, Outgoing, Topic};
 use wingbeat_transport as transport;
 use wingbeat_websocket::CloseCode;
 
+use super::backpressure::claim_for_task;
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Activity, Busy, Ending, JoinRef, Stage, Subscribing};
 use crate::callback::poll_once;
@@ -120,7 +121,7 @@ impl OpenSocket<'_> {
             }
         };
         self.refuse_joins(&topic, &waiting, cx);
-        busy.task.cancel(reason.clone());
+        busy.task.cancel(reason.clone(), claim_for_task(busy.callback_bytes, cx));
         busy.activity = Activity::Ending(Ending { reason, error_to });
         self.slots[index].stage = Stage::Busy(busy);
     }

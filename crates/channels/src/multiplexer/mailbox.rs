@@ -223,6 +223,12 @@ impl Mailbox {
         self.messages
     }
 
+    /// Whether the items may wait for a client that reads slowly. They may not if notifications would soon be dropped:
+    /// the client would not notice that, as it does if its output overflows.
+    pub(super) fn may_wait_for_output(&self) -> bool {
+        self.messages > 0 && self.infos < MAX_INFOS / 2 && self.broadcast_bytes < MAX_BROADCAST_BYTES / 2
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.items.is_empty()
     }

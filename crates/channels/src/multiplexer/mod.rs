@@ -20,7 +20,7 @@
 mod access;
 mod admission;
 mod any_socket;
-pub(crate) mod backpressure;
+mod backpressure;
 mod callbacks;
 mod dropped;
 mod ending;

@@ -2,7 +2,6 @@
 //! callback, and ends all channels when the connection ends. There may be millions of idle clients, so state that few
 //! of them need belongs in [`RareState`].
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use wingbeat_base::bucket::Bucket;
@@ -13,7 +12,7 @@ use wingbeat_websocket::CloseCode;
 
 use super::AcceptedClient;
 use super::any_socket::AnySocket;
-use super::backpressure::Backpressure;
+use super::backpressure::{Backpressure, claim_for_task};
 use super::expiry::Expiry;
 use super::joining::{TOO_LONG, is_too_long};
 use super::late_kicks::LateKicks;
@@ -217,15 +216,21 @@ impl OpenSocket<'_> {
         waiting == 0 || waiting + message.len() <= most
     }
 
-    /// Handles the messages that have waited for `topic`. If a callback has to wait again, the others stay in the
-    /// mailbox.
+    /// Handles the messages that have waited for `topic`. If a callback has to wait again, or the client does not read
+    /// the replies, the others stay in the mailbox.
     pub(super) fn open_mailbox(&mut self, topic: &Topic, mut mailbox: Mailbox, cx: &mut transport::Context<'_>) {
         mailbox.report_dropped(topic);
         while !mailbox.is_empty() {
-            if let Some(index) = self.slots.find(topic)
-                && let Stage::Busy(busy) = &mut self.slots[index].stage
-            {
-                return busy.mailbox.prepend(mailbox);
+            if let Some(index) = self.slots.find(topic) {
+                if matches!(self.slots[index].stage, Stage::Idle(..))
+                    && mailbox.may_wait_for_output()
+                    && let Some(space) = cx.wait_for_space()
+                {
+                    self.wait_for_output(index, space, cx);
+                }
+                if let Stage::Busy(busy) = &mut self.slots[index].stage {
+                    return busy.mailbox.prepend(mailbox);
+                }
             }
             match mailbox.pop() {
                 Some(MailboxItem::Message(message)) => self.handle(&message.to_message(self.socket.unscope(topic)), cx),
@@ -259,7 +264,7 @@ impl OpenSocket<'_> {
         if let (Some(id), Some(member_index)) = (id, self.member_index.take()) {
             deliveries.remove_member(&id, MemberId { connection, instance: SOCKET }, member_index);
         }
-        let units = self.take_units().filter(|_| queued == Queued::Handle);
+        self.end_backpressure();
         for slot in self.slots.drain() {
             match slot.stage {
                 Stage::Raw(join, raw) => {
@@ -276,9 +281,13 @@ impl OpenSocket<'_> {
                         self.leave_topic(&slot.topic, join, cx);
                     }
                     self.hide_if_dismissed(&slot.topic, busy.instance, reason);
-                    let work = if units.is_some() { busy.take_work() } else { VecDeque::new() };
+                    if queued == Queued::Drop {
+                        busy.mailbox = Mailbox::default();
+                    }
+                    let claim = claim_for_task(busy.memory_bytes(), cx);
+                    let work = busy.take_work();
                     let right = self.right(&slot.topic, busy.instance);
-                    busy.task.cancel_after(work, units.clone().flatten(), right, reason.clone());
+                    busy.task.cancel_after(work, claim, right, reason.clone());
                 }
                 Stage::Vacant => {}
             }

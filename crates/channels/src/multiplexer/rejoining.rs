@@ -3,6 +3,7 @@
 use wingbeat_phoenix::Message;
 use wingbeat_transport as transport;
 
+use super::backpressure::claim_for_task;
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
 use super::slots::{ActiveJoin, Activity, Stage};
@@ -39,7 +40,7 @@ impl OpenSocket<'_> {
         if let Activity::Handling(join, _) = busy.activity {
             self.unsubscribe(index, &join, cx);
             busy.mailbox = Mailbox::default();
-            busy.task.cancel(Reason::Duplicate);
+            busy.task.cancel(Reason::Duplicate, claim_for_task(busy.callback_bytes, cx));
             busy.activity = Activity::Replacing { old: join.join_ref, join: message.to_buf() };
         }
         self.slots[index].stage = Stage::Busy(busy);

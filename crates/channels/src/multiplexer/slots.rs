@@ -187,6 +187,13 @@ pub(super) struct Joining {
     pub(super) at_broker: BrokerSubscription,
 }
 
+/// The messages of one client in mailboxes and waiting callbacks.
+#[derive(Default)]
+pub(super) struct WaitingPushes {
+    pub(super) memory_bytes: usize,
+    pub(super) count: usize,
+}
+
 /// The topics of one client.
 #[derive(Default)]
 pub(super) struct Slots(Vec<Slot>);
@@ -201,13 +208,11 @@ impl Slots {
         self.busy().map(Busy::message_bytes).sum()
     }
 
-    /// The memory of these messages, in bytes. A single one counts as none, because its size has a limit of its own.
-    pub(super) fn queued_bytes(&self) -> usize {
-        let add = |(bytes, count): (usize, usize), busy: &Busy| {
-            (bytes + busy.memory_bytes(), count + 1 + busy.mailbox.messages())
-        };
-        let (bytes, count) = self.busy().fold((0, 0), add);
-        if count > 1 { bytes } else { 0 }
+    pub(super) fn waiting_pushes(&self) -> WaitingPushes {
+        self.busy().fold(WaitingPushes::default(), |sum, busy| WaitingPushes {
+            memory_bytes: sum.memory_bytes + busy.memory_bytes(),
+            count: sum.count + 1 + busy.mailbox.messages(),
+        })
     }
 
     fn busy(&self) -> impl Iterator<Item = &Busy> {

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use wingbeat_base::LogThrottle;
 use wingbeat_phoenix::{Requirement, Serializer};
@@ -128,8 +127,6 @@ pub(crate) struct Mounted {
     pub(crate) socket_options: Arc<SocketOptions>,
     /// The options for long-poll sessions, if the mount has them.
     pub(crate) polled_options: Arc<SocketOptions>,
-    /// The memory for waiting pushes that the clients share.
-    pub(crate) waiting_units: Arc<Semaphore>,
     pub(crate) started_at: Instant,
     /// Limits the warnings about topics that no channel serves.
     pub(crate) unmatched_log: LogThrottle,

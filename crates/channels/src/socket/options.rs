@@ -103,7 +103,8 @@ pub struct MountOptions {
     /// accepted, and messages of up to 4 KiB are refused only if they have to wait.
     ///
     /// Default: `usize::MAX`. The server then refuses nothing, and slows the client down instead. It stops reading from
-    /// the client while 16 MiB of that client's messages wait, or 128 MiB of all clients of the mount.
+    /// the client while 16 MiB of that client's messages wait, or more than its share of the
+    /// [budget for input](wingbeat_transport::Config::memory_bytes) while half of that is in use.
     ///
     /// This pause also holds back the client's next heartbeat, so its length is limited. It lasts at most until three
     /// quarters of [`timeout`](Self::timeout) have passed since the last heartbeat. For long-poll clients and clients

@@ -46,10 +46,13 @@ pub fn serve_with(threads: usize, options: MountOptions) -> TestServer {
 }
 
 pub fn serve_at(address: SocketAddr, threads: usize, options: MountOptions) -> TestServer {
+    serve_config(Config::new().with_listen(address).with_threads(threads), options)
+}
+
+pub fn serve_config(config: Config, options: MountOptions) -> TestServer {
     let (log, logged) = channel();
     let gate = std::sync::Arc::new(Semaphore::new(0));
-    let config = Config::new().with_listen(address).with_threads(threads).with_secret_key_base(SECRET);
-    let endpoint = Endpoint::new(config)
+    let endpoint = Endpoint::new(config.with_secret_key_base(SECRET))
         .with_state(App { gate: gate.clone(), log })
         .socket_with::<RoomSocket>("/socket", options.clone())
         .socket_with::<RoomSocket>("/ws/:uid", options);

@@ -21,6 +21,17 @@ impl Connection {
         self.closing.get_or_insert((Cause::Io(error.kind()), CloseCode::ABNORMAL));
     }
 
+    /// Frees the input that was not delivered. All further input is ignored.
+    fn discard_input(&mut self) {
+        // Only a failure makes the protocol give up a message. The peer does not get the Close for it.
+        self.protocol.fail(&ProtocolError::MessageTooBig { limit: 0 }, &mut Vec::new());
+        (self.left_over, self.rest) = (false, Vec::new());
+        if let Some(rare) = &mut self.rare {
+            rare.gathered = Vec::new();
+            rare.input.iter_mut().for_each(|claim| _ = claim.set(0));
+        }
+    }
+
     /// The code of the server's Close, if the server closed first.
     fn sent_code(&self) -> Option<CloseCode> {
         self.closing.map(|(_, code)| code).filter(|code| *code != CloseCode::ABNORMAL)
@@ -65,6 +76,12 @@ impl ConnectionMut<'_> {
         self.read_again();
     }
 
+    /// Sends a Close because the connection holds too much of the input budget, and delivers nothing more.
+    pub(crate) fn close_for_input(&mut self) {
+        self.close(Cause::TooBig, CloseCode::TRY_AGAIN_LATER, "no memory for your messages");
+        self.connection.discard_input();
+    }
+
     /// Sends a Close because the peer broke the protocol (§7.1.7).
     #[cold]
     pub(crate) fn fail(&mut self, error: &ProtocolError) -> Closed {
@@ -99,7 +116,8 @@ impl ConnectionMut<'_> {
             return false;
         }
         connection.phase = Phase::Lingering;
-        (connection.paused, connection.left_over, connection.rest) = (false, false, Vec::new());
+        connection.paused = false;
+        connection.discard_input();
         connection.settle_waiting(Err(SendError::Closed));
         let is_shutdown = matches!(connection.closing, Some((Cause::Shutdown, _)));
         let timeout = connection.options.close_timeout.min(if is_shutdown { SHUTDOWN_LINGER } else { Duration::MAX });

@@ -2,6 +2,12 @@
 //! message, and request every page again. A buffer still contains an old message, perhaps of another client: use only
 //! what was written into it since.
 
+use std::time::{Duration, Instant};
+
+use crate::connection::deadlines::DeadlineQueue;
+
+/// How long a worker that keeps buffers sleeps at most.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Bytes that a worker keeps at most.
 const MAX_KEPT_BYTES: usize = 8 << 20;
 /// Smaller buffers are left to the allocator, which keeps them itself.
@@ -38,6 +44,12 @@ impl LargeBuffers {
             self.kept_bytes += bytes;
             self.buffers.push(buffer);
         }
+    }
+
+    /// When an idle worker must wake, so that it gets to [`release_unused`](Self::release_unused).
+    #[inline]
+    pub(crate) fn next_check(&self, deadlines: &DeadlineQueue) -> Option<Instant> {
+        (!self.buffers.is_empty()).then(|| deadlines.instant(deadlines.after(CHECK_INTERVAL)))
     }
 
     /// Frees all buffers if none was used since the last call. Returns whether some are left.

@@ -251,6 +251,12 @@ impl Connection {
         self.is_waited_for = !self.waiting.is_empty();
     }
 
+    /// As [`wait`](Self::wait), for a caller that may give up waiting again and again.
+    pub(crate) fn wait_instead_of_cancelled(&mut self, notifier: SpaceNotifier) {
+        self.waiting.retain(|other| !other.is_closed());
+        self.wait([notifier]);
+    }
+
     /// Tells all waiting senders that there is space, or that the connection is closed.
     pub(crate) fn settle_waiting(&mut self, result: Result<(), SendError>) {
         self.is_waited_for = false;

@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 
+use crate::budget::Claim;
 use crate::connection::Connection;
 use crate::connection::deadlines::{NEVER, Tick};
 use crate::connection::fragments::UnfinishedMessage;
@@ -17,6 +18,8 @@ pub(crate) struct RareState {
     pub(crate) keep_alive: Option<KeepAliveState>,
     /// When the message that is arriving must be complete.
     pub(crate) message_by: Option<Tick>,
+    /// Counts the input that the connection keeps. It also exists while only the handler has claims.
+    pub(crate) input: Option<Claim>,
     /// How much the peer may still send.
     pub(crate) meter: Option<RateMeter>,
     /// The number of dropped messages.
@@ -46,6 +49,7 @@ impl RareState {
     fn is_empty(&self) -> bool {
         self.keep_alive.is_none()
             && self.message_by.is_none()
+            && self.input.is_none()
             && self.meter.is_none()
             && self.dropped == 0
             && self.subprotocol.is_none()

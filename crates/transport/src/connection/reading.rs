@@ -53,17 +53,19 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Keeps the input that cannot be decoded yet.
-    pub(crate) fn keep_input(&mut self, rest: &[u8]) {
+    /// Keeps the input that cannot be decoded yet. Returns whether its memory may have to be counted anew.
+    pub(crate) fn keep_input(&mut self, rest: &[u8]) -> bool {
         self.keep_rest(rest);
         if self.connection.protocol.is_receiving() || self.connection.rare.is_some() {
             self.watch_message();
+            return true;
         }
+        self.connection.left_over
     }
 
     /// Keeps the input that could not be decoded yet. Only if reading is paused, this is more than an incomplete head
     /// or frame.
-    pub(crate) fn keep_rest(&mut self, rest: &[u8]) {
+    fn keep_rest(&mut self, rest: &[u8]) {
         let connection = &mut *self.connection;
         connection.left_over = !rest.is_empty() && !connection.may_read();
         if rest.is_empty() {

@@ -26,6 +26,7 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 use tower_service::Service;
 
+use crate::budget::Claim;
 use crate::connection::quota::QuotaExceeded;
 use crate::http::application::Application;
 use crate::http::config::PREFACE;
@@ -102,6 +103,8 @@ impl Http {
         let permit = Arc::new(parking_lot::Mutex::new(Some(permit)));
         let Self { application, server, worker, mut stop } = self;
         let (half_close, is_in_reserve) = (server.config.half_close, source.is_in_reserve);
+        // hyper never shrinks its read buffer, so an idle connection keeps the size that its largest request has needed.
+        let max_buffer_bytes = server.config.max_head_bytes.max(Claim::UNCOUNTED_BYTES);
         let answer = service_fn(move |request: http::Request<Incoming>| {
             let (application, server, permit, source) =
                 (application.clone(), server.clone(), permit.clone(), source.clone());
@@ -127,7 +130,7 @@ impl Http {
         let io = TokioIo::new(Rewound::new(early, stream));
         let mut builder = hyper::server::conn::http1::Builder::new();
         builder.timer(Timer::default()).half_close(half_close).keep_alive(!is_in_reserve);
-        builder.header_read_timeout(idle_timeout);
+        builder.header_read_timeout(idle_timeout).max_buf_size(max_buffer_bytes);
         let connection = builder.serve_connection(io, answer).with_upgrades();
         let mut connection = std::pin::pin!(connection);
         tokio::select! {

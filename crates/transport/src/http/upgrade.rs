@@ -111,7 +111,7 @@ where
         Route::Socket(mount) => mount,
         Route::Http(mount) => {
             let (head, body) = request.into_parts();
-            let body = RequestBody::new(body, &head);
+            let body = RequestBody::new(body, &head, server.workers.budgets().input.clone());
             return answer_http(&server, mount, mount_request(&server, head, path_params, source), body).await;
         }
     };

@@ -12,6 +12,7 @@ use crate::id::WorkerId;
 use crate::mount::{Request, Upgrade};
 use crate::options::SocketOptions;
 use crate::server::opening::Adoption;
+use crate::stream::memory::MemoryClient;
 use crate::stream::{Polled, Stream};
 use crate::worker::inbox::Workers;
 
@@ -76,6 +77,13 @@ impl Workers {
         let stream = Stream::Polled(Box::new(Polled::new(stream, peer_addr, None)));
         let adoption = Adoption { stream, early: Vec::new(), upgrade, peer_addr, permit };
         adoption.post(self, worker, ()).map_err(|_| OpenError::Closed)
+    }
+
+    /// For long polling: counts the memory of `client` in the server's budgets. If it holds too much, `end` is called
+    /// with the name of the limit, and must drop the client soon. Any thread may call `end`, with any lock held.
+    #[doc(hidden)]
+    pub fn count_memory_of(&self, client: &MemoryClient, end: impl Fn(&'static str) + Send + Sync + 'static) {
+        client.set_budgets(self.budgets().clone(), Arc::new(end));
     }
 
     fn take_permit(&self, counted_for: Option<IpAddr>) -> Result<ConnectionPermit, OpenError> {

@@ -6,22 +6,30 @@ use std::convert::Infallible;
 use std::fmt;
 use std::mem;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
+use futures_util::future::OptionFuture;
 use http::StatusCode;
 use http_body::{Frame, SizeHint};
 use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use tokio::runtime::Handle;
+use tokio::sync::mpsc;
 
+use crate::budget::{Budget, Claim};
 use crate::clock::timeout;
 use crate::mount::Request;
+use crate::observer::limits::note_limit;
 
 /// How long the rest of an unread body is discarded, and how long it may pause meanwhile.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
 const DISCARD_PAUSE: Duration = Duration::from_secs(5);
+
+/// The size of the pieces in which hyper gets a response that counts in a budget.
+const PIECE_BYTES: usize = 16 << 10;
 
 /// Answers the requests for one path with HTTP responses only. It gets requests of any method, with their bodies. To
 /// open WebSockets, use [`Mount`](crate::Mount).
@@ -52,9 +60,11 @@ pub struct RequestBody {
     /// The client sends, or is about to. It does not while it waits for `100 Continue`.
     is_arriving: bool,
     max_pause: Option<Duration>,
+    budget: Arc<Budget>,
 }
 
-/// The body was not read to its end. Respond with 400. The connection may be closed after the response.
+/// The body was not read to its end. Respond with 400, or with 503 for [`Busy`](Self::Busy). The connection may be
+/// closed after the response.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BodyError {
@@ -67,10 +77,13 @@ pub enum BodyError {
     /// The client closed the connection, or sent invalid HTTP.
     #[error("the body could not be read: {0}")]
     Broken(#[source] BoxError),
+    /// The server's [budget for input](crate::Config::memory_bytes) was exceeded, and this body held the most of it.
+    #[error("the server has no memory for the body now; try again later")]
+    Busy,
 }
 
 impl RequestBody {
-    pub(crate) fn new<B>(body: B, head: &http::request::Parts) -> Self
+    pub(crate) fn new<B>(body: B, head: &http::request::Parts, budget: Arc<Budget>) -> Self
     where
         B: http_body::Body<Data: Send, Error: Into<BoxError>> + Send + 'static,
     {
@@ -78,7 +91,7 @@ impl RequestBody {
         let to_bytes = |frame: Frame<B::Data>| frame.map_data(|mut data| data.copy_to_bytes(data.remaining()));
         let is_arriving = !body.is_end_stream() && !head.headers.contains_key(http::header::EXPECT);
         let body = body.map_frame(to_bytes).map_err(Into::into).boxed_unsync();
-        Self { body, announced, is_arriving, max_pause: None }
+        Self { body, announced, is_arriving, max_pause: None, budget }
     }
 
     /// Makes [`read`](Self::read) fail with [`BodyError::TooSlow`] if the client sends nothing for `max_pause`. With
@@ -89,19 +102,51 @@ impl RequestBody {
         self
     }
 
-    /// Reads the whole body. If the request head already announces more than `max_bytes`, nothing is read.
+    /// Reads the whole body. If the request head already announces more than `max_bytes`, nothing is read. The body
+    /// counts in the server's budget for input until the result is dropped.
     ///
     /// # Errors
-    /// The body has more than `max_bytes`, or takes longer than `within`, or the client has closed the connection.
+    /// The body has more than `max_bytes`, or takes longer than `within`, or the client has closed the connection, or
+    /// the server has no memory for it.
     pub async fn read(mut self, max_bytes: usize, within: Duration) -> Result<Bytes, BodyError> {
         if self.announced > max_bytes as u64 {
             return Err(BodyError::TooLarge(max_bytes));
         }
         self.is_arriving = true;
-        let gathering = gather(&mut self.body, max_bytes, self.max_pause);
+        let gathering = self.gather(max_bytes);
         let read = timeout(within, gathering).await.unwrap_or(Err(BodyError::TooSlow));
-        self.is_arriving = matches!(read, Err(BodyError::TooLarge(_) | BodyError::TooSlow));
+        self.is_arriving = matches!(read, Err(BodyError::TooLarge(_) | BodyError::TooSlow | BodyError::Busy));
+        if let Err(BodyError::Busy) = read {
+            note_limit("input_budget", None);
+        }
         read
+    }
+
+    async fn gather(&mut self, max_bytes: usize) -> Result<Bytes, BodyError> {
+        let (mut bytes, mut claim) = (Vec::new(), None::<Claim>);
+        loop {
+            let frame = tokio::select! {
+                biased;
+                Some(()) = OptionFuture::from(claim.as_ref().map(Claim::ended)) => return Err(BodyError::Busy),
+                frame = next_frame(&mut self.body, self.max_pause) => frame?,
+            };
+            let Some(frame) = frame else { return Ok(Bytes::from_owner(CountedBody { bytes, _claim: claim })) };
+            let Ok(data) = frame.into_data() else { continue };
+            let needed = bytes.len() + data.len();
+            if needed > max_bytes {
+                return Err(BodyError::TooLarge(max_bytes));
+            }
+            if needed > bytes.capacity() {
+                // An announced length alone must not cost memory.
+                let most = Some(self.announced as usize).filter(|most| *most >= needed).unwrap_or(max_bytes);
+                let capacity = needed.saturating_mul(2).min(most);
+                if !Budget::count(&mut claim, capacity, || self.budget.add_holder(|| ())) {
+                    return Err(BodyError::Busy);
+                }
+                bytes.reserve_exact(capacity - bytes.len());
+            }
+            bytes.extend_from_slice(&data);
+        }
     }
 }
 
@@ -119,23 +164,15 @@ async fn discard(mut body: Body) {
     while let Ok(Some(Ok(_))) = timeout(DISCARD_PAUSE, body.frame()).await {}
 }
 
-async fn gather(body: &mut Body, max_bytes: usize, max_pause: Option<Duration>) -> Result<Bytes, BodyError> {
-    let mut gathered = Bytes::new();
-    while let Some(frame) = next_frame(body, max_pause).await? {
-        let Ok(data) = frame.into_data() else { continue };
-        if gathered.len() + data.len() > max_bytes {
-            return Err(BodyError::TooLarge(max_bytes));
-        }
-        if gathered.is_empty() {
-            gathered = data;
-        } else {
-            // From the second time on, `gathered` has no other owner. The conversion then copies nothing.
-            let mut grown = BytesMut::from(gathered);
-            grown.extend_from_slice(&data);
-            gathered = grown.freeze();
-        }
+struct CountedBody {
+    bytes: Vec<u8>,
+    _claim: Option<Claim>,
+}
+
+impl AsRef<[u8]> for CountedBody {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
     }
-    Ok(gathered)
 }
 
 async fn next_frame(body: &mut Body, max_pause: Option<Duration>) -> Result<Option<Frame<Bytes>>, BodyError> {
@@ -158,6 +195,14 @@ pub struct ResponseBody {
     pub(crate) bytes: Bytes,
     on_taken: Option<Box<dyn FnOnce() + Send>>,
     pub(crate) refusal: Option<StatusCode>,
+    /// Takes the place of `bytes` if they count in a budget.
+    pieces: Option<Pieces>,
+}
+
+/// The rest of a response, which a task passes on piece by piece.
+struct Pieces {
+    receiver: mpsc::Receiver<Bytes>,
+    missing_bytes: usize,
 }
 
 impl ResponseBody {
@@ -181,33 +226,93 @@ impl ResponseBody {
     pub fn on_taken(self, on_taken: impl FnOnce() + Send + 'static) -> Self {
         Self { on_taken: Some(Box::new(on_taken)), ..self }
     }
+
+    /// For long polling: counts the bytes in `claim` until the HTTP server has taken the last of them. If the holder is
+    /// ended before, the response is cut off. hyper gets only copies of small pieces, because it keeps what it has
+    /// taken for as long as the client does not read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_claim(mut self, mut claim: Claim) -> Self {
+        let (bytes, (sender, receiver)) = (mem::take(&mut self.bytes), mpsc::channel(1));
+        claim.set(bytes.len());
+        self.pieces = Some(Pieces { receiver, missing_bytes: bytes.len() });
+        tokio::spawn(async move {
+            for piece in bytes.chunks(PIECE_BYTES) {
+                tokio::select! {
+                    biased;
+                    () = claim.ended() => return,
+                    space = sender.reserve() => match space {
+                        Ok(space) => space.send(Bytes::copy_from_slice(piece)),
+                        Err(_) => return,
+                    },
+                }
+            }
+        });
+        self
+    }
+
+    fn len(&self) -> usize {
+        self.pieces.as_ref().map_or(self.bytes.len(), |pieces| pieces.missing_bytes)
+    }
 }
 
 impl http_body::Body for ResponseBody {
     type Data = Bytes;
     type Error = Infallible;
 
-    fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        if self.bytes.is_empty() {
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        if self.is_end_stream() {
             return Poll::Ready(None);
         }
-        if let Some(on_taken) = self.on_taken.take() {
+        let data = match &mut self.pieces {
+            None => mem::take(&mut self.bytes),
+            Some(pieces) => {
+                // A body that is shorter than its announced length fails the response.
+                let Some(piece) = ready!(pieces.receiver.poll_recv(cx)) else { return Poll::Ready(None) };
+                pieces.missing_bytes -= piece.len();
+                piece
+            }
+        };
+        if self.is_end_stream()
+            && let Some(on_taken) = self.on_taken.take()
+        {
             on_taken();
         }
-        Poll::Ready(Some(Ok(Frame::data(mem::take(&mut self.bytes)))))
+        Poll::Ready(Some(Ok(Frame::data(data))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.bytes.is_empty()
+        self.len() == 0
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.bytes.len() as u64)
+        SizeHint::with_exact(self.len() as u64)
     }
 }
 
 impl fmt::Debug for ResponseBody {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ResponseBody").field("bytes", &self.bytes.len()).finish_non_exhaustive()
+        f.debug_struct("ResponseBody").field("bytes", &self.len()).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::budget::Budgets;
+
+    #[tokio::test]
+    async fn a_response_that_is_not_read_counts_until_its_holder_is_ended() {
+        const BYTES: usize = 10 * PIECE_BYTES;
+        let budget = Budgets::new(BYTES, 0).input;
+        let body = ResponseBody::new(vec![0; 2 * BYTES]).on_taken(|| panic!("the response is incomplete"));
+        let body = body.with_claim(budget.add_holder(|| ()));
+        tokio::task::yield_now().await;
+        assert_eq!(budget.used_bytes(), 2 * BYTES);
+        let mut others = [(); 2].map(|()| budget.add_holder(|| ()));
+        assert!(others.iter_mut().all(|claim| claim.set(BYTES)));
+        tokio::task::yield_now().await;
+        assert_eq!(budget.used_bytes(), 2 * BYTES, "only the others are left");
+        assert_eq!(body.collect().await.expect("no error").to_bytes().len(), PIECE_BYTES);
     }
 }

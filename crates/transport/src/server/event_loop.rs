@@ -140,6 +140,7 @@ impl EventLoop {
             self.acceptors.retry_at,
             self.shutdown.next(),
             self.publisher.next(&self.turn),
+            self.turn.state.large_buffers.next_check(&self.turn.state.deadlines),
         ];
         let next = deadlines.into_iter().flatten().min();
         if let Some(pauses) = &mut self.pauses {
@@ -310,8 +311,10 @@ impl EventLoop {
     }
 
     fn keep_input(&mut self, index: u32, rest: &[u8]) {
-        if let Some(mut connection) = self.turn.connection(index) {
-            connection.keep_input(rest);
+        if self.turn.connection(index).is_some_and(|mut connection| connection.keep_input(rest))
+            && let Some(mut cx) = self.turn.context(index)
+        {
+            cx.count_kept_input();
         }
     }
 
@@ -322,9 +325,7 @@ impl EventLoop {
             connection.left_over = false;
             let mut rest = std::mem::take(&mut connection.rest);
             let used = self.take_input(index, &mut rest);
-            if let Some(mut connection) = self.turn.connection(index) {
-                connection.keep_rest(&rest[used..]);
-            }
+            self.keep_input(index, &rest[used..]);
         }
     }
 

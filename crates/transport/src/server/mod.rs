@@ -247,7 +247,7 @@ impl Server {
             head_limits: HeadLimits::DEFAULT.with_max_bytes(config.max_head_bytes).with_max_headers(config.max_headers),
             default_options: Arc::default(),
             routes,
-            workers: Workers::new(inboxes, quota.clone()),
+            workers: Workers::new(inboxes, quota.clone(), config.budgets()),
             quota,
             turned_away: ConnectionQuota::new(MAX_TURNED_AWAY, None, false),
             descriptors: Descriptors::new(),

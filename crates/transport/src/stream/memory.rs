@@ -5,6 +5,8 @@
 //! is idle, it holds no buffer. Both directions are limited: if the client has too many messages, further ones wait in
 //! the connection's output queue. If the worker has too much unread data, the client cannot send.
 
+mod charges;
+
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::mem;
@@ -17,6 +19,8 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use wingbeat_websocket::{self as websocket, CloseCode, CloseFrame, Limits, Message, OwnedMessage, Received, Role};
 
+use self::charges::{Charges, EndSession};
+use crate::budget::{Budgets, Claim};
 use crate::clock;
 use crate::send_error::SendError;
 use crate::stream::memory_limits::MemoryLimits;
@@ -70,6 +74,7 @@ pub fn memory(limits: MemoryLimits) -> (MemoryStream, MemoryClient) {
         has_hung_up: false,
         is_over: false,
         transfer: None,
+        charges: None,
         worker: None,
         receiver: None,
         sender: None,
@@ -113,6 +118,8 @@ struct State {
     /// The worker has dropped its end.
     is_over: bool,
     transfer: Option<Transfer>,
+    /// Set for long polling.
+    charges: Option<Box<Charges>>,
     worker: Option<Waker>,
     receiver: Option<Waker>,
     sender: Option<Waker>,
@@ -142,10 +149,15 @@ impl Drop for Woken {
 }
 
 /// Changes the state. Tasks are woken after the lock is released, because a waker may use the connection at once. For
-/// this, `lock` must be called in the last expression: what it returns is dropped before `woken`.
+/// this, `woken` must be declared before the guard.
 fn change<R>(shared: &Mutex<State>, change: impl FnOnce(&mut State, &mut Woken) -> R) -> R {
     let mut woken = Woken::default();
-    change(&mut shared.lock(), &mut woken)
+    let state = &mut *shared.lock();
+    let result = change(state, &mut woken);
+    if let Some(charges) = &mut state.charges {
+        charges.count(state.unread.capacity(), state.waiting_bytes);
+    }
+    result
 }
 
 /// Makes the current task wait in `place`. Returns the waker of the task that waited there before: it will not be woken
@@ -157,6 +169,11 @@ fn wait_in(place: &mut Option<Waker>, cx: &Context<'_>) -> Option<Waker> {
 impl State {
     fn is_full(&self) -> bool {
         self.waiting_bytes >= self.limits.max_bytes || self.messages.len() >= self.limits.max_messages
+    }
+
+    /// Whether the next message for the client waits for memory in the server's budget.
+    fn waits_for_budget(&self) -> bool {
+        self.charges.as_ref().is_some_and(|charges| charges.is_waiting)
     }
 
     fn unread_bytes(&self) -> usize {
@@ -217,13 +234,16 @@ impl State {
     fn keep(&mut self, message: OwnedMessage) {
         self.waiting_bytes += message.as_message().as_bytes().len();
         self.messages.push_back(message);
+        self.charges.iter_mut().for_each(|charges| charges.copying_bytes = 0);
     }
 
     /// The next message. Wakes the worker if it waits for space.
     fn take(&mut self, woken: &mut Woken) -> Option<OwnedMessage> {
         let was_full = self.is_full();
         let message = self.messages.pop_front()?;
-        self.waiting_bytes -= message.as_message().as_bytes().len();
+        let bytes = message.as_message().as_bytes().len();
+        self.waiting_bytes -= bytes;
+        self.charges.iter_mut().for_each(|charges| charges.kept_bytes += bytes);
         if self.messages.is_empty() {
             self.messages = VecDeque::new();
         }
@@ -306,7 +326,7 @@ impl MemoryClient {
     /// # Errors
     /// [`SendError::Closed`] if the connection is closed before that.
     pub fn poll_taken(&self, ping: u64, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
-        let is_taken = |state: &State| state.is_full() && state.unread_bytes() == 0;
+        let is_taken = |state: &State| (state.is_full() || state.waits_for_budget()) && state.unread_bytes() == 0;
         self.poll_until(|state| state.pongs >= ping || is_taken(state), cx)
     }
 
@@ -331,6 +351,10 @@ impl MemoryClient {
                 return Poll::Ready(message);
             }
             woken.receiver = wait_in(&mut state.receiver, cx);
+            // The worker asks the budget again, which ends the holders that keep this client waiting.
+            if state.waits_for_budget() {
+                woken.worker = state.worker.take();
+            }
             Poll::Pending
         })
     }
@@ -376,6 +400,31 @@ impl MemoryClient {
 /// For long polling.
 #[doc(hidden)]
 impl MemoryClient {
+    pub(crate) fn set_budgets(&self, budgets: Budgets, end: EndSession) {
+        self.0.lock().charges = Some(Box::new(Charges::new(budgets, end)));
+    }
+
+    /// Received messages count in the budget until this says that only `bytes` of them are still kept.
+    pub fn set_kept_bytes(&self, bytes: usize) {
+        change(&self.0, |state, _| state.charges.iter_mut().for_each(|charges| charges.kept_bytes = bytes));
+    }
+
+    /// Ends the connection without a Close, and drops the messages of both directions.
+    pub fn abort(&self) {
+        change(&self.0, |state, woken| {
+            (state.has_hung_up, state.is_over, state.charges) = (true, true, None);
+            (state.messages, state.waiting_bytes, state.unread, state.read) = (VecDeque::new(), 0, Vec::new(), 0);
+            let State { receiver, sender, worker, .. } = state;
+            *woken = Woken { receiver: receiver.take(), sender: sender.take(), worker: worker.take() };
+        });
+    }
+
+    /// An empty claim for a further copy of received messages, if the client counts in a budget.
+    #[must_use]
+    pub fn claim_output(&self) -> Option<Claim> {
+        Some(self.0.lock().charges.as_mut()?.output().sibling())
+    }
+
     /// The messages that were received last are on their way to a peer, which may take `time`. Meanwhile, the worker
     /// treats the client like one that reads slowly: it is neither silent nor stuck. `None` ends the transfer.
     pub fn set_transfer(&self, time: Option<Duration>) {
@@ -394,9 +443,14 @@ impl MemoryClient {
 }
 
 impl MemoryStream {
-    /// The client's transfer, while it may still be under way.
+    /// The client's transfer, while it may still be under way. A wait for the budget counts as one, because the client
+    /// is not to blame for it.
     pub(crate) fn transfer(&self) -> Option<Transfer> {
-        self.0.lock().transfer.filter(|transfer| clock::now() < transfer.until)
+        let state = self.0.lock();
+        if state.waits_for_budget() {
+            return Some(Transfer { until: clock::now(), has_urgent_input: true });
+        }
+        state.transfer.filter(|transfer| clock::now() < transfer.until)
     }
 }
 
@@ -406,6 +460,7 @@ impl Drop for MemoryClient {
             state.has_hung_up = true;
             woken.worker = state.worker.take();
             (state.messages, state.waiting_bytes) = (VecDeque::new(), 0);
+            state.charges = None;
         });
     }
 }
@@ -435,7 +490,8 @@ impl AsyncWrite for MemoryStream {
             if state.has_hung_up {
                 return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
             }
-            if state.is_full() {
+            let announced = state.protocol.announced_bytes();
+            if state.is_full() || state.charges.as_mut().is_some_and(|charges| !charges.admits(announced, cx.waker())) {
                 state.worker = Some(cx.waker().clone());
                 woken.sender = state.sender.take();
                 return Poll::Pending;

@@ -8,6 +8,7 @@
 //! | limits the unsent bytes of a socket | yes | no | no |
 
 mod input;
+mod memory_limit;
 mod open_files;
 mod signals;
 #[cfg_attr(unix, path = "unix/mod.rs")]
@@ -20,6 +21,7 @@ compile_error!("the server needs Unix or Windows; in a browser, depend only on `
 use std::time::Duration;
 
 pub(crate) use self::input::Input;
+pub(crate) use self::memory_limit::memory_limit;
 pub use self::open_files::raise_open_files_limit;
 pub use self::signals::{Signal, Signals};
 pub(crate) use self::this::{

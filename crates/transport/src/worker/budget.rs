@@ -13,8 +13,18 @@ impl Turn {
     /// Call this after writes, because they store the output that sockets have not accepted.
     #[inline]
     pub(crate) fn keep_budget(&mut self) {
-        if self.state.store.used_bytes() > self.state.budget_bytes {
-            self.drop_furthest_behind();
+        if self.state.store.used_bytes() > self.state.budget_bytes / 2 {
+            self.check_budget();
+        }
+    }
+
+    /// The copies of long polling take up to half of each worker's budget.
+    #[cold]
+    fn check_budget(&mut self) {
+        let copies_bytes = self.workers.budgets().copies.used_bytes() / self.workers.len();
+        let max_bytes = self.state.budget_bytes - copies_bytes.min(self.state.budget_bytes / 2);
+        if self.state.store.used_bytes() > max_bytes {
+            self.drop_furthest_behind(max_bytes);
         }
     }
 
@@ -30,13 +40,12 @@ impl Turn {
     /// most output. A Close would have to wait behind that output, so they get none.
     ///
     /// The last connection stays: its own limits allow one message of any size.
-    #[cold]
-    fn drop_furthest_behind(&mut self) {
+    fn drop_furthest_behind(&mut self, max_bytes: usize) {
         self.prune_stalled();
         let mut ranking: BinaryHeap<_> = self.state.stalled.iter().filter_map(|index| self.rank(*index)).collect();
         self.state.store.forget_cork();
         // Free more than is needed, so that the next write does not have to rank the connections again.
-        let (goal_bytes, now) = (self.state.budget_bytes / 8 * 7, self.state.deadlines.now);
+        let (goal_bytes, now) = (max_bytes / 8 * 7, self.state.deadlines.now);
         while ranking.len() > 1
             && self.state.store.used_bytes() > goal_bytes
             && let Some((Reverse(progressed_at), _, index)) = ranking.pop()

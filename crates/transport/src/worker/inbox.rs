@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use wingbeat_websocket::CloseCode;
 
+use crate::budget::Budgets;
 use crate::connection::SpaceNotifier;
 use crate::connection::quota::ConnectionQuota;
 use crate::handle::ConnectionHandle;
@@ -329,6 +330,7 @@ fn catch_up(turn: &mut Turn) {
 pub struct Workers {
     inboxes: Arc<[Inbox]>,
     quota: Arc<ConnectionQuota>,
+    budgets: Arc<Budgets>,
     /// With tokio's feature `parking_lot`, the sender alone would keep `Workers` out of `catch_unwind`.
     closing: Arc<AssertUnwindSafe<watch::Sender<Closing>>>,
 }
@@ -345,12 +347,17 @@ struct Closing {
 wingbeat_base::unwind_safe!(Workers);
 
 impl Workers {
-    pub(crate) fn new(inboxes: Vec<Inbox>, quota: ConnectionQuota) -> Self {
+    pub(crate) fn new(inboxes: Vec<Inbox>, quota: ConnectionQuota, budgets: Budgets) -> Self {
         Self {
             closing: Arc::new(AssertUnwindSafe(watch::Sender::new(Closing { serving: inboxes.len(), by: None }))),
             inboxes: inboxes.into(),
             quota: Arc::new(quota),
+            budgets: Arc::new(budgets),
         }
+    }
+
+    pub(crate) fn budgets(&self) -> &Budgets {
+        &self.budgets
     }
 
     /// Counts the connections of all workers.

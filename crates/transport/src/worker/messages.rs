@@ -236,8 +236,11 @@ impl Context<'_> {
     /// Delivers one message. Its payload takes the place of the input, so that the handler can send it back without a
     /// copy.
     fn deliver_gathered(&mut self, handler: &mut dyn Handler, message: Message<'_>) {
-        self.turn.state.stats.messages_received += 1;
         let input = message.as_bytes();
+        if !self.admit(input.len()) {
+            return;
+        }
+        self.turn.state.stats.messages_received += 1;
         self.connection().begin_answers();
         let cx = &mut Context { turn: self.turn, index: self.index, input };
         let outcome = catch_unwind(AssertUnwindSafe(|| handler.handle_message(message, cx)));
@@ -324,6 +327,9 @@ impl Context<'_> {
     }
 
     fn deliver_unchecked(&mut self, kind: MessageKind, bytes: &[u8], handler: &mut dyn Handler) {
+        if !self.admit(bytes.len()) {
+            return;
+        }
         match kind {
             MessageKind::Text => handler.handle_unchecked_text(bytes, self),
             MessageKind::Binary => handler.handle_message(Message::Binary(bytes), self),

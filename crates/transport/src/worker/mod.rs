@@ -4,6 +4,7 @@ mod budget;
 pub(crate) mod callbacks;
 pub(crate) mod held_output;
 pub(crate) mod inbox;
+mod input_budget;
 pub(crate) mod messages;
 pub(crate) mod task_guard;
 pub(crate) mod turn;

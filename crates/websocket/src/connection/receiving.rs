@@ -190,6 +190,18 @@ impl Connection {
         self.heap.as_ref().is_some_and(|heap| heap.message.is_some() || heap.streamed.is_some())
     }
 
+    /// For `wingbeat-transport`: the memory of the incomplete message, in bytes.
+    #[doc(hidden)]
+    pub fn buffer_bytes(&self) -> usize {
+        self.heap.as_ref().and_then(|heap| heap.message.as_ref()).map_or(0, Assembler::buffer_bytes)
+    }
+
+    /// For `wingbeat-transport`: the size of the incomplete message at the end of its current frame, in bytes.
+    #[doc(hidden)]
+    pub fn announced_bytes(&self) -> usize {
+        self.heap.as_ref().and_then(|heap| heap.message.as_ref()).map_or(0, Assembler::announced_bytes)
+    }
+
     /// Whether another message has begun since the last call, and is incomplete. A caller with a clock can limit the
     /// time that one message may take.
     pub fn take_begun(&mut self) -> bool {

@@ -1,0 +1,72 @@
+//! Counts the memory of a long-poll session in the budgets of its server.
+//!
+//! Each session has its own copy of a broadcast. If the copies take much memory, a large message is not copied yet: it
+//! stays in the worker's store, where all sessions share it.
+
+use std::sync::Arc;
+use std::task::Waker;
+
+use crate::budget::{Budget, Budgets, Claim};
+
+/// Ends the session. It gets the name of the limit.
+pub(crate) type EndSession = Arc<dyn Fn(&'static str) + Send + Sync>;
+
+pub(super) struct Charges {
+    budgets: Budgets,
+    end: EndSession,
+    input: Option<Claim>,
+    output: Option<Claim>,
+    /// The size of the message that is being copied, once it is admitted.
+    pub(super) copying_bytes: usize,
+    /// The size of the messages that the client has received and still keeps.
+    pub(super) kept_bytes: usize,
+    /// The message that the worker writes waits for memory.
+    pub(super) is_waiting: bool,
+}
+
+impl Charges {
+    pub(super) fn new(budgets: Budgets, end: EndSession) -> Self {
+        Self { budgets, end, input: None, output: None, copying_bytes: 0, kept_bytes: 0, is_waiting: false }
+    }
+
+    /// Counts the memory of the input that the worker has not read, and of the messages that wait for the client.
+    pub(super) fn count(&mut self, unread_bytes: usize, waiting_bytes: usize) {
+        let (budgets, end) = (&self.budgets, &self.end);
+        Budget::count(&mut self.input, unread_bytes, || add_holder(&budgets.input, end, "input_budget"));
+        let output_bytes = self.copying_bytes + waiting_bytes + self.kept_bytes;
+        // Without its holder, the session would lose its place among those that wait.
+        if output_bytes > Claim::UNCOUNTED_BYTES || !self.is_waiting {
+            Budget::count(&mut self.output, output_bytes, || add_holder(&budgets.copies, end, "output_budget"));
+        } else {
+            self.output().set(0);
+        }
+    }
+
+    /// Whether the worker may go on to write an incomplete message of `bytes`. If not, `worker` is called later.
+    pub(super) fn admits(&mut self, bytes: usize, worker: &Waker) -> bool {
+        let is_new = self.copying_bytes == 0;
+        if is_new && bytes <= Claim::UNCOUNTED_BYTES {
+            return true;
+        }
+        self.is_waiting = is_new && !self.output().may_grow(bytes, worker);
+        if !self.is_waiting {
+            self.copying_bytes = bytes;
+        }
+        !self.is_waiting
+    }
+
+    pub(super) fn output(&mut self) -> &mut Claim {
+        self.output.get_or_insert_with(|| add_holder(&self.budgets.copies, &self.end, "output_budget"))
+    }
+}
+
+fn add_holder(budget: &Arc<Budget>, end: &EndSession, limit: &'static str) -> Claim {
+    let end = end.clone();
+    budget.add_holder(move || end(limit))
+}
+
+impl std::fmt::Debug for Charges {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Charges").field("input", &self.input).field("output", &self.output).finish_non_exhaustive()
+    }
+}

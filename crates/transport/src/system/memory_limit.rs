@@ -1,0 +1,92 @@
+//! The memory that the cgroups of this process allow it. Other systems than Linux lack these files, and so have no limit.
+
+use std::path::{Path, PathBuf};
+
+/// Version 1 of cgroups writes "no limit" as a number close to 2^63.
+const UNLIMITED_FROM_BYTES: u64 = 1 << 62;
+
+/// The lowest limit of the process's cgroup and of those above it, in bytes.
+pub(crate) fn memory_limit() -> Option<usize> {
+    let bytes = find_limit(|path| std::fs::read(path).ok().map(|text| String::from_utf8_lossy(&text).into_owned()))?;
+    usize::try_from(bytes).ok()
+}
+
+fn find_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
+    let (cgroups, mounts) = (read("/proc/self/cgroup".as_ref())?, read("/proc/self/mountinfo".as_ref())?);
+    let files = mounts.lines().filter_map(|mount| limit_files(mount, &cgroups)).flatten();
+    // Version 2 writes "no limit" as `max`.
+    files.filter_map(|file| read(&file)?.trim().parse().ok()).filter(|bytes| *bytes < UNLIMITED_FROM_BYTES).min()
+}
+
+/// The files with the limits that apply to this process, if the line of `mountinfo` is a mount of its cgroups. The
+/// formats are those of proc_pid_mountinfo(5) and cgroups(7).
+fn limit_files(mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
+    let (place, file_system) = mount.split_once(" - ")?;
+    let mut paths = place.split(' ').skip(3).map(|path| path.replace("\\040", " ").replace("\\134", "\\"));
+    let (root, mount_point) = (paths.next()?, paths.next()?);
+    let has = |list: &str, name| list.split(',').any(|entry| entry == name);
+    // The line of version 2 in `/proc/self/cgroup` names no controller.
+    let (controller, file) = match file_system.split(' ').collect::<Vec<_>>()[..] {
+        ["cgroup2", ..] => ("", "memory.max"),
+        ["cgroup", _, options] if has(options, "memory") => ("memory", "memory.limit_in_bytes"),
+        _ => return None,
+    };
+    let mut entries = cgroups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+    let (_, cgroup) = entries.find(|(controllers, _)| has(controllers, controller))?;
+    // A container often has only its own part of the tree, which begins at `root`.
+    let inside = Path::new(cgroup).strip_prefix(root).ok().filter(|inside| !inside.starts_with(".."))?;
+    Some(inside.ancestors().map(|folder| Path::new(&mount_point).join(folder).join(file)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const V2: &str = "30 24 0:26 / /cg rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate";
+    const V1: &str =
+        "37 36 0:33 / /cg/cpu rw - cgroup cgroup rw,cpu\n40 36 0:36 / /cg/mem rw - cgroup cgroup rw,memory";
+    const NONE_V1: &str = "9223372036854771712\n";
+
+    fn limit(cgroups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let all = [&[("/proc/self/cgroup", cgroups), ("/proc/self/mountinfo", mounts)], files].concat();
+        find_limit(|path| all.iter().find(|(name, _)| Path::new(name) == path).map(|(_, text)| (*text).to_owned()))
+    }
+
+    #[test]
+    fn version_2_takes_the_lowest_limit_of_nested_cgroups() {
+        assert_eq!(limit("0::/\n", V2, &[("/cg/memory.max", "512\n")]), Some(512));
+        assert_eq!(limit("0::/\n", V2, &[("/cg/memory.max", "max\n")]), None);
+        for (pod, container, lowest) in [("512", "max", 512), ("512", "256", 256), ("128", "256", 128)] {
+            let files = [("/cg/pod/memory.max", pod), ("/cg/pod/a:b/memory.max", container), ("/cg/x/memory.max", "1")];
+            assert_eq!(limit("0::/pod/a:b\n", V2, &files), Some(lowest));
+        }
+    }
+
+    #[test]
+    fn version_1_reads_the_tree_of_the_memory_controller() {
+        let (cgroups, both) = ("5:cpu:/x\n4:blkio,memory:/pod/app\n0::/\n", format!("{V1}\n{V2}"));
+        let files = |pod| {
+            let own = ("/cg/mem/pod/app/memory.limit_in_bytes", NONE_V1);
+            [own, ("/cg/mem/pod/memory.limit_in_bytes", pod), ("/cg/mem/x/memory.limit_in_bytes", "1")]
+        };
+        assert_eq!(limit(cgroups, &both, &files("512\n")), Some(512));
+        assert_eq!(limit(cgroups, &both, &files(NONE_V1)), None);
+    }
+
+    #[test]
+    fn a_container_may_see_only_its_own_part_of_the_tree() {
+        let mount = r"40 36 0:36 /docker/a\134x2db /my\040cg ro - cgroup cgroup rw,memory";
+        let files = [("/my cg/memory.limit_in_bytes", "512"), ("/my cg/app/memory.limit_in_bytes", "256")];
+        assert_eq!(limit(r"4:memory:/docker/a\x2db", mount, &files), Some(512));
+        assert_eq!(limit(r"4:memory:/docker/a\x2db/app", mount, &files), Some(256));
+        assert_eq!(limit("4:memory:/other", mount, &files), None);
+        assert_eq!(limit("0::/../other", V2, &[("/cg/memory.max", "512")]), None);
+    }
+
+    #[test]
+    fn missing_and_malformed_files_mean_no_limit() {
+        assert_eq!(find_limit(|_| None), None);
+        assert_eq!(limit("", V2, &[("/cg/memory.max", "512")]), None);
+        assert_eq!(limit("0::/", "30 - cgroup2\nx", &[("/cg/memory.max", "512")]), None);
+    }
+}
