@@ -42,7 +42,7 @@ struct Arguments {
     /// Leave out the other crates, and do not build them.
     #[arg(long, conflicts_with = "peers")]
     no_peers: bool,
-    /// Path of the reference app for cells with channels. Default: built by cargo.
+    /// Path of the reference app for cells with channels, or of `overloaded` for `overload`. Default: built by cargo.
     #[arg(long)]
     app: Option<PathBuf>,
     /// Path of the program `wingbeat` for `notifications`. Default: built by cargo.

@@ -11,6 +11,7 @@ pub mod frame;
 pub mod history;
 pub mod idle;
 pub mod notifications;
+pub mod overload;
 pub mod payload;
 pub mod presence;
 pub mod receive;

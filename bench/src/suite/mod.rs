@@ -15,6 +15,7 @@ mod log;
 mod markdown;
 pub(crate) mod measurements;
 mod notifications;
+mod overload;
 mod presence;
 mod programs;
 mod raw;
@@ -57,6 +58,8 @@ pub enum Name {
     Slow,
     /// Many tiny frames, and decompression bombs.
     Flood,
+    /// Clients that ask for ten times the memory of the server, next to others that use it normally.
+    Overload,
     /// Channels: replies, broadcasts, joins and memory, compared with the floor, socketioxide and the servers of `--other`.
     Channels,
     /// Topics with history, compared with topics without: CPU time, memory, and clients that rejoin.
@@ -76,13 +79,14 @@ pub enum Name {
 }
 
 impl Name {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 14] = [
         Self::Echo,
         Self::Fanout,
         Self::Tls,
         Self::Idle,
         Self::Slow,
         Self::Flood,
+        Self::Overload,
         Self::Channels,
         Self::History,
         Self::Notifications,
@@ -162,6 +166,9 @@ impl Suite {
                 has_succeeded &= flood::run(self, placement)?;
                 crowd::run(self, crowd::PUSHES, placement)?;
             }
+            if name == Name::Overload {
+                has_succeeded &= overload::run(self, placement)?;
+            }
             if name == Name::Client {
                 has_succeeded &= client::run(self, placement.with_one_thread())?;
             }
@@ -219,6 +226,7 @@ impl Suite {
             Name::Channels => Comparison::channels("channels", self, channels::cells(self))?,
             Name::Slow
             | Name::Flood
+            | Name::Overload
             | Name::History
             | Name::Notifications
             | Name::Presence

@@ -29,6 +29,13 @@ pub(super) fn open(target: &Target, request: &str, already: usize, count: usize)
     Ok(links)
 }
 
+/// Opens `count` WebSockets on `path`, whose handshakes all begin at the same time.
+pub(super) fn open_at_once(target: &Target, path: &str, count: usize) -> io::Result<Vec<TlsLink>> {
+    let mut openings = Openings::new(target, &target.request(path))?;
+    openings.begin_at_once(count)?;
+    std::iter::from_fn(|| openings.take_response().transpose()).map(|opened| Ok(opened?.link)).collect()
+}
+
 /// A measurement of new connections: each makes a full TLS handshake and the WebSocket handshake, and is then reset.
 #[derive(Clone, Debug)]
 pub struct HandshakeLoad {

@@ -51,8 +51,7 @@ impl Openings {
 
     /// Begins connection number `index` of this process. If enough others wait, finishes the oldest.
     pub(super) fn begin(&mut self, index: usize) -> io::Result<Option<Opened>> {
-        let name = ServerName::try_from("localhost").map_err(Error::other)?;
-        let mut session = ClientConnection::new(self.config.clone(), name).map_err(Error::other)?;
+        let mut session = self.new_session()?;
         let (since, mut socket) = (Instant::now(), self.target.connect(index)?);
         session.write_tls(&mut socket)?;
         self.greeting.push_back(Opening { session, socket, since });
@@ -60,6 +59,23 @@ impl Openings {
             self.send_request()?;
         }
         if self.requesting.len() > WAITING { self.take_response() } else { Ok(None) }
+    }
+
+    /// Connects `count` times, then sends all ClientHellos, and then all requests.
+    pub(super) fn begin_at_once(&mut self, count: usize) -> io::Result<()> {
+        let sessions = (0..count).map(|_| self.new_session()).collect::<io::Result<Vec<_>>>()?;
+        for (index, session) in sessions.into_iter().enumerate() {
+            self.greeting.push_back(Opening { session, socket: self.target.connect(index)?, since: Instant::now() });
+        }
+        for Opening { session, socket, .. } in &mut self.greeting {
+            session.write_tls(socket)?;
+        }
+        (0..count).try_for_each(|_| self.send_request())
+    }
+
+    fn new_session(&self) -> io::Result<ClientConnection> {
+        let name = ServerName::try_from("localhost").map_err(Error::other)?;
+        ClientConnection::new(self.config.clone(), name).map_err(Error::other)
     }
 
     /// Finishes the oldest connection; `None` if all are finished.
@@ -77,7 +93,8 @@ impl Openings {
         Ok(())
     }
 
-    fn take_response(&mut self) -> io::Result<Option<Opened>> {
+    /// Finishes the oldest connection that has sent its request.
+    pub(super) fn take_response(&mut self) -> io::Result<Option<Opened>> {
         let Some(Opening { mut session, mut socket, since }) = self.requesting.pop_front() else { return Ok(None) };
         read_response(&mut rustls::Stream::new(&mut session, &mut socket))?;
         let secrets = session.dangerous_extract_secrets().map_err(Error::other)?;

@@ -1,0 +1,95 @@
+//! The server of `bench overload`: an application with default limits, long polling, compression and TLS.
+
+use std::net::SocketAddr;
+use std::sync::OnceLock;
+
+use bytes::Bytes;
+use clap::Parser;
+use serde::Deserialize;
+use wingbeat::LongPollOptions;
+use wingbeat::prelude::*;
+use wingbeat::transport::{DeflateConfig, Listener, TlsConfig};
+use wingbeat_bench::load::overload::LARGE_BYTES;
+
+/// The reply to a join names it, because the first line of the output has only the plain address.
+static TLS_ADDRESS: OnceLock<SocketAddr> = OnceLock::new();
+
+/// Serves the channel that `bench overload` loads.
+#[derive(Parser)]
+struct Arguments {
+    /// The address to listen on; port 0 selects a free port.
+    #[arg(long, default_value = "127.0.0.1:0")]
+    listen: SocketAddr,
+}
+
+struct Anyone;
+
+struct Files;
+
+#[derive(Deserialize)]
+#[serde(tag = "event", content = "payload", rename_all = "snake_case")]
+enum Request {
+    /// Replies with the size of `data`, after other tasks have run.
+    Store { data: String },
+    /// Keeps `data`, and never ends.
+    Hang { data: String },
+    /// Replies with a large file.
+    Load {},
+    /// Broadcasts a large file.
+    Share {},
+}
+
+impl Socket for Anyone {
+    type State = ();
+
+    fn channels(routes: &mut Routes<Self>) {
+        routes.channel::<Files>("*");
+    }
+
+    async fn connect(_: &Params, _: &ConnectInfo<()>) -> Result<Self, Refusal> {
+        Ok(Self)
+    }
+}
+
+impl Channel for Files {
+    type Socket = Anyone;
+    type In = Request;
+
+    async fn join(_: &Topic, _: Payload, _: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
+        Ok(Joined::with(Self, json!({ "tls": TLS_ADDRESS.get() })))
+    }
+
+    async fn handle_in(&mut self, request: Request, cx: &mut Context<Self>) -> Outcome {
+        let file = || Payload::Binary(Bytes::from(vec![1; LARGE_BYTES]));
+        match request {
+            Request::Store { data } => {
+                tokio::task::yield_now().await;
+                Outcome::ok(json!({ "bytes": data.len() }))
+            }
+            Request::Hang { data } => {
+                std::future::pending::<()>().await;
+                Outcome::ok(json!({ "bytes": data.len() }))
+            }
+            Request::Load {} => Outcome::ok(file()),
+            Request::Share {} => {
+                cx.broadcast("shared", file());
+                Outcome::NoReply
+            }
+        }
+    }
+}
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let Arguments { listen } = Arguments::parse();
+    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
+    let tls = TlsConfig::from_pem(own.cert.pem().as_bytes(), own.signing_key.serialize_pem().as_bytes())?;
+    let secure = Listener::tcp(SocketAddr::new(listen.ip(), 0)).with_tls(tls);
+    let config = Config::from_env()?.with_listener(Listener::tcp(listen)).with_listener(secure);
+    let options = MountOptions::new().with_longpoll(LongPollOptions::new()).with_compress(DeflateConfig::DEFAULT);
+    let running = Endpoint::new(config).socket_with::<Anyone>("/socket", options).start(not_found())?;
+    TLS_ADDRESS.get_or_init(|| running.local_addrs()[1]);
+    println!("listening on {}", running.local_addr());
+    loop {
+        std::thread::park();
+    }
+}
