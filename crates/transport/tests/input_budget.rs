@@ -85,7 +85,7 @@ fn messages_that_wait_for_a_loop_count() {
     let clients = [3000, 600, 600].map(|kb| {
         let handler = WebSocket::handler(async |socket| {
             let _socket = socket;
-            std::future::pending().await
+            std::future::pending::<()>().await;
         });
         let (stream, client) = memory(MemoryLimits::default());
         let upgrade = Upgrade::without_handshake(Box::new(handler), Arc::new(options()));

@@ -6,14 +6,12 @@ use std::time::Duration;
 use wingbeat_phoenix::{Message, events};
 use wingbeat_transport as transport;
 
+use super::backpressure::SMALL_BYTES;
 use super::open_socket::OpenSocket;
 use super::slots::Stage;
 use crate::limits::{BucketKey, Limit, rate};
 use crate::refusal::Refusal;
 use crate::telemetry::ObservedLimit;
-
-/// Smaller messages are checked only if they have to wait, because the callback of a channel holds at most one of them.
-pub(super) const SMALL_BYTES: usize = 4 << 10;
 
 /// Whether a message may be handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,6 @@ use std::time::Duration;
 use wingbeat_transport::{self as transport, Claim, note_limit};
 use wingbeat_websocket::CloseCode;
 
-use super::admission::SMALL_BYTES;
 use super::mailbox::Mailbox;
 use super::open_socket::OpenSocket;
 use super::slots::{Activity, Slot, Stage, WaitingPushes};
@@ -22,6 +21,9 @@ use crate::socket::{DEFAULT_TIMEOUT, Transport};
 
 /// The memory for the waiting pushes of one client.
 const MAX_CLIENT_BYTES: usize = 16 << 20;
+
+/// Smaller messages are checked only if they have to wait, because the callback of a channel holds at most one of them.
+pub(super) const SMALL_BYTES: usize = 4 << 10;
 
 /// The longest pause for a client that does not depend on heartbeats. A POST of long polling waits twice as long.
 const PAUSE_WITHOUT_HEARTBEATS: Duration = Duration::from_secs(5);

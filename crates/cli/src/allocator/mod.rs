@@ -1,5 +1,7 @@
 //! The allocator of the program, and its settings for a server that runs for a long time in little memory.
 
+mod system;
+
 use std::time::Duration;
 
 #[global_allocator]
@@ -16,9 +18,7 @@ unsafe extern "C" {
 
 /// Keeps the resident memory of the process close to what it uses. Call this before the workers start.
 pub(crate) fn keep_small() {
-    // With transparent huge pages, each thread would take 4 MiB for its first few allocations.
-    #[cfg(target_os = "linux")]
-    let _ = rustix::thread::disable_transparent_huge_pages(true);
+    system::avoid_huge_pages();
     // mimalloc returns free memory only during later calls, and an idle server makes none.
     let collect = || {
         loop {
