@@ -266,16 +266,22 @@ fn the_only_peer_with_waiting_output_may_exceed_the_budget() {
 
 #[test]
 fn the_copies_of_long_polling_count_towards_the_budget() {
-    let (server, _clock) = start(config().with_output_budget_bytes(4 * MIB));
-    let stuck = [(); 2].map(|()| open(&server, options()));
-    let is_open = |peer: &&Peer| peer.is_open(&server);
-    // The first message of each leaves the worker.
-    stuck.iter().for_each(|peer| assert_eq!(broadcast(&server, &[peer], 4, MIB / 2), 4));
-    assert_eq!(stuck.iter().filter(is_open).count(), 2);
-    let polled = open(&server, options());
-    server.running().workers().count_memory_of(&polled.client, |_| ());
-    broadcast(&server, &[&polled], 1, 2 * MIB);
-    eventually("one is dropped", || stuck.iter().filter(is_open).count() == 1);
+    for (copied_bytes, expected_open) in [(8, 2), (2 * MIB, 1)] {
+        let (server, _clock) = start(config().with_output_budget_bytes(4 * MIB));
+        let polled = open(&server, options());
+        server.running().workers().count_memory_of(&polled.client, |_| ());
+        broadcast(&server, &[&polled], 1, copied_bytes);
+        // The copy counts until the session says that it is acknowledged.
+        polled.expect(0..1, copied_bytes);
+        let stuck = [(); 2].map(|()| open(&server, options()));
+        for peer in &stuck {
+            broadcast(&server, &[peer], 3, MIB / 2);
+        }
+        // The worker checks its budget at the end of a turn.
+        in_turn(&server, |_| ());
+        let is_open = |peer: &&Peer| peer.is_open(&server);
+        eventually("the budget is kept", || stuck.iter().filter(is_open).count() == expected_open);
+    }
 }
 
 /// The server stops reading from such a peer, and keeps what it has read and not handled.
