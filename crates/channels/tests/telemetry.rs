@@ -328,10 +328,7 @@ async fn ch_c35_the_request_is_logged_if_a_mount_asks_for_it() {
     let (log, _listening) = Log::listen(Level::INFO);
     for (level, expected) in [
         (None, vec![]),
-        (
-            Some(Level::INFO),
-            vec![r#"INFO [] GET /socket/websocket?vsn=2.0.0&token=*** peer=127.0.0.1"#.to_owned()],
-        ),
+        (Some(Level::INFO), vec![r#"INFO [] GET /socket/websocket?vsn=2.0.0&token=*** peer=127.0.0.1"#.to_owned()]),
     ] {
         let options = MountOptions::new().with_log(None).with_transport_log(level);
         let endpoint = TestEndpoint::start(endpoint_with(options));

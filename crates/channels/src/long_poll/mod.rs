@@ -26,7 +26,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, Uri};
 use http_body::Body as _;
 use tokio::time::Instant;
-use tracing::Instrument as _;
+use tracing::{Instrument as _, Span};
 use wingbeat_transport::{
     BodyError, HttpAnswer, HttpMount, OpenError, Request, RequestBody, note_limit, refuse, timeout,
 };
@@ -110,6 +110,8 @@ impl Polling {
     fn find(&self, request: &Request, params: &Params) -> Option<(Arc<Session>, String)> {
         let token = request.header(TOKEN_HEADER).or_else(|| params.get("token"))?;
         let session = self.sessions.find(&self.tokens, token, self.options.max_age)?;
+        // This is the span of the request.
+        Span::current().record("socket_id", session.socket_id.as_deref());
         Some((session, token.to_owned()))
     }
 

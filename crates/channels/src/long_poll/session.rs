@@ -35,6 +35,8 @@ pub(super) struct Session {
     pub(super) intake: Intake,
     /// Locked by one POST at a time.
     posts: tokio::sync::Mutex<Posts>,
+    /// The client's name in the log.
+    pub(super) socket_id: Option<Box<str>>,
 }
 
 #[derive(Default)]
@@ -87,7 +89,8 @@ impl Delivery {
 
 impl Session {
     pub(super) fn new(client: MemoryClient, serializer: Option<Arc<dyn Serializer>>) -> Self {
-        Self { client, delivery: Mutex::default(), intake: Intake::default(), posts: Posts::new(serializer).into() }
+        let posts = Posts::new(serializer).into();
+        Self { client, delivery: Mutex::default(), intake: Intake::default(), posts, socket_id: None }
     }
 
     fn delivery(&self) -> MutexGuard<'_, Delivery> {

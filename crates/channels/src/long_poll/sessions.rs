@@ -15,6 +15,7 @@ use wingbeat_transport::{MemoryLimits, OpenError, Request, Upgrade, memory, note
 use super::handler::{PolledSocket, SessionHandler};
 use super::opener::Opened;
 use super::session::Session;
+use crate::telemetry::{Peer, client_span};
 use crate::token::{MaxAge, SignOptions, Tokens, VerifyOptions};
 
 /// The salt of session tokens.
@@ -84,8 +85,12 @@ impl Sessions {
         let id = random();
         let (stream, client) = memory(MemoryLimits::default());
         let (sessions, runtime) = (Arc::downgrade(self), Handle::current());
-        request.workers.count_memory_of(&client, move |limit| Self::end_for_budget(&sessions, id, limit, &runtime));
-        let owned = Arc::new(Session::new(client, serializer));
+        let peer = Peer::new(request.peer_addr);
+        let end = move |limit| Self::end_for_budget(&sessions, id, peer, limit, &runtime);
+        request.workers.count_memory_of(&client, end);
+        let mut owned = Session::new(client, serializer);
+        owned.socket_id = handler.socket_id().map(Into::into);
+        let owned = Arc::new(owned);
         let session = Arc::downgrade(&owned);
         self.shard(id).insert(id, owned);
         // From here on the handler removes the session from the table when it is dropped.
@@ -123,12 +128,12 @@ impl Sessions {
     }
 
     /// Removes a session with all its messages. A task does this, because the caller may hold a lock of the session.
-    fn end_for_budget(sessions: &Weak<Self>, id: SessionId, limit: &'static str, runtime: &Handle) {
+    fn end_for_budget(sessions: &Weak<Self>, id: SessionId, peer: Peer, limit: &'static str, runtime: &Handle) {
         let Some(sessions) = sessions.upgrade() else { return };
         runtime.spawn(async move {
             let session = sessions.shard(id).remove(&id);
             if let Some(session) = session {
-                note_limit(limit, None);
+                client_span(peer, session.socket_id.as_deref()).in_scope(|| note_limit(limit, None));
                 session.abort();
             }
         });

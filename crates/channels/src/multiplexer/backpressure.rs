@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use wingbeat_transport::{self as transport, Claim, note_limit};
+use wingbeat_transport::{self as transport, Claim};
 use wingbeat_websocket::CloseCode;
 
 use super::mailbox::Mailbox;
@@ -91,7 +91,7 @@ impl OpenSocket<'_> {
         let is_above_share = || bytes > 0 && state.claim.as_ref().is_some_and(Claim::is_above_share);
         match &state.pause {
             None if bytes > MAX_CLIENT_BYTES || is_above_share() => {
-                note_limit("waiting_pushes", None);
+                self.client.note_limit("waiting_pushes", None);
                 cx.pause();
                 let max_pause = self.max_pause(&mut state);
                 let end = Alarm::set(self.client.connection.clone(), SOCKET, AlarmKind::Silence, max_pause);
@@ -140,7 +140,7 @@ impl OpenSocket<'_> {
         };
         let fullest = self.slots.iter().enumerate().filter_map(|(index, slot)| Some((can_free(slot)?, index))).max();
         let Some((_, index)) = fullest.filter(|_| alarm.is_current() && cx.is_open()) else { return Ok(()) };
-        note_limit("pause_timeout", Some(wingbeat_phoenix::shorten(&self.slots[index].topic)));
+        self.client.note_limit("pause_timeout", Some(&self.slots[index].topic));
         let Stage::Busy(mut busy) = self.slots.take(index) else { return Ok(()) };
         busy.mailbox = Mailbox::default();
         if matches!(busy.activity, Activity::Handling(..) | Activity::Ending(_)) {

@@ -64,7 +64,7 @@ impl OpenSocket<'_> {
                 if is_expiry {
                     self.hide_if_dismissed(&self.slots[index].topic, instance, &Reason::Expired);
                 }
-                busy.mailbox.push_notification(instance, notification, &self.slots[index].topic);
+                busy.mailbox.push_notification(instance, notification, &self.slots[index].topic, Some(self.client));
                 if !busy.mailbox.may_wait_for_output() {
                     busy.task.wait = None;
                 }

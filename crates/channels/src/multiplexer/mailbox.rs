@@ -10,7 +10,7 @@ use wingbeat_transport::count_limit;
 
 use crate::channel::{FiredAlarm, Info, QueuedWork};
 use crate::delivery::Intercepted;
-use crate::socket::MountOptions;
+use crate::socket::{Client, MountOptions};
 
 /// How many infos and intercepted broadcasts may wait for one channel. Beyond it they are dropped, and an error is
 /// logged. Alarms do not count, because the channel has set them and must get them.
@@ -87,7 +87,13 @@ impl Mailbox {
 
     /// Adds a notification if there is space for it; there always is for an alarm, a failure or a renewal. The first
     /// dropped one is logged, the others are counted.
-    pub(super) fn push_notification(&mut self, instance: u32, notification: Notification, topic: &Topic) -> bool {
+    pub(super) fn push_notification(
+        &mut self,
+        instance: u32,
+        notification: Notification,
+        topic: &Topic,
+        client: Option<&Client>,
+    ) -> bool {
         // No limit counts renewals, so several in a row become one.
         if matches!(notification, Notification::Renewal)
             && matches!(self.items.back(), Some(MailboxItem::Notification(to, Notification::Renewal)) if *to == instance)
@@ -106,6 +112,7 @@ impl Mailbox {
             && let Some(unsaid) = count_limit("mailbox_infos")
         {
             self.is_logged = true;
+            let _client = client.map(Client::name_in_log);
             tracing::error!(
                 topic = topic.as_str(),
                 unsaid,
@@ -117,9 +124,10 @@ impl Mailbox {
     }
 
     /// Logs how many infos and broadcasts were dropped.
-    pub(super) fn report_dropped(&mut self, topic: &Topic) {
+    pub(super) fn report_dropped(&mut self, topic: &Topic, client: &Client) {
         let dropped = std::mem::take(&mut self.dropped);
         if std::mem::take(&mut self.is_logged) && dropped > 1 {
+            let _client = client.name_in_log();
             tracing::error!(
                 topic = topic.as_str(),
                 dropped,
@@ -255,10 +263,11 @@ mod tests {
     fn an_alarm_has_space_when_infos_have_none() {
         let mut mailbox = Mailbox::default();
         let topic = Topic::from("t");
-        let push = |mailbox: &mut Mailbox, n| mailbox.push_notification(n, Notification::Info(Info::new(n)), &topic);
+        let push =
+            |mailbox: &mut Mailbox, n| mailbox.push_notification(n, Notification::Info(Info::new(n)), &topic, None);
         while push(&mut mailbox, 1) {}
         let alarm = FiredAlarm { instance: 1, kind: AlarmKind::Expiry, alive: std::sync::Weak::new() };
-        assert!(mailbox.push_notification(1, Notification::Alarm(alarm), &topic));
+        assert!(mailbox.push_notification(1, Notification::Alarm(alarm), &topic, None));
         assert_eq!(mailbox.infos, MAX_INFOS);
         assert!(matches!(mailbox.pop(), Some(MailboxItem::Notification(_, Notification::Info(_)))));
         assert!(push(&mut mailbox, 2) && !push(&mut mailbox, 3));
@@ -279,11 +288,11 @@ mod tests {
         let topic = Topic::from("t");
         let push = |mailbox: &mut Mailbox, bytes: usize| {
             let payload = Payload::Binary(vec![0; bytes].into());
-            mailbox.push_notification(1, Notification::Broadcast(Arc::new(Intercepted::of(payload))), &topic)
+            mailbox.push_notification(1, Notification::Broadcast(Arc::new(Intercepted::of(payload))), &topic, None)
         };
         assert!(push(&mut mailbox, MAX_BROADCAST_BYTES + 1), "a single one");
         assert!(!push(&mut mailbox, 1) && !push(&mut mailbox, 1));
-        assert!(mailbox.push_notification(1, Notification::Info(Info::new(())), &topic));
+        assert!(mailbox.push_notification(1, Notification::Info(Info::new(())), &topic, None));
         assert_eq!(mailbox.dropped, 2);
         while mailbox.pop().is_some() {}
         assert_eq!((mailbox.infos, mailbox.broadcast_bytes), (0, 0));
@@ -294,7 +303,7 @@ mod tests {
     #[test]
     fn a_mailbox_that_was_long_gives_its_memory_back() {
         let (mut mailbox, topic) = (Mailbox::default(), Topic::from("t"));
-        while mailbox.push_notification(1, Notification::Info(Info::new(())), &topic) {}
+        while mailbox.push_notification(1, Notification::Info(Info::new(())), &topic, None) {}
         (100..MAX_INFOS).for_each(|_| drop(mailbox.pop()));
         assert!(mailbox.items.len() == 100 && mailbox.items.capacity() <= 400, "{}", mailbox.items.capacity());
     }

@@ -223,7 +223,7 @@ impl OpenSocket<'_> {
     /// Handles the messages that have waited for `topic`. If a callback has to wait again, or the client does not read
     /// the replies, the others stay in the mailbox.
     pub(super) fn open_mailbox(&mut self, topic: &Topic, mut mailbox: Mailbox, cx: &mut transport::Context<'_>) {
-        mailbox.report_dropped(topic);
+        mailbox.report_dropped(topic, self.client);
         while !mailbox.is_empty() {
             if let Some(index) = self.slots.find(topic) {
                 if matches!(self.slots[index].stage, Stage::Idle(..))

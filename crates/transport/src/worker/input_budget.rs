@@ -3,7 +3,6 @@
 use crate::budget::{Budget, Claim};
 use crate::connection::Phase;
 use crate::context::Context;
-use crate::observer::limits::note_limit;
 use crate::worker::inbox::Command;
 use crate::worker::turn::Turn;
 
@@ -62,7 +61,7 @@ impl Context<'_> {
             let Some(mut cx) = turn.context_of(id).filter(|cx| cx.connection_ref().phase != Phase::Lingering) else {
                 return;
             };
-            note_limit("input_budget", None);
+            cx.connection().note_limit("input_budget");
             cx.connection().close_for_input();
             cx.finish_unanswered();
         };
