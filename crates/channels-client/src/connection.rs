@@ -16,7 +16,7 @@ use crate::long_poll::LongPoll;
 use crate::options::ClientSocketOptions;
 use crate::retry_after;
 use crate::state::ConnectionEnd;
-use crate::system::{BoxFuture, WebSocket};
+use crate::system::{BoxFuture, Instant, WebSocket};
 
 /// The prefix of the subprotocol that carries the auth token (`docs/guide/protocol.md`, "Connecting").
 const BEARER: &str = "base64url.bearer.phx.";
@@ -29,10 +29,13 @@ pub(crate) enum Connection {
 pub(crate) type Connecting = BoxFuture<'static, Result<Connection, SocketError>>;
 
 impl Connection {
-    /// Gets the params and the auth token from the application, then connects.
-    pub(crate) fn open(address: Arc<Address>, options: Arc<ClientSocketOptions>, by_long_poll: bool) -> Connecting {
+    pub(crate) fn open(
+        address: Arc<Address>,
+        options: Arc<ClientSocketOptions>,
+        Credentials { params, token }: Credentials,
+        by_long_poll: bool,
+    ) -> Connecting {
         Box::pin(async move {
-            let Credentials { params, token } = Credentials::ask(&options).await?;
             let connected = if by_long_poll {
                 let url = address.long_poll(&params, &options.vsn);
                 LongPoll::connect(&url, token, &options).await.map(|poll| Self::LongPoll(Box::new(poll)))
@@ -62,6 +65,14 @@ impl Connection {
         }
     }
 
+    /// When the latest part of a long-poll response arrived. [`ready`](Self::ready) reports only whole responses.
+    pub(crate) fn progress_at(&self) -> Option<Instant> {
+        match self {
+            Self::WebSocket(_) => None,
+            Self::LongPoll(poll) => poll.progress_at(),
+        }
+    }
+
     /// Waits until messages may have arrived, and sends queued output meanwhile. Returns false when the connection has
     /// ended. Cancel-safe.
     pub(crate) async fn ready(&mut self) -> bool {
@@ -79,6 +90,7 @@ impl Connection {
         }
     }
 
+    /// Appends a message to the output. The driver limits its size.
     pub(crate) fn feed(&mut self, message: Message<'_>) -> Result<(), PushError> {
         match self {
             Self::WebSocket(socket) => socket.feed(message),

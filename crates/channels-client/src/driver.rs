@@ -22,17 +22,20 @@ use crate::dispatcher::{ChannelEntry, Dispatcher, MAX_KEPT_BYTES};
 use crate::error::{PushError, SocketError};
 use crate::inbox::{Command, Inbox, Responder};
 use crate::listeners::{ChannelListeners, SocketListener};
-use crate::options::{ClientSocketOptions, DEFAULT_BUFFERED_BYTES, Transport};
+use crate::options::{ClientSocketOptions, Transport};
 use crate::param_source::ParamSource;
 use crate::retry_after;
 use crate::session::{Action, ChannelId, Fallback, OutgoingMessage, Policy, Session};
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
-use crate::system::{BoxFuture, Instant, Timer, now, random_seed};
+use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed};
 
 /// How many replaced connections may still deliver their output in the background. Further ones are dropped at once.
 const MAX_RELEASED: usize = 4;
 /// How many renewals may wait for the application's functions. The client ignores further requests of the server.
 const MAX_RENEWING: usize = 4;
+/// How many bytes of joins, leaves, renewals and heartbeats may be added to an output that is full. A server that makes
+/// the client send more, and reads none of it, loses the connection.
+const MAX_EXCESS_BYTES: usize = 16 << 20;
 
 pub(crate) struct Driver {
     address: Arc<Address>,
@@ -44,6 +47,8 @@ pub(crate) struct Driver {
     pause: Option<BoxFuture<'static, ()>>,
     /// How many bytes were ever added to the output that waited, to tell how many have left it.
     queued_bytes: u64,
+    /// How many bytes were added since the output last had space.
+    excess_bytes: usize,
     dispatcher: Dispatcher,
     /// Calls to the application's functions for join payloads.
     join_payloads: FuturesUnordered<BoxFuture<'static, Option<JoinPayload>>>,
@@ -62,11 +67,17 @@ type JoinPayload = (ChannelId, u64, Result<Payload, PushError>);
 
 enum ConnectionState {
     Down,
+    /// The driver waits for the application's params.
+    Asking {
+        credentials: BoxFuture<'static, Result<Credentials, SocketError>>,
+        by_long_poll: bool,
+    },
     Opening(Connecting),
     Open(Connection),
 }
 
 enum Progress {
+    Asked { credentials: Credentials, by_long_poll: bool },
     Opened(Result<Connection, SocketError>),
     Received,
     Ended,
@@ -87,7 +98,6 @@ impl Driver {
             reconnects_after_normal_close: options.reconnects_after_normal_close,
             rejoin: options.rejoin.clone(),
             max_buffered_pushes: options.max_buffered_pushes,
-            rejoins_after_overflow: options.max_buffered_bytes == DEFAULT_BUFFERED_BYTES,
             min_grace: MIN_GRACE,
         };
         let by_long_poll = options.transport == Transport::LongPoll;
@@ -104,6 +114,7 @@ impl Driver {
             connection: ConnectionState::Down,
             pause: None,
             queued_bytes: 0,
+            excess_bytes: 0,
             dispatcher,
             join_payloads: FuturesUnordered::new(),
             renewing: FuturesUnordered::new(),
@@ -117,9 +128,18 @@ impl Driver {
     pub(crate) async fn run(mut self) {
         self.dispatcher.session.connect(now());
         let mut timer = Timer::new();
+        let hints = Hints::watch();
         let mut commands = Vec::new();
         loop {
             self.run_actions();
+            self.dispatcher.session.finish_disconnect(now());
+            if self.excess_bytes > MAX_EXCESS_BYTES && matches!(self.connection, ConnectionState::Open(_)) {
+                self.excess_bytes = 0;
+                self.dispatcher.session.hang_up(CloseCode::NORMAL, "the server does not read", now());
+            }
+            if self.dispatcher.session.has_actions() {
+                continue;
+            }
             let is_closed = self.inbox.is_closed();
             if is_closed && self.is_idle() {
                 return;
@@ -142,7 +162,14 @@ impl Driver {
                 },
                 Some(payload) = self.renewing.next() => self.handle_renewal(payload),
                 Some(()) = self.released.next() => {}
-                Some(()) = OptionFuture::from(due) => self.handle_due(),
+                () = hints.next() => {
+                    self.report_connection();
+                    self.dispatcher.session.probe(now());
+                }
+                Some(()) = OptionFuture::from(due) => {
+                    self.report_connection();
+                    self.dispatcher.session.handle_due(now());
+                }
             }
         }
     }
@@ -151,6 +178,12 @@ impl Driver {
         let now = now();
         match progress {
             Progress::Received => self.handle_input(now),
+            Progress::Asked { credentials, by_long_poll } => {
+                let connecting =
+                    Connection::open(self.address.clone(), self.options.clone(), credentials, by_long_poll);
+                self.connection = ConnectionState::Opening(connecting);
+                self.dispatcher.session.handle_dialing(now);
+            }
             Progress::Opened(Ok(connection)) => {
                 tracing::debug!("connected");
                 let needs_heartbeat = connection.needs_heartbeat();
@@ -178,7 +211,7 @@ impl Driver {
 
     /// Dispatches the received messages, until one of them fills a queue of events.
     fn handle_input(&mut self, now: Instant) {
-        self.dispatcher.session.note_heard();
+        self.dispatcher.session.note_heard(now);
         while let ConnectionState::Open(connection) = &mut self.connection
             && self.pause.is_none()
             && let Some(received) = connection.take_received()
@@ -204,17 +237,18 @@ impl Driver {
         }
     }
 
-    fn handle_due(&mut self) {
+    /// Tells the session the signs of life that no event reports.
+    fn report_connection(&mut self) {
         let session = &mut self.dispatcher.session;
         // The server cannot be heard while the client does not read.
         if self.pause.is_some() {
-            session.note_heard();
+            session.note_heard(now());
         }
         if let ConnectionState::Open(connection) = &self.connection {
-            let waiting = connection.waiting_bytes() as u64;
-            session.note_backlog(self.queued_bytes.saturating_sub(waiting), waiting > 0);
+            let waiting = connection.waiting_bytes();
+            session.note_backlog(self.queued_bytes.saturating_sub(waiting as u64), waiting);
+            session.note_progress(connection.progress_at());
         }
-        session.handle_due(now());
     }
 
     /// After an error the connection stays, and the server asks again.
@@ -239,8 +273,9 @@ impl Driver {
         while let Some(action) = self.dispatcher.session.take_action() {
             match action {
                 Action::Connect { by_long_poll } => {
-                    let connecting = Connection::open(self.address.clone(), self.options.clone(), by_long_poll);
-                    self.connection = ConnectionState::Opening(connecting);
+                    let options = self.options.clone();
+                    let credentials = Box::pin(async move { Credentials::ask(&options).await });
+                    self.connection = ConnectionState::Asking { credentials, by_long_poll };
                     self.renewing.clear();
                 }
                 Action::Close(code, reason) => {
@@ -313,8 +348,17 @@ impl Driver {
             Ok(text) if !self.dispatcher.serializer.writes_binary(&message) => Message::Text(text),
             _ => Message::Binary(&self.output),
         };
-        let before = connection.waiting_bytes();
+        let (before, bytes) = (connection.waiting_bytes(), self.output.len());
+        let session = &mut self.dispatcher.session;
+        if before == 0 || before.saturating_add(bytes) <= self.options.max_buffered_bytes {
+            self.excess_bytes = 0;
+        } else if session.is_push(outgoing.message_ref) {
+            return Err(PushError::BufferFull);
+        } else {
+            self.excess_bytes = self.excess_bytes.saturating_add(bytes);
+        }
         connection.feed(frame)?;
+        session.note_output(bytes, now());
         self.queued_bytes += connection.waiting_bytes().saturating_sub(before) as u64;
         Ok(())
     }
@@ -412,6 +456,10 @@ impl ConnectionState {
     async fn progress(&mut self) -> Progress {
         match self {
             Self::Down => std::future::pending().await,
+            Self::Asking { credentials, by_long_poll } => match credentials.await {
+                Ok(credentials) => Progress::Asked { credentials, by_long_poll: *by_long_poll },
+                Err(error) => Progress::Opened(Err(error)),
+            },
             Self::Opening(connecting) => Progress::Opened(connecting.await),
             Self::Open(connection) => match connection.ready().await {
                 true => Progress::Received,

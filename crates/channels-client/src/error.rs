@@ -32,7 +32,8 @@ pub enum PushError {
     Lost,
     /// The message was not sent, because a buffer is full:
     /// [`max_buffered_pushes`](crate::ClientSocketOptions::max_buffered_pushes) pushes wait for the join, or
-    /// [`max_buffered_bytes`](crate::ClientSocketOptions::max_buffered_bytes) wait to be written.
+    /// [`max_buffered_bytes`](crate::ClientSocketOptions::max_buffered_bytes) wait to be written. In the second case,
+    /// the later pushes of the channel fail, too, until the earlier ones have ended.
     #[error("the send buffer is full")]
     BufferFull,
     /// You left the channel, or the server closed it. The message was not sent, or will get no reply.
@@ -99,9 +100,8 @@ pub enum ChannelError {
     /// The attempt to connect failed.
     #[error("the connection failed")]
     ConnectionFailed,
-    /// A push failed with [`PushError::BufferFull`]. The channel joins again, so that the server's channel does not get
-    /// later pushes without the failed one. This happens only with the default of
-    /// [`max_buffered_bytes`](crate::ClientSocketOptions::max_buffered_bytes).
+    /// A push failed with [`PushError::BufferFull`]. The earlier pushes have ended, and the channel joins again, so that
+    /// the server's channel does not get later pushes without the failed one.
     #[error("a push was refused: too much output waits for the server")]
     BufferFull,
 }

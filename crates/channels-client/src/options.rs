@@ -13,8 +13,6 @@ use crate::param_source::ParamSource;
 use crate::session::FallbackMemory;
 use crate::system::{MaybeSend, MaybeSync};
 
-pub(crate) const DEFAULT_BUFFERED_BYTES: usize = 16 << 20;
-
 /// The options of a [`Socket`](crate::Socket). The timeouts are by default those of phoenix.js.
 ///
 /// ```
@@ -45,6 +43,9 @@ pub struct ClientSocketOptions {
     /// How long the server may take to reply to a heartbeat. After this the client closes the connection and
     /// reconnects, unless the server has meanwhile sent anything, or has read some of the output that waited before the
     /// heartbeat. Default: 30 s.
+    ///
+    /// When a message times out, or a page is online or visible again, the client sends an extra heartbeat. It waits a
+    /// tenth of this time for any input, at least 3 s, and longer if it has just sent much data.
     pub heartbeat_timeout: Duration,
     /// The delays before reconnecting. Default: [`Delays::reconnect`]. After a refusal with `Retry-After`, the client
     /// first waits for that time (at most an hour), plus up to 50 %.
@@ -53,16 +54,18 @@ pub struct ClientSocketOptions {
     /// 1.8.16, because proxies and load balancers also send this code. If false, the socket stays disconnected until
     /// you call [`reconnect`](crate::Socket::reconnect).
     pub reconnects_after_normal_close: bool,
-    /// The delays before rejoining a channel. Default: [`Delays::rejoin`].
+    /// The delays before rejoining a channel. Default: [`Delays::rejoin`]. After a refusal with `retry_after_ms`, the
+    /// client first waits for that time (at most an hour), plus up to 50 %.
     pub rejoin: Delays,
     /// How many pushes per channel may wait for the channel to be joined. Further pushes fail with
     /// [`BufferFull`](crate::PushError::BufferFull). Default: 100.
     pub max_buffered_pushes: usize,
     /// How many bytes may wait to be written. Default: 16 MiB. A single message may be larger. Beyond the limit,
-    /// messages fail with [`BufferFull`](crate::PushError::BufferFull).
+    /// pushes fail with [`BufferFull`](crate::PushError::BufferFull). Joins, leaves, renewals and heartbeats are still
+    /// sent.
     ///
-    /// With the default limit, a channel whose push fails in this way also joins again. Otherwise the server's channel
-    /// would get later pushes without the failed one.
+    /// After such a failure, the channel refuses further pushes until its earlier ones have a reply or have timed out.
+    /// Then it joins again. Otherwise the server's channel would get later pushes without the failed one.
     pub max_buffered_bytes: usize,
     /// The transport. Default: WebSocket.
     pub transport: Transport,
@@ -106,7 +109,7 @@ impl Default for ClientSocketOptions {
             reconnects_after_normal_close: true,
             rejoin: Delays::rejoin(),
             max_buffered_pushes: 100,
-            max_buffered_bytes: DEFAULT_BUFFERED_BYTES,
+            max_buffered_bytes: 16 << 20,
             transport: Transport::WebSocket,
             long_poll_fallback: None,
             fallback_memory: FallbackMemory::default(),

@@ -1,9 +1,9 @@
-//! How long the client stays away when a server refuses it and names a time: with `Retry-After` (RFC 9110 §10.2.3), or
-//! in the reason of a Close, which is how a Wingbeat server can tell browsers.
+//! How long the client stays away when a server refuses it and names a time: with `Retry-After` (RFC 9110 §10.2.3), in
+//! the reply to a join, or in the reason of a Close, which is how a Wingbeat server can tell browsers.
 
 use std::time::Duration;
 
-use crate::error::SocketError;
+use crate::error::{PushError, SocketError};
 use crate::long_poll::NoSession;
 use crate::state::ConnectionEnd;
 use crate::system;
@@ -21,6 +21,15 @@ pub(crate) fn of_error(error: &SocketError) -> Option<Duration> {
 pub(crate) fn of_close(end: &ConnectionEnd) -> Option<Duration> {
     let (millis, _) = end.reason.strip_prefix("retry_after_ms=")?.split_once(';')?;
     millis.parse().ok().map(Duration::from_millis)
+}
+
+/// The time in a reply such as `{"reason": "rate_limited", "retry_after_ms": 1500}`.
+pub(crate) fn of_refusal(error: &PushError) -> Option<Duration> {
+    #[derive(serde::Deserialize)]
+    struct Refusal {
+        retry_after_ms: u64,
+    }
+    error.response()?.parse().ok().map(|Refusal { retry_after_ms }| Duration::from_millis(retry_after_ms))
 }
 
 /// From `retry_after` to half as long again, so that clients that were refused together do not return together.

@@ -4,7 +4,10 @@
 mod bursts;
 mod flapping;
 mod history;
+mod order;
+mod overflow;
 mod patience;
+mod probes;
 mod reconnecting;
 mod renewal;
 mod rows;

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use futures_util::future::OptionFuture;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc;
@@ -152,25 +151,6 @@ async fn a_full_buffer_is_sent_in_order_with_the_largest_push_in_it() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn after_a_push_without_space_its_channel_joins_again_before_it_sends_another() {
-    // Without a pause the socket's inbox is full first, otherwise the output of the connection.
-    for pause in [None, Some(SECOND / 100)] {
-        let (mut client, _socket, room, _) = joined().await;
-        let mut pushes = Vec::new();
-        for _ in 0..3 {
-            pushes.push(room.push("large", "x".repeat(6_000_000)));
-            OptionFuture::from(pause.map(sleep)).await;
-        }
-        room.push("later", json!({}));
-        assert!(matches!(pushes.pop().unwrap().await, Err(PushError::BufferFull)));
-        client.expect("large").await;
-        client.expect("large").await;
-        client.accept_join().await;
-        client.expect("later").await;
-    }
-}
-
 /// The seconds until the client gives up a server that `serves` so each five seconds, with 9 MB of backlog.
 async fn patience_with(mut serve: impl AsyncFnMut(&mut Client)) -> u64 {
     let (mut server, options) = Server::start();
@@ -210,7 +190,8 @@ async fn output_that_never_had_to_wait_is_no_sign_of_life() {
     while begin.elapsed() < 300 * SECOND
         && matches!(room.push_within("say", 1, 7 * SECOND).await, Err(PushError::Timeout))
     {}
-    assert_eq!(begin.elapsed().as_secs(), 60);
+    // The first timeout starts a probe of 3 s.
+    assert_eq!(begin.elapsed().as_secs(), 10);
 }
 
 #[tokio::test(start_paused = true)]

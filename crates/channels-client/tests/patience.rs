@@ -248,3 +248,37 @@ async fn a_post_has_a_number_and_the_time_that_its_body_needs_on_a_slow_link() {
     assert_eq!(ends.recv().await.unwrap(), "a message was not taken");
     assert_eq!(begun.elapsed().as_secs(), 20 + 10);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_join_is_repeated_after_the_time_that_the_server_names() {
+    let (_server, mut client, socket) = Server::with_client().await;
+    let room = socket.channel("room:1", json!({}));
+    room.join();
+    let join = client.expect("phx_join").await;
+    client.reply(&join, "error", json!({ "reason": "rate_limited", "retry_after_ms": 15_000 })).await;
+    let begin = Instant::now();
+    client.expect("phx_join").await;
+    assert!((16..=23).contains(&begin.elapsed().as_secs()), "{:?}", begin.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_or_failing_token_changes_nothing_about_the_transport() {
+    for (fails, is_blocked) in [(false, false), (true, false), (true, true)] {
+        let ((mut server, options), calls) = (Server::start(), std::sync::atomic::AtomicU32::new(0));
+        let _socket = connect(options.with_long_poll_fallback(2 * SECOND).with_auth_token_from(move || {
+            let is_odd = calls.fetch_add(1, std::sync::atomic::Ordering::Relaxed) == u32::from(is_blocked);
+            async move {
+                if is_odd && !fails {
+                    sleep(3 * SECOND).await;
+                }
+                if is_odd && fails { Err("the login service restarts") } else { Ok("token".to_owned()) }
+            }
+        }));
+        if is_blocked {
+            drop(server.next_stream().await);
+        }
+        let mut start = [0; 20];
+        tokio::io::AsyncReadExt::read_exact(&mut server.next_stream().await, &mut start).await.unwrap();
+        assert_eq!(&start, if is_blocked { b"GET /socket/longpoll" } else { b"GET /socket/websocke" });
+    }
+}

@@ -15,12 +15,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use wingbeat_websocket::{CloseCode, Message, Received};
 
-pub(crate) use self::request::NoSession;
 use self::request::{Answer, PolledMessage, Requester, numbered_post};
+pub(crate) use self::request::{NoSession, upload_time};
 use crate::error::{BoxError, PushError};
 use crate::options::ClientSocketOptions;
 use crate::state::ConnectionEnd;
-use crate::system::{BoxFuture, sleep, timeout};
+use crate::system::{BoxFuture, Instant, sleep, timeout};
 
 /// The maximum number of messages in one request. Phoenix ignores all messages after the first 100.
 const MAX_BATCH_LINES: usize = 100;
@@ -62,7 +62,6 @@ pub(crate) struct LongPoll {
     waiting_bytes: usize,
     /// The size of the request that is being sent.
     posted_bytes: usize,
-    max_output_bytes: usize,
     received: VecDeque<Received<'static>>,
     /// Set when the application closes the session: it ends when all messages are sent.
     closing: Option<CloseCode>,
@@ -86,7 +85,6 @@ impl LongPoll {
         auth_token: Option<String>,
         options: &ClientSocketOptions,
     ) -> Result<Self, BoxError> {
-        let max_output_bytes = options.max_buffered_bytes;
         let requester = Arc::new(Requester::new(url, auth_token.as_deref(), options)?);
         // Unlike a poll, an attempt to connect must end even if the server keeps sending.
         let answer = timeout(options.long_poll_timeout, requester.request(None, None, None)).await??;
@@ -104,7 +102,6 @@ impl LongPoll {
             lines: VecDeque::new(),
             waiting_bytes: 0,
             posted_bytes: 0,
-            max_output_bytes,
             received: VecDeque::new(),
             closing: None,
             closed: None,
@@ -204,6 +201,10 @@ impl LongPoll {
         self.waiting_bytes + self.posted_bytes
     }
 
+    pub(crate) fn progress_at(&self) -> Option<Instant> {
+        self.requester.progress_at()
+    }
+
     pub(crate) fn feed(&mut self, message: Message<'_>) -> Result<(), PushError> {
         if self.closing.is_some() || self.closed.is_some() {
             return Err(PushError::Lost);
@@ -212,10 +213,6 @@ impl LongPoll {
             Message::Text(text) => BatchLine { text: text.to_owned(), is_alone: !text.starts_with('[') },
             Message::Binary(bytes) => BatchLine { text: STANDARD.encode(bytes), is_alone: false },
         };
-        let waiting = self.waiting_bytes();
-        if waiting > 0 && waiting + line.text.len() > self.max_output_bytes {
-            return Err(PushError::BufferFull);
-        }
         self.waiting_bytes += line.text.len();
         self.lines.push_back(line);
         Ok(())

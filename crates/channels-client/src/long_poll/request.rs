@@ -1,6 +1,7 @@
 //! The HTTP requests of the long-poll transport. Servers read the query params by these names
 //! (`crates/channels/src/long_poll/mod.rs`).
 
+use std::sync::Mutex;
 use std::time::Duration;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -8,8 +9,9 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
 use crate::error::BoxError;
+use crate::lock::lock;
 use crate::options::ClientSocketOptions;
-use crate::system::{HttpClient, HttpPost, HttpResponse};
+use crate::system::{HttpClient, HttpPost, HttpResponse, Instant, now};
 
 /// The query param with the number of received messages. The application owns the other params, so ours carry the name
 /// of the project.
@@ -24,10 +26,15 @@ const MIN_BYTES_PER_SECOND: u64 = 2_000;
 /// Wingbeat servers wait this long for a whole body.
 const MAX_UPLOAD_TIME: Duration = Duration::from_secs(5 * 60);
 
+/// How long this many bytes take on the slowest link.
+pub(crate) fn upload_time(bytes: usize) -> Duration {
+    Duration::from_millis(bytes as u64 * 1000 / MIN_BYTES_PER_SECOND)
+}
+
 /// The POST with this number, counted from 1. By the number, a Wingbeat server recognizes a POST that a browser or a
 /// proxy has sent again.
 pub(super) fn numbered_post(number: u64, content_type: &'static str, body: String) -> HttpPost {
-    let upload_time = Duration::from_millis(body.len() as u64 * 1000 / MIN_BYTES_PER_SECOND).min(MAX_UPLOAD_TIME);
+    let upload_time = upload_time(body.len()).min(MAX_UPLOAD_TIME);
     HttpPost { content_type, accept: format!("application/json; post={number}"), body, upload_time }
 }
 
@@ -74,13 +81,23 @@ fn is_present<'de, D: Deserializer<'de>>(from: D) -> Result<bool, D::Error> {
 pub(super) struct Requester {
     client: HttpClient,
     timeout: Duration,
+    /// When the latest part of the response to a poll arrived.
+    progress_at: Mutex<Option<Instant>>,
 }
 
 impl Requester {
     pub(super) fn new(url: &str, auth_token: Option<&str>, options: &ClientSocketOptions) -> Result<Self, BoxError> {
         let mut fields = vec![("accept", "application/json")];
         fields.extend(auth_token.map(|token| ("x-phoenix-authtoken", token)));
-        Ok(Self { client: HttpClient::new(options.network(), url, &fields)?, timeout: options.long_poll_timeout })
+        Ok(Self {
+            client: HttpClient::new(options.network(), url, &fields)?,
+            timeout: options.long_poll_timeout,
+            progress_at: Mutex::default(),
+        })
+    }
+
+    pub(super) fn progress_at(&self) -> Option<Instant> {
+        *lock(&self.progress_at)
     }
 
     /// Sends one request, a poll unless there is a `post`, and parses the response. Dropping the future cancels the request.
@@ -97,7 +114,15 @@ impl Requester {
                 query = format!("{query}&{CURSOR}={cursor}&{BINARY}");
             }
         }
-        let HttpResponse { status, retry_after, body } = self.client.request(&query, post, self.timeout).await?;
+        // A POST may succeed on a new connection while the poll waits on a dead one.
+        let is_poll = post.is_none();
+        let note_progress = || {
+            if is_poll {
+                *lock(&self.progress_at) = Some(now());
+            }
+        };
+        let HttpResponse { status, retry_after, body } =
+            self.client.request(&query, post, self.timeout, note_progress).await?;
         match serde_json::from_slice(&body) {
             Ok(answer) => Ok(Answer { retry_after, ..answer }),
             Err(_) if retry_after.is_some() && status >= 400 => Ok(Answer { status, retry_after, ..Answer::default() }),

@@ -9,11 +9,14 @@ use wingbeat_websocket::CloseCode;
 use super::{Action, ConnectionState, Deadline, OutgoingMessage, PendingMessage, Purpose, Session};
 use crate::error::{ChannelError, PushError};
 use crate::retry_after;
+use crate::state::ChannelState;
 use crate::system::Instant;
 
 impl<A> Session<A> {
     /// Connects and stays connected until [`disconnect`](Self::disconnect).
     pub(crate) fn connect(&mut self, now: Instant) {
+        // The application expects a new connection. Pushes that still wait for their join are sent on that one.
+        self.close_connection(now);
         if self.is_wanted && matches!(self.connection, ConnectionState::Opening | ConnectionState::Open) {
             return;
         }
@@ -23,9 +26,34 @@ impl<A> Session<A> {
     }
 
     /// Disconnects without reconnecting. The channels stay, and rejoin after the next [`connect`](Self::connect).
+    /// The connection stays until [`finish_disconnect`](Self::finish_disconnect) finds no earlier pushes.
     pub(crate) fn disconnect(&mut self, code: CloseCode, reason: String, now: Instant) {
         self.is_wanted = false;
         Self::reset(&mut self.timers, &mut self.reconnect);
+        self.pending_close.get_or_insert((code, reason));
+        self.finish_disconnect(now);
+    }
+
+    /// Closes the connection after a `disconnect`, unless pushes depend on a join that has no reply yet. A server drops
+    /// such a join when its connection ends. Call this whenever there are no more actions.
+    pub(crate) fn finish_disconnect(&mut self, now: Instant) {
+        if self.pending_close.is_none() {
+            return;
+        }
+        let is_live = matches!(self.connection, ConnectionState::Opening | ConnectionState::Open);
+        let holds_pushes = |(channel, record): (_, &super::ChannelRecord<A>)| {
+            let is_unanswered = record.join_ref.is_none_or(|join_ref| self.messages.contains_key(&join_ref));
+            matches!(record.state, ChannelState::Joining | ChannelState::Leaving)
+                && is_unanswered
+                && self.has_pushes(channel)
+        };
+        if !is_live || !self.channels.iter().map(|(channel, record)| (*channel, record)).any(holds_pushes) {
+            self.close_connection(now);
+        }
+    }
+
+    fn close_connection(&mut self, now: Instant) {
+        let Some((code, reason)) = self.pending_close.take() else { return };
         self.stop_watching();
         if let Some(fallback) = &mut self.fallback {
             fallback.cancel();
@@ -41,6 +69,14 @@ impl<A> Session<A> {
         }
     }
 
+    /// Call this when the application has given its params, and the attempt reaches the network. Only what follows says
+    /// something about the transport.
+    pub(crate) fn handle_dialing(&mut self, now: Instant) {
+        if self.fallback.as_mut().is_some_and(super::Fallback::handle_dialing) {
+            self.await_trial(now);
+        }
+    }
+
     /// Call this when the connection is open. `needs_heartbeat` says whether only heartbeats can detect a dead server.
     pub(crate) fn handle_open(&mut self, needs_heartbeat: bool, now: Instant) {
         if self.connection != ConnectionState::Opening {
@@ -53,7 +89,7 @@ impl<A> Session<A> {
         }
         if self.fallback.as_mut().is_some_and(super::Fallback::handle_open) {
             self.await_trial(now);
-            self.send_heartbeat(Purpose::Trial);
+            self.send_heartbeat(Some(Purpose::Trial));
         }
         let channels: Vec<_> = self.channels.keys().copied().collect();
         for channel in channels {
@@ -121,15 +157,12 @@ impl<A> Session<A> {
         self.timers.cancel(&mut self.reconnect.timer);
         self.reconnect.succeeded_at = None;
         self.connection = ConnectionState::Opening;
-        let by_long_poll = self.by_long_poll || self.fallback.as_mut().is_some_and(super::Fallback::begin);
-        if self.fallback.is_some() && !by_long_poll {
-            self.await_trial(now);
-        }
+        let by_long_poll = self.by_long_poll || self.fallback.as_mut().is_some_and(super::Fallback::choose);
         self.actions.push_back(Action::Connect { by_long_poll });
     }
 
     /// Drops the current connection at once and treats it as lost.
-    pub(super) fn hang_up(&mut self, code: CloseCode, reason: &'static str, now: Instant) {
+    pub(crate) fn hang_up(&mut self, code: CloseCode, reason: &'static str, now: Instant) {
         self.actions.push_back(Action::HangUp(code, reason));
         self.handle_closed(CloseCode::ABNORMAL, now);
     }
@@ -141,22 +174,23 @@ impl<A> Session<A> {
     }
 
     /// Call this when input has arrived, even if it is only part of a message.
-    pub(crate) fn note_heard(&mut self) {
+    pub(crate) fn note_heard(&mut self, now: Instant) {
         (self.has_heard, self.has_heard_in_trial) = (true, true);
+        self.pass_probe(now);
     }
 
-    /// Call this before [`handle_due`](Self::handle_due), with the bytes of output that have left so far, and whether
-    /// more wait.
-    pub(crate) fn note_backlog(&mut self, sent_bytes: u64, is_waiting: bool) {
+    /// Call this before [`handle_due`](Self::handle_due) and [`probe`](Self::probe), with the bytes of output that have
+    /// left so far, and those that wait.
+    pub(crate) fn note_backlog(&mut self, sent_bytes: u64, waiting_bytes: usize) {
         // Output that did not have to wait proves nothing: the kernel accepts it also for a dead server.
         self.has_heard |= self.sent_before_heartbeat.is_some_and(|before| sent_bytes > before);
-        self.backlog = is_waiting.then_some(sent_bytes);
+        (self.sent_bytes, self.waiting_bytes) = (sent_bytes, waiting_bytes);
     }
 
     pub(super) fn handle_heartbeat_due(&mut self, now: Instant) {
-        (self.has_heard, self.sent_before_heartbeat) = (false, self.backlog);
+        (self.has_heard, self.sent_before_heartbeat) = (false, (self.waiting_bytes > 0).then_some(self.sent_bytes));
         self.heartbeat = self.timers.set_timeout(now, self.policy.heartbeat_timeout, Deadline::HeartbeatOverdue);
-        self.send_heartbeat(Purpose::Heartbeat);
+        self.send_heartbeat(Some(Purpose::Heartbeat));
     }
 
     pub(super) fn handle_heartbeat_overdue(&mut self, now: Instant) {
@@ -166,6 +200,11 @@ impl<A> Session<A> {
             self.messages.retain(|_, message| !matches!(message.purpose, Purpose::Heartbeat));
             return self.handle_heartbeat_due(now);
         }
+        self.give_up_connection(now);
+    }
+
+    /// Drops a connection on which the server has not answered a heartbeat.
+    pub(super) fn give_up_connection(&mut self, now: Instant) {
         self.actions.push_back(Action::HangUp(CloseCode::NORMAL, "heartbeat timeout"));
         self.handle_down(CloseCode::ABNORMAL, &ChannelError::HeartbeatTimeout, now);
     }
@@ -173,7 +212,7 @@ impl<A> Session<A> {
     /// Sends a heartbeat for the application. The receiver `answer` measures the time until the reply.
     pub(crate) fn ping(&mut self, answer: A) {
         if self.is_open() {
-            self.send_heartbeat(Purpose::Ping(answer));
+            self.send_heartbeat(Some(Purpose::Ping(answer)));
         } else {
             self.actions.push_back(Action::Answer(answer, Err(PushError::Disconnected)));
         }
@@ -197,9 +236,12 @@ impl<A> Session<A> {
         }
     }
 
-    fn send_heartbeat(&mut self, purpose: Purpose<A>) {
+    /// Without a `purpose`, nothing waits for the reply.
+    pub(super) fn send_heartbeat(&mut self, purpose: Option<Purpose<A>>) {
         let message_ref = self.next_ref();
-        self.messages.insert(message_ref, PendingMessage { channel: None, purpose, unsent: None, overdue: None });
+        if let Some(purpose) = purpose {
+            self.messages.insert(message_ref, PendingMessage { channel: None, purpose, unsent: None, overdue: None });
+        }
         self.actions.push_back(Action::Send(OutgoingMessage {
             join_ref: None,
             message_ref,
@@ -236,5 +278,6 @@ impl<A> Session<A> {
     fn stop_watching(&mut self) {
         self.timers.cancel(&mut self.heartbeat);
         self.timers.cancel(&mut self.trial);
+        self.cancel_probe();
     }
 }

@@ -28,6 +28,8 @@ pub(crate) struct Fallback {
     memory: FallbackMemory,
     /// Whether to use long poll for the next connection.
     is_active: bool,
+    /// Whether the current attempt has reached the network. Before that, only the application's functions can fail.
+    has_dialed: bool,
     /// Whether the current connection is a WebSocket that has not answered yet.
     is_on_trial: bool,
     /// Whether a WebSocket has ever answered. Then the network does not block WebSockets, and a later loss has another
@@ -45,6 +47,7 @@ impl Fallback {
             time_limit,
             memory,
             is_active: false,
+            has_dialed: false,
             is_on_trial: false,
             is_proven: false,
             has_opened: false,
@@ -56,14 +59,20 @@ impl Fallback {
         self.time_limit
     }
 
-    /// Call this before a connection is opened. Returns whether to use long poll.
-    pub(super) fn begin(&mut self) -> bool {
+    /// Call this at the start of an attempt to connect. Returns whether to use long poll.
+    pub(super) fn choose(&mut self) -> bool {
         if !self.has_recalled {
             self.has_recalled = true;
             self.is_active |= self.memory.recall();
         }
-        self.is_on_trial = !self.is_active;
+        (self.has_dialed, self.is_on_trial) = (false, false);
         self.is_active
+    }
+
+    /// Call this when the attempt reaches the network. Returns whether the time limit begins.
+    pub(super) fn handle_dialing(&mut self) -> bool {
+        (self.has_dialed, self.is_on_trial) = (true, !self.is_active);
+        self.is_on_trial
     }
 
     /// Call this when the connection is open. Returns whether the session must send a heartbeat to test it.
@@ -91,6 +100,9 @@ impl Fallback {
 
     /// Call this when the connection is lost. Returns whether to try long poll at once.
     pub(super) fn handle_close(&mut self) -> bool {
+        if !self.has_dialed {
+            return false;
+        }
         let trial_failed = std::mem::take(&mut self.is_on_trial);
         // If long poll fails too, the transport is not the reason. A WebSocket that has worked once may work again. In
         // both cases the next attempt uses a WebSocket.

@@ -10,6 +10,7 @@ use wingbeat_phoenix::{Payload, Topic, events};
 use super::timers::Timer;
 use super::{Action, ChannelId, ChannelRecord, Deadline, OutgoingMessage, PendingMessage, Purpose, Retry, Session};
 use crate::error::{ChannelError, PushError};
+use crate::retry_after;
 use crate::state::ChannelState;
 use crate::system::Instant;
 
@@ -29,6 +30,8 @@ impl<A> Session<A> {
             overdue: None,
             rejoin: Retry::default(),
             buffer: VecDeque::new(),
+            unsent_leave: None,
+            has_overflowed: false,
             cursor: None,
         };
         self.channels.insert(channel, record);
@@ -60,35 +63,6 @@ impl<A> Session<A> {
         }
     }
 
-    /// Leaves a channel permanently. Its listeners get no further events. `answer` gets a reply when the server has
-    /// confirmed, after the timeout, or at once if the server does not know the channel.
-    pub(crate) fn leave(&mut self, channel: ChannelId, answer: Option<A>, timeout: Duration, now: Instant) {
-        let is_open = self.is_open();
-        let Some(record) = self.channels.get_mut(&channel) else {
-            self.actions.extend(answer.map(|answer| Action::Answer(answer, Ok(Payload::empty()))));
-            return;
-        };
-        record.leavers.extend(answer);
-        if record.state == ChannelState::Leaving {
-            return;
-        }
-        let is_known = is_open && matches!(record.state, ChannelState::Joining | ChannelState::Joined);
-        let join_ref = record.join_ref.filter(|_| is_known);
-        Self::reset(&mut self.timers, &mut record.rejoin);
-        self.timers.cancel(&mut record.overdue);
-        if self.topics.get(&record.topic) == Some(&channel) {
-            self.topics.remove(&record.topic);
-        }
-        if join_ref.is_none() {
-            return self.close(channel);
-        }
-        self.set_state(channel, ChannelState::Leaving);
-        let message_ref = self.send_leave(channel);
-        let overdue = self.timers.set_timeout(now, timeout, Deadline::Overdue(message_ref));
-        let pending = PendingMessage { channel: Some(channel), purpose: Purpose::Leave, unsent: None, overdue };
-        self.messages.insert(message_ref, pending);
-    }
-
     /// Handles the payload that [`Action::RequestPayload`] requested, and sends the join.
     pub(crate) fn handle_join_payload(
         &mut self,
@@ -99,11 +73,13 @@ impl<A> Session<A> {
     ) {
         let is_open = self.is_open();
         let Some(record) = self.channels.get_mut(&channel) else { return };
-        if join != record.joins || record.state != ChannelState::Joining || !is_open {
+        let is_leaving = record.unsent_leave.is_some();
+        if join != record.joins || !(record.state == ChannelState::Joining || is_leaving) || !is_open {
             return;
         }
         let payload = match payload {
             Ok(payload) => payload,
+            Err(_) if is_leaving => return self.close(channel),
             Err(error) => return self.handle_join_answer(channel, Err(error), now),
         };
         let payload = match &mut record.cursor {
@@ -122,6 +98,7 @@ impl<A> Session<A> {
         let pending = PendingMessage { channel: Some(channel), purpose: Purpose::Join, unsent: None, overdue: None };
         self.messages.insert(self.refs, pending);
         self.actions.push_back(Action::Send(outgoing));
+        self.finish_leave(channel);
     }
 
     pub(super) fn handle_join_answer(&mut self, channel: ChannelId, answer: Result<Payload, PushError>, now: Instant) {
@@ -135,15 +112,12 @@ impl<A> Session<A> {
             Ok(response) => {
                 record.rejoin.succeeded_at = Some(now);
                 record.response = Some(response.clone());
-                let buffer = std::mem::take(&mut record.buffer);
                 self.set_state(channel, ChannelState::Joined);
-                for message_ref in buffer {
-                    self.send_push(message_ref);
-                }
+                self.send_buffer(channel);
             }
-            Err(_) => {
+            Err(error) => {
                 self.set_state(channel, ChannelState::Errored);
-                self.schedule_rejoin(channel, now);
+                self.schedule_rejoin(channel, retry_after::of_refusal(error), now);
             }
         }
         self.answer_joiners(joiners, &answer);
@@ -151,9 +125,19 @@ impl<A> Session<A> {
     }
 
     pub(super) fn handle_join_overdue(&mut self, channel: ChannelId, now: Instant) {
-        // The server may still accept this join after its timeout. The leave cancels it.
-        if self.is_open() && self.channels.get(&channel).is_some_and(|record| record.join_ref.is_some()) {
-            self.send_leave(channel);
+        if self.join_ref(channel).is_some() {
+            // The server may still accept this join after its timeout.
+            self.cancel_join(channel);
+            self.probe_after_timeout(now);
+        }
+        self.handle_join_answer(channel, Err(PushError::Timeout), now);
+    }
+
+    /// Ends the server's channel for the join that was sent, but keeps the client's channel.
+    pub(super) fn cancel_join(&mut self, channel: ChannelId) {
+        if self.is_open() {
+            let message_ref = self.next_ref();
+            self.send_leave(channel, message_ref);
         }
         // Forgets the ref of the old join. The server will confirm the leave with a close, which must not close the
         // channel, and may reply to the old join while the next one waits for its reply.
@@ -162,7 +146,6 @@ impl<A> Session<A> {
         {
             self.messages.remove(&join_ref);
         }
-        self.handle_join_answer(channel, Err(PushError::Timeout), now);
     }
 
     /// Ends the wait of one caller. The channel goes on joining.
@@ -187,7 +170,7 @@ impl<A> Session<A> {
         Self::reset(&mut self.timers, &mut record.rejoin);
         match record.state {
             ChannelState::Errored => self.begin_join(channel, now),
-            ChannelState::Joining => self.request_payload(channel),
+            ChannelState::Joining | ChannelState::Leaving => self.request_payload(channel),
             _ => {}
         }
     }
@@ -210,7 +193,8 @@ impl<A> Session<A> {
         self.timers.cancel(&mut record.overdue);
         self.set_state(channel, ChannelState::Errored);
         self.fail_sent(Some(channel));
-        self.schedule_rejoin(channel, now);
+        self.end_overflow(channel, now);
+        self.schedule_rejoin(channel, None, now);
         self.actions.push_back(Action::Errored(channel, reason));
     }
 
@@ -227,6 +211,9 @@ impl<A> Session<A> {
         self.actions.push_back(Action::StateChanged(channel, ChannelState::Closed));
         self.actions.push_back(Action::Closed(channel));
         self.actions.extend(record.leavers.into_iter().map(|leaver| Action::Answer(leaver, Ok(Payload::empty()))));
+        if record.unsent_leave.is_some() {
+            self.start_next_join(&record.topic);
+        }
     }
 
     /// Fails the calls that wait for a join, because no connection will follow.
@@ -245,7 +232,7 @@ impl<A> Session<A> {
         }
     }
 
-    fn begin_join(&mut self, channel: ChannelId, now: Instant) {
+    pub(super) fn begin_join(&mut self, channel: ChannelId, now: Instant) {
         let Some(record) = self.channels.get_mut(&channel) else { return };
         let (topic, timeout) = (record.topic.clone(), record.timeout);
         if let Some(join_ref) = record.join_ref.take() {
@@ -265,37 +252,25 @@ impl<A> Session<A> {
 
     /// Requests the payload of the join if the connection is open. Otherwise
     /// [`handle_channel_open`](Self::handle_channel_open) does it: a payload from before the connect could be outdated.
-    fn request_payload(&mut self, channel: ChannelId) {
-        let is_open = self.is_open();
+    pub(super) fn request_payload(&mut self, channel: ChannelId) {
+        let earlier = self.channels.get(&channel).and_then(|record| self.first_unsent_leave(&record.topic));
+        let can_send = self.is_open() && earlier.is_none_or(|earlier| earlier == channel);
         let Some(record) = self.channels.get_mut(&channel) else { return };
         record.joins += 1;
-        if is_open {
+        if can_send {
             self.actions.push_back(Action::RequestPayload { channel, join: record.joins });
         }
     }
 
-    fn schedule_rejoin(&mut self, channel: ChannelId, now: Instant) {
+    fn schedule_rejoin(&mut self, channel: ChannelId, retry_after: Option<Duration>, now: Instant) {
         let is_open = self.is_open();
         let Some(record) = self.channels.get_mut(&channel) else { return };
         self.timers.cancel(&mut record.rejoin.timer);
         if is_open {
-            let delay = self.policy.rejoin.delay(record.rejoin.next_attempt(now), self.random.fraction());
+            let random = self.random.fraction();
+            let delay = self.policy.rejoin.delay(record.rejoin.next_attempt(now), random);
+            let delay = delay.saturating_add(retry_after::delay(retry_after.unwrap_or_default(), random));
             record.rejoin.timer = self.timers.set(now, delay, Deadline::Rejoin(channel));
         }
-    }
-
-    /// Sends `phx_leave`, and returns the ref of its reply.
-    fn send_leave(&mut self, channel: ChannelId) -> u64 {
-        let message_ref = self.next_ref();
-        if let Some(record) = self.channels.get(&channel) {
-            self.actions.push_back(Action::Send(OutgoingMessage {
-                join_ref: record.join_ref,
-                message_ref,
-                topic: record.topic.clone(),
-                event: events::LEAVE.into(),
-                payload: Payload::empty(),
-            }));
-        }
-        message_ref
     }
 }

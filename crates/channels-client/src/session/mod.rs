@@ -4,6 +4,8 @@
 //! - **A ref belongs to one message**, from the command until the reply, the timeout or the loss of the connection.
 //! - **A join is sent only while the connection is open.** It is never queued, because its payload could be outdated by
 //!   then.
+//! - **A channel is errored only if the server has ended it, or a leave is on its way.** Otherwise the client would forget
+//!   a channel that the server keeps.
 //! - **Everything that waits has a limit**, and a deadline or a connection that it waits for.
 //!
 //! Call a command or `handle_*`, then carry out what [`Session::take_action`] returns, in this order, until it returns
@@ -14,6 +16,9 @@ mod cursor;
 mod fallback;
 mod history;
 mod joining;
+mod leaving;
+mod overflow;
+mod probe;
 mod pushing;
 #[cfg(test)]
 mod tests;
@@ -29,6 +34,7 @@ use wingbeat_websocket::CloseCode;
 use self::cursor::HistoryCursor;
 pub(crate) use self::fallback::Fallback;
 pub use self::fallback::FallbackMemory;
+use self::probe::Probe;
 use self::timers::{Timer, Timers};
 use crate::delays::Delays;
 use crate::error::{ChannelError, PushError};
@@ -49,8 +55,6 @@ pub(crate) struct Policy {
     pub(crate) reconnects_after_normal_close: bool,
     pub(crate) rejoin: Delays,
     pub(crate) max_buffered_pushes: usize,
-    /// Whether a channel joins again after the output had no space for one of its pushes.
-    pub(crate) rejoins_after_overflow: bool,
     /// The shortest grace period after a timeout; see `timers`.
     pub(crate) min_grace: Duration,
 }
@@ -58,7 +62,7 @@ pub(crate) struct Policy {
 /// What the driver must do, in this order. `A` is the receiver of a reply.
 #[derive(Debug)]
 pub(crate) enum Action<A> {
-    /// Get the params from the application and open a connection.
+    /// Get the params from the application, call [`Session::handle_dialing`], and open a connection.
     Connect {
         by_long_poll: bool,
     },
@@ -119,6 +123,8 @@ pub(crate) struct Session<A> {
     /// Whether to connect and reconnect. False after `disconnect`, and after a close with 1000 if the policy says so.
     is_wanted: bool,
     connection: ConnectionState,
+    /// The Close of a `disconnect` that waits for earlier pushes.
+    pending_close: Option<(CloseCode, String)>,
     reconnect: Retry,
     /// The time that the server has named for the connection that is about to end.
     retry_after: Option<Duration>,
@@ -129,10 +135,12 @@ pub(crate) struct Session<A> {
     heartbeat: Option<Timer>,
     /// Whether input has arrived since the last heartbeat was sent, or the server has read output that waited.
     has_heard: bool,
-    /// How many bytes of output have left, if more wait.
-    backlog: Option<u64>,
-    /// The `backlog` when the last heartbeat was sent.
+    /// How many bytes of output have left, and how many wait.
+    sent_bytes: u64,
+    waiting_bytes: usize,
+    /// The `sent_bytes` when the last heartbeat was sent, if output waited then.
     sent_before_heartbeat: Option<u64>,
+    probe: Probe,
     /// When a new WebSocket must have opened, and then answered; see [`Fallback`].
     trial: Option<Timer>,
     /// Whether anything has arrived since `trial` was set.
@@ -197,6 +205,10 @@ struct ChannelRecord<A> {
     rejoin: Retry,
     /// Refs of pushes that wait for the channel to be joined.
     buffer: VecDeque<u64>,
+    /// The ref of a leave that waits behind `buffer`, because the join is not sent yet.
+    unsent_leave: Option<u64>,
+    /// Whether the channel refuses pushes, because an earlier one found no space; see `overflow`.
+    has_overflowed: bool,
     /// The position in the topic's history, if the application requested it.
     cursor: Option<HistoryCursor>,
 }
@@ -208,6 +220,12 @@ struct PendingMessage<A> {
     /// The event and payload, until they are sent.
     unsent: Option<(Box<str>, Payload)>,
     overdue: Option<Timer>,
+}
+
+impl<A> PendingMessage<A> {
+    fn is_push_of(&self, channel: ChannelId) -> bool {
+        self.channel == Some(channel) && matches!(self.purpose, Purpose::Push(_))
+    }
 }
 
 enum Purpose<A> {
@@ -228,6 +246,7 @@ enum Deadline {
     Heartbeat,
     HeartbeatOverdue,
     TrialOverdue,
+    ProbeOverdue,
     Rejoin(ChannelId),
     JoinOverdue(ChannelId),
     JoinerOverdue(ChannelId),
@@ -243,14 +262,17 @@ impl<A> Session<A> {
             refs: 0,
             is_wanted: false,
             connection: ConnectionState::Down,
+            pending_close: None,
             reconnect: Retry::default(),
             retry_after: None,
             fallback,
             by_long_poll,
             heartbeat: None,
             has_heard: false,
-            backlog: None,
+            sent_bytes: 0,
+            waiting_bytes: 0,
             sent_before_heartbeat: None,
+            probe: Probe::default(),
             trial: None,
             has_heard_in_trial: false,
             channels: BTreeMap::new(),
@@ -282,10 +304,11 @@ impl<A> Session<A> {
                 Deadline::Heartbeat => self.handle_heartbeat_due(now),
                 Deadline::HeartbeatOverdue => self.handle_heartbeat_overdue(now),
                 Deadline::TrialOverdue => self.handle_trial_overdue(now),
+                Deadline::ProbeOverdue => self.handle_probe_overdue(now),
                 Deadline::Rejoin(channel) => self.handle_rejoin(channel, now),
                 Deadline::JoinOverdue(channel) => self.handle_join_overdue(channel, now),
                 Deadline::JoinerOverdue(channel) => self.handle_joiner_overdue(channel),
-                Deadline::Overdue(message_ref) => self.settle(message_ref, Err(PushError::Timeout), now),
+                Deadline::Overdue(message_ref) => self.handle_overdue(message_ref, now),
             }
         }
     }

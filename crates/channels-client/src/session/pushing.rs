@@ -4,11 +4,8 @@
 
 use wingbeat_phoenix::{Incoming, Payload};
 
-use super::{
-    Action, ChannelId, ChannelRecord, Deadline, OutgoingMessage, PendingMessage, Purpose, PushMessage, Session,
-    parse_ref,
-};
-use crate::error::{ChannelError, PushError};
+use super::{Action, ChannelId, Deadline, OutgoingMessage, PendingMessage, Purpose, PushMessage, Session, parse_ref};
+use crate::error::PushError;
 use crate::state::ChannelState;
 use crate::system::Instant;
 
@@ -21,6 +18,7 @@ impl<A> Session<A> {
             None => Err(PushError::Closed),
             Some(record) if record.state == ChannelState::Leaving => Err(PushError::Closed),
             Some(record) if !record.has_begun => Err(PushError::NotJoined),
+            Some(record) if record.has_overflowed => Err(PushError::BufferFull),
             Some(record) if record.state == ChannelState::Joined && is_open => Ok(true),
             Some(record) if record.buffer.len() >= self.policy.max_buffered_pushes => Err(PushError::BufferFull),
             Some(record) => {
@@ -45,7 +43,20 @@ impl<A> Session<A> {
         }
     }
 
-    pub(super) fn send_push(&mut self, message_ref: u64) {
+    /// Sends the pushes that have waited for the join.
+    pub(super) fn send_buffer(&mut self, channel: ChannelId) {
+        let Some(record) = self.channels.get_mut(&channel) else { return };
+        for message_ref in std::mem::take(&mut record.buffer) {
+            self.send_push(message_ref);
+        }
+    }
+
+    /// Whether a push of `channel` waits for its reply or to be sent.
+    pub(super) fn has_pushes(&self, channel: ChannelId) -> bool {
+        self.messages.values().any(|pending| pending.is_push_of(channel))
+    }
+
+    fn send_push(&mut self, message_ref: u64) {
         let Some(pending) = self.messages.get_mut(&message_ref) else { return };
         let record = pending.channel.and_then(|channel| self.channels.get(&channel));
         if let Some(record) = record
@@ -57,25 +68,21 @@ impl<A> Session<A> {
     }
 
     /// Call this when the driver could not send a message. An unsent heartbeat is ignored here: its deadline ends the
-    /// connection if the output stays full.
+    /// connection.
     pub(crate) fn handle_unsent(&mut self, message_ref: u64, error: PushError, now: Instant) {
         let Some(pending) = self.messages.get(&message_ref) else { return };
-        let overflowed = pending.channel.filter(|_| matches!(error, PushError::BufferFull));
-        if !matches!(pending.purpose, Purpose::Heartbeat | Purpose::Trial) {
-            self.settle(message_ref, Err(error), now);
-        }
-        if let Some(channel) = overflowed {
-            self.handle_overflow(channel, now);
+        match (&pending.purpose, pending.channel, error) {
+            (Purpose::Heartbeat | Purpose::Trial, ..) => {}
+            (Purpose::Push(_), Some(channel), PushError::BufferFull) => self.refuse_from(message_ref, channel, now),
+            (.., error) => self.settle(message_ref, Err(error), now),
         }
     }
 
-    /// Call this when the output had no space for a push of `channel`.
-    pub(crate) fn handle_overflow(&mut self, channel: ChannelId, now: Instant) {
-        let Some(&ChannelRecord { state, join_ref, .. }) = self.channels.get(&channel) else { return };
-        if state == ChannelState::Joined && self.policy.rejoins_after_overflow {
-            self.actions.retain(|action| !matches!(action, Action::Send(later) if later.join_ref == join_ref));
-            self.fail(channel, ChannelError::BufferFull, now);
+    pub(super) fn handle_overdue(&mut self, message_ref: u64, now: Instant) {
+        if self.messages.get(&message_ref).is_some_and(|pending| pending.unsent.is_none()) {
+            self.probe_after_timeout(now);
         }
+        self.settle(message_ref, Err(PushError::Timeout), now);
     }
 
     pub(super) fn handle_reply(&mut self, incoming: &Incoming<'_>, now: Instant) {
@@ -105,6 +112,10 @@ impl<A> Session<A> {
             self.handle_heartbeat_response(response);
         }
         match (pending.purpose, channel) {
+            (Purpose::Push(to), Some(channel)) => {
+                self.actions.push_back(Action::Answer(to, answer));
+                self.end_overflow(channel, now);
+            }
             (Purpose::Push(to) | Purpose::Ping(to), _) => self.actions.push_back(Action::Answer(to, answer)),
             (Purpose::Join, Some(channel)) => self.handle_join_answer(channel, answer, now),
             (Purpose::Leave, Some(channel)) => self.close(channel),

@@ -95,7 +95,10 @@ impl TestClient {
     fn record_actions(&mut self) {
         while let Some(action) = self.session.take_action() {
             let line = match action {
-                Action::Connect { by_long_poll } => if by_long_poll { "poll" } else { "connect" }.to_owned(),
+                Action::Connect { by_long_poll } => {
+                    self.session.handle_dialing(self.now);
+                    if by_long_poll { "poll" } else { "connect" }.to_owned()
+                }
                 Action::Close(code, reason) => format!("close {code} {reason}"),
                 Action::HangUp(code, reason) => format!("hang up {code} {reason}"),
                 Action::Release => "release".to_owned(),
@@ -135,7 +138,6 @@ fn policy() -> Policy {
         reconnects_after_normal_close: true,
         rejoin: Delays::rejoin().with_jitter(0.0),
         max_buffered_pushes: 2,
-        rejoins_after_overflow: false,
         min_grace: Duration::ZERO,
     }
 }
@@ -251,7 +253,7 @@ fn cl_j5_the_client_disconnects_if_a_heartbeat_gets_no_reply() {
     client.advance_clock(30 * SECOND);
     client.expect(&["> 0 3 phoenix heartbeat {}"]);
     // Any message shows that the server is alive, but only until the next heartbeat is overdue.
-    client.session.note_heard();
+    client.session.note_heard(client.now);
     client.advance_clock(30 * SECOND);
     client.expect(&["> 0 4 phoenix heartbeat {}"]);
     client.advance_clock(30 * SECOND);
@@ -267,7 +269,7 @@ fn cl_j6_a_push_without_an_answer_times_out() {
     client.push(1, "say");
     client.expect(&[r#"> 1 2 room:1 say {"n":1}"#]);
     client.advance_clock(10 * SECOND);
-    client.expect(&["push: the server did not answer in time"]);
+    client.expect(&["> 0 3 phoenix heartbeat {}", "push: the server did not answer in time"]);
     client.receive(r#"["1","2","room:1","phx_reply",{"response":{},"status":"ok"}]"#);
     client.expect(&[]);
 }
@@ -300,16 +302,17 @@ fn cl_j8_pushes_that_have_timed_out_are_not_sent() {
     client.advance_clock(SECOND);
     client.expect(&[
         "> 1 4 room:1 phx_leave {}",
+        "> 0 5 phoenix heartbeat {}",
         "join: the server did not answer in time",
         "push: the server did not answer in time",
     ]);
     client.receive(r#"["1","1","room:1","phx_close",{}]"#);
     client.advance_clock(SECOND);
-    client.expect(&["> 5 5 room:1 phx_join {}"]);
+    client.expect(&["> 6 6 room:1 phx_join {}"]);
     client.receive(r#"["1","1","room:1","phx_reply",{"response":{},"status":"ok"}]"#);
     client.expect(&[]);
-    client.receive(r#"["5","5","room:1","phx_reply",{"response":{},"status":"ok"}]"#);
-    client.expect(&[r#"> 5 3 room:1 soon {"n":1}"#]);
+    client.receive(r#"["6","6","room:1","phx_reply",{"response":{},"status":"ok"}]"#);
+    client.expect(&[r#"> 6 3 room:1 soon {"n":1}"#]);
 }
 
 #[test]

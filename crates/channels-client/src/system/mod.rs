@@ -4,6 +4,7 @@
 //! - `task`: how the socket's task starts, and the bounds of the application's functions.
 //! - `time`: the clock and timers.
 //! - `websocket`, `http`: the two transports, with the options of `network`.
+//! - `hints`: events after which the connection may be dead.
 //! - `options`: the methods of `ClientSocketOptions` that depend on the platform.
 
 #[cfg(all(target_family = "wasm", target_os = "unknown"))]
@@ -22,6 +23,6 @@ use self::native as platform;
 #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
 pub(crate) use self::native::Dialer;
 pub(crate) use self::platform::{
-    BoxFuture, HttpClient, Instant, MaybeSend, MaybeSync, Sendable, Timer, WebSocket, check_close_code, now,
+    BoxFuture, Hints, HttpClient, Instant, MaybeSend, MaybeSync, Sendable, Timer, WebSocket, check_close_code, now,
     random_seed, refusal_status, retry_after, sleep, spawn, timeout,
 };

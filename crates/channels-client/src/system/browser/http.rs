@@ -43,6 +43,7 @@ impl HttpClient {
         query: &str,
         post: Option<HttpPost>,
         limit: Duration,
+        note_progress: impl Fn(),
     ) -> Result<HttpResponse, BoxError> {
         let abort = AbortOnDrop(AbortController::new().map_err(to_error)?);
         let headers = Headers::new_with_headers(&self.headers).map_err(to_error)?;
@@ -60,13 +61,13 @@ impl HttpClient {
         init.set_cache(RequestCache::NoStore);
         let response = JsFuture::from(fetch(&format!("{}{query}", self.url), &init));
         let response: Response = timeout(head_limit, response).await?.map_err(to_error)?.unchecked_into();
-        let body = read_body(&response, limit).await?;
+        let body = read_body(&response, limit, note_progress).await?;
         Ok(HttpResponse { status: response.status(), retry_after: retry_after(&response), body })
     }
 }
 
 /// Each part of the body restarts the timeout, so that large messages arrive on a slow link.
-async fn read_body(response: &Response, limit: Duration) -> Result<Vec<u8>, BoxError> {
+async fn read_body(response: &Response, limit: Duration, note_progress: impl Fn()) -> Result<Vec<u8>, BoxError> {
     let mut bytes = Vec::new();
     let Some(body) = response.body() else { return Ok(bytes) };
     let reader: ReadableStreamDefaultReader = body.get_reader().unchecked_into();
@@ -76,6 +77,7 @@ async fn read_body(response: &Response, limit: Duration) -> Result<Vec<u8>, BoxE
         if read.get_done() == Some(true) {
             return Ok(bytes);
         }
+        note_progress();
         bytes.extend(read.get_value().unchecked_into::<Uint8Array>().to_vec());
     }
 }

@@ -4,6 +4,7 @@
 //! connection, request or timer behind.
 
 mod global;
+mod hints;
 mod http;
 mod network;
 mod options;
@@ -11,6 +12,7 @@ mod task;
 mod time;
 mod websocket;
 
+pub(crate) use self::hints::Hints;
 pub(crate) use self::http::HttpClient;
 pub(crate) use self::task::{BoxFuture, MaybeSend, MaybeSync, Sendable, random_seed, spawn};
 pub(crate) use self::time::{Instant, Timer, now, sleep, timeout};

@@ -27,7 +27,7 @@ impl ClientSocketOptions {
     }
 
     pub(crate) const fn network(&self) -> Network {
-        Network { max_output_bytes: self.max_buffered_bytes }
+        Network
     }
 }
 

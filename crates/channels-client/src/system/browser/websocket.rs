@@ -27,7 +27,6 @@ pub(crate) struct WebSocket {
     events: UnboundedReceiver<Event>,
     /// Adds the browser's events to `events`.
     listener: Closure<dyn FnMut(Event)>,
-    max_output_bytes: usize,
     received: Option<Received<'static>>,
     /// While the connection closes: the timeout, and the size of the output when the timeout began.
     closing: Option<(Sleep, u32)>,
@@ -39,14 +38,13 @@ impl WebSocket {
     pub(crate) const CAN_PAUSE: bool = false;
 
     /// Dropping the future ends the attempt.
-    pub(crate) async fn connect(network: Network, url: &str, subprotocols: Vec<String>) -> Result<Self, BoxError> {
+    pub(crate) async fn connect(_: Network, url: &str, subprotocols: Vec<String>) -> Result<Self, BoxError> {
         let subprotocols: Array = subprotocols.into_iter().map(JsValue::from).collect();
         let socket = web_sys::WebSocket::new_with_str_sequence(url, &subprotocols).map_err(to_error)?;
         socket.set_binary_type(BinaryType::Arraybuffer);
         let (sender, events) = unbounded_channel();
         let listener = Closure::new(move |event| drop(sender.send(event)));
-        let Network { max_output_bytes } = network;
-        let mut this = Self { socket, events, listener, max_output_bytes, received: None, closing: None, end: None };
+        let mut this = Self { socket, events, listener, received: None, closing: None, end: None };
         this.set_listener(Some(this.listener.as_ref().unchecked_ref()));
         match timeout(OPEN_TIMEOUT, this.events.recv()).await? {
             Some(event) if event.type_() == "open" => Ok(this),
@@ -78,10 +76,6 @@ impl WebSocket {
         // The browser would discard the message without an error.
         if self.socket.ready_state() != web_sys::WebSocket::OPEN {
             return Err(PushError::Lost);
-        }
-        let waiting = self.waiting_bytes();
-        if waiting > 0 && waiting.saturating_add(message.as_bytes().len()) > self.max_output_bytes {
-            return Err(PushError::BufferFull);
         }
         let sent = match message {
             Message::Text(text) => self.socket.send_with_str(text),

@@ -53,6 +53,7 @@ impl HttpClient {
         query: &str,
         post: Option<HttpPost>,
         limit: Duration,
+        note_progress: impl Fn(),
     ) -> Result<HttpResponse, BoxError> {
         let (mut request, mut head_limit) = (Request::new(Full::default()), limit);
         *request.uri_mut() = format!("{}{query}", self.target).parse()?;
@@ -66,7 +67,7 @@ impl HttpClient {
         }
         let (sender, response) = timeout(head_limit, self.send(request)).await??;
         let (head, body) = response.into_parts();
-        let body = self.read_body(body, limit).await;
+        let body = self.read_body(body, limit, note_progress).await;
         let status = head.status.as_u16();
         let retry_after = ConnectError::Refused(Box::new(Response::from_parts(head, Bytes::new()))).retry_after();
         let body = match body {
@@ -102,10 +103,11 @@ impl HttpClient {
     }
 
     /// Each part of the body restarts the timeout, so that large messages arrive on a slow link.
-    async fn read_body(&self, body: Incoming, limit: Duration) -> Result<Vec<u8>, BoxError> {
+    async fn read_body(&self, body: Incoming, limit: Duration, note_progress: impl Fn()) -> Result<Vec<u8>, BoxError> {
         let max_bytes = self.network.connect.socket.limits.max_message_bytes.saturating_mul(2);
         let (mut body, mut bytes) = (Limited::new(body, max_bytes), Vec::new());
         while let Some(frame) = timeout(limit, body.frame()).await? {
+            note_progress();
             bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
         }
         Ok(bytes)

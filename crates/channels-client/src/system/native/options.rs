@@ -45,7 +45,8 @@ impl ClientSocketOptions {
 
     pub(crate) fn network(&self) -> Network {
         let mut connect = self.connect.clone();
-        connect.socket.max_output_bytes = self.max_buffered_bytes;
+        // The driver limits the output, because it knows which messages are pushes.
+        connect.socket.max_output_bytes = usize::MAX;
         Network { connect, dialer: self.dialer.clone(), dialer_timeout: self.function_timeout() }
     }
 }

@@ -3,7 +3,7 @@
 use std::mem;
 use std::time::Duration;
 
-use wingbeat_client::{ClientSendError, ConnectError};
+use wingbeat_client::ConnectError;
 use wingbeat_websocket::{CloseCode, Message, Received};
 
 use super::network::Network;
@@ -45,10 +45,7 @@ impl WebSocket {
     }
 
     pub(crate) fn feed(&mut self, message: Message<'_>) -> Result<(), PushError> {
-        self.0.feed(message).map_err(|error| match error {
-            ClientSendError::Full => PushError::BufferFull,
-            _ => PushError::Lost,
-        })
+        self.0.feed(message).map_err(|_| PushError::Lost)
     }
 
     pub(crate) fn close(&mut self, code: CloseCode, reason: &str) {
