@@ -13,7 +13,8 @@ import { STEPS } from "./steps.js";
  * @property {(object: any) => any} [wrap] applied by the application to each socket, channel and presence
  */
 
-/** @typedef {{name: string, channel: any, presence: any, isUsed: boolean}} Room `isUsed` after a join or a leave */
+/** @typedef {{name: string, channel: any, presence: any, isUsed: boolean, pushes: Set<unknown>}} Room `isUsed` after a
+ *   join or a leave; `pushes` have no reply yet */
 
 export class Run {
   /** @type {string[]} */
@@ -61,6 +62,7 @@ export class Run {
         rejoinAfterMs: (/** @type {number} */ tries) => (this.excepts(ROWS.delays) ? 1 : tries) * 503,
       }),
     );
+    if (!client.isReference && this.excepts(ROWS.probe)) this.socket._heartbeat.probe = () => {};
     this.#listen();
   }
 

@@ -15,6 +15,10 @@ const isLive = (/** @type {Run} */ run) => run.connection?.readyState <= 1;
 const unused = (/** @type {Run} */ run) => run.rooms.filter(({ isUsed }) => !isUsed);
 /** The rooms that have joined. Old ones are left out, because most of them are closed. */
 const used = (/** @type {Run} */ run) => run.rooms.filter(({ isUsed }) => isUsed).slice(-3);
+/** Whether the run avoids ending this room's channel now. */
+const waits = (/** @type {Run} */ run, /** @type {Room} */ { channel, pushes }) =>
+  run.excepts(ROWS.waitingPushes) && (channel.isJoining() || channel.isLeaving()) && pushes.size > 0;
+const noneWaits = (/** @type {Run} */ run) => !run.rooms.some((room) => waits(run, room));
 
 /** @type {Step[]} */
 const SOCKET_CALLS = [
@@ -27,10 +31,11 @@ const SOCKET_CALLS = [
       run.socket.connect();
     },
   },
-  { name: "disconnect", weight: 1, act: disconnect },
+  { name: "disconnect", weight: 1, when: noneWaits, act: disconnect },
   {
     name: "disconnect and connect",
     weight: 1,
+    when: noneWaits,
     act(run) {
       disconnect(run);
       run.wantsConnection = true;
@@ -101,7 +106,7 @@ function addRoom(run) {
   const params = run.pick([{ name }, () => (run.excepts(ROWS.offlineJoin) ? { name } : { now: run.clock.now })]);
   const channel = run.wrap(run.socket.channel(topic, params));
   const presence = run.wrap(new run.client.Presence(channel));
-  run.rooms.push({ name, channel, presence, isUsed: false });
+  run.rooms.push({ name, channel, presence, isUsed: false, pushes: new Set() });
   run.record("params", channel.params(), run.socket.params(), run.socket.endPoint);
 
   /** @type {(kind: string) => (payload: unknown, ref: unknown, joinRef: unknown) => void} */
@@ -133,8 +138,9 @@ function addRoom(run) {
 /** @param {Run} run @param {Room} room */
 function join(run, room) {
   const { name, channel } = room;
-  room.isUsed = true;
   const rivals = run.rooms.filter((other) => other !== room && other.channel.topic === channel.topic);
+  if (rivals.some((rival) => waits(run, rival))) return;
+  room.isUsed = true;
   run.withoutReactions(() => {
     for (const rival of rivals) if (rival.channel.isErrored() && run.excepts(ROWS.rival)) leave(run, rival);
     // Different timeouts keep two timers from ending in the same millisecond.
@@ -146,12 +152,14 @@ function join(run, room) {
 }
 
 /** @param {Run} run @param {Room} room */
-function push(run, { name, channel }) {
+function push(run, { name, channel, pushes }) {
   const id = run.trace.length;
   const payload = run.pick([{ id }, [id], "text", undefined, ...(run.excepts(ROWS.falsyPayload) ? [true, 1] : [null, 0])]);
   const pushed = channel.push("say", payload, run.pick([undefined, 700 + run.below(5000)]));
+  pushes.add(pushed);
   for (const status of ["ok", "error", "other", "timeout"]) {
     pushed.receive(status, (/** @type {unknown} */ response) => {
+      pushes.delete(pushed);
       if (!(channel.isClosed() && run.excepts(ROWS.closedPushes))) run.hear("pushReply", name, id, status, response);
     });
   }
@@ -160,6 +168,7 @@ function push(run, { name, channel }) {
 /** @param {Run} run @param {Room} room */
 function leave(run, room) {
   const { name, channel, isUsed } = room;
+  if (waits(run, room)) return;
   const isNeedless = !(run.socket.isConnected() && (channel.isJoined() || channel.isJoining()));
   if (isUsed && channel.isClosed() && run.excepts(ROWS.needlessLeave)) return;
   // A channel that leaves before its join is closed, and takes no further steps.

@@ -150,7 +150,6 @@ test("cl_j7_bytes_the_browser_has_not_sent_are_bounded", () => {
   latest().bufferedAmount = 11;
   channel.push("said").receive("error", heard.as("error"));
   assert.deepEqual(heard.all, [["error", { source: "client", reason: "buffer_full" }]]);
-  assert.equal(channel.state, "joined", "a limit of the application refuses single pushes");
 });
 
 test("cl_j8_an_expired_push_is_not_sent", () => {

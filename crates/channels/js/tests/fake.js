@@ -127,3 +127,25 @@ export function joined(socket, topic = "room:1") {
   latest().reply();
   return channel;
 }
+
+/** Simulates a browser page: `hide` and `show` hide and show its tab. */
+export function fakePage() {
+  const scope = /** @type {any} */ (globalThis);
+  scope.document = Object.assign(new EventTarget(), { visibilityState: "visible" });
+  scope.window = new EventTarget();
+  const turn = (/** @type {string} */ state) => {
+    scope.document.visibilityState = state;
+    scope.document.dispatchEvent(new Event("visibilitychange"));
+  };
+  return {
+    hide: () => turn("hidden"),
+    show: () => turn("visible"),
+    leave: () => scope.window.dispatchEvent(new Event("pagehide")),
+    comeBack: () => scope.window.dispatchEvent(new Event("pageshow")),
+    goOnline: () => scope.window.dispatchEvent(new Event("online")),
+    remove: () => {
+      delete scope.document;
+      delete scope.window;
+    },
+  };
+}

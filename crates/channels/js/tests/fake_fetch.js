@@ -10,7 +10,7 @@ import { mock } from "node:test";
  * @property {string[]} lines
  * @property {boolean} keepalive
  * @property {AbortSignal} signal
- * @property {(answer: any) => Promise<void>} answer with this JSON
+ * @property {(answer: any, headers?: Record<string, string>) => Promise<void>} answer with this JSON
  * @property {() => Promise<ReadableStreamDefaultController>} begin answers with a body that the test writes in parts
  * @property {() => Promise<void>} lose as if the network were down
  */
@@ -33,8 +33,8 @@ export function fakeFetch(t) {
         lines: body.split("\n"),
         keepalive,
         signal,
-        answer: (answer) => {
-          resolve({ json: async () => answer });
+        answer: (answer, headers) => {
+          resolve({ json: async () => answer, headers: new Map(Object.entries(headers ?? {})) });
           return settle();
         },
         begin: () =>

@@ -211,3 +211,17 @@ test("cl_j18_a_replaced_transport_is_tried_afresh", async (t) => {
   socket.replaceTransport(/** @type {any} */ (Other));
   assert.ok(latest() instanceof Other);
 });
+
+test("slow or failing params cause no fallback", async () => {
+  for (const fails of [false, true]) {
+    let calls = 0;
+    const late = () => new Promise((resolve, reject) => setTimeout(fails ? reject : resolve, 3000, {}));
+    const socket = fakeSocket({ longPollFallbackMs: 2500, params: () => (calls++ ? {} : late()) });
+    socket.connect();
+    mock.timers.tick(3000);
+    await settle();
+    mock.timers.tick(100);
+    assert.deepEqual([socket.transport, socket.connectionState()], [FakeTransport, "connecting"]);
+    socket.disconnect();
+  }
+});

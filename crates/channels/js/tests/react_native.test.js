@@ -27,6 +27,10 @@ class FakeXhr {
     this.headers[name] = value;
   }
 
+  getResponseHeader() {
+    return null;
+  }
+
   /** @param {string} body */
   send(body) {
     requests.push(Object.assign(this, { body }));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { beforeEach, mock, test } from "node:test";
 import { LongPoll, RECONNECT_DELAYS, Serializer, Socket } from "../wingbeat.js";
-import { connected, FakeTransport, fakeSocket, joined, latest } from "./fake.js";
+import { connected, FakeTransport, fakePage, fakeSocket, joined, latest } from "./fake.js";
 
 beforeEach(() => {
   mock.timers.reset();
@@ -450,27 +450,6 @@ test("cl_logger_is_told_of_everything_but_the_params", () => {
   assert.ok(lines.length >= 4);
   assert.ok(!lines.some((line) => line.includes("secret")));
 });
-
-/** Simulates a browser page: `hide` and `show` hide and show its tab. */
-function fakePage() {
-  const scope = /** @type {any} */ (globalThis);
-  scope.document = Object.assign(new EventTarget(), { visibilityState: "visible" });
-  scope.window = new EventTarget();
-  const turn = (/** @type {string} */ state) => {
-    scope.document.visibilityState = state;
-    scope.document.dispatchEvent(new Event("visibilitychange"));
-  };
-  return {
-    hide: () => turn("hidden"),
-    show: () => turn("visible"),
-    leave: () => scope.window.dispatchEvent(new Event("pagehide")),
-    comeBack: () => scope.window.dispatchEvent(new Event("pageshow")),
-    remove: () => {
-      delete scope.document;
-      delete scope.window;
-    },
-  };
-}
 
 test("cl_j17_a_hidden_page_waits_and_a_visible_one_reconnects_at_once", (t) => {
   const page = fakePage();

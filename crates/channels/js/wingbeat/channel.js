@@ -104,8 +104,14 @@ export class Channel {
   /** @internal */ _callbacks = new Callbacks();
   /** @type {Map<string | null, Push>} pushes that were sent and have no reply yet, by ref @internal */
   _pending = new Map();
-  /** @type {Push[]} pushes that wait until the channel has joined @internal */
+  /** @type {Push[]} pushes that wait until the channel has joined, and a leave behind them @internal */
   _buffer = [];
+  /**
+   * Whether a push has found no space in the connection's buffer. The server's channel must not get later pushes without
+   * that one, so they are refused until the channel joins again.
+   * @internal
+   */
+  _isFull = false;
   /** @internal */ _joinedOnce = false;
   /** Counts the joins, to recognize params that come late for an earlier one. @internal */
   _joins = 0;
@@ -133,7 +139,7 @@ export class Channel {
     this._joinPush.cancel();
     this._joinPush
       .receive("ok", () => this._handleJoined())
-      .receive("error", () => this._retryLater())
+      .receive("error", (response) => this._retryLater(response?.retry_after_ms))
       .receive("timeout", () => this._handleJoinTimeout());
   }
 
@@ -153,17 +159,21 @@ export class Channel {
   /**
    * Leaves the topic for good. From now on, only replies are delivered. The status is "ok" when the server has
    * confirmed the leave or the connection has ended, or at once if the server does not know the channel.
+   * Pushes that wait for a running join are sent first.
    * @param {number} [timeout] milliseconds
    */
   leave(timeout = this.timeout) {
     const known = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
+    const waits = this.isJoining() && this._buffer.length;
     this._rejoinTimer.reset();
     this._joinPush.cancel();
     if (!this._hasEnded()) this.state = "leaving";
     this._joinedOnce = true;
     const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._finishLeave());
-    if (known) leave.send();
+    if (known || waits) this._buffer.push(leave);
     else leave.settle("ok", {});
+    // A server handles the messages of a topic in order, so they need not wait for the reply to the join.
+    if (known) this._flush();
     return leave;
   }
 
@@ -271,7 +281,7 @@ export class Channel {
     if (event === "phx_close") this._close();
     this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
     // The reply to a leave cannot reach a closed channel, and the leave has had its effect.
-    if (event === "phx_close") for (const leave of [...this._pending.values()]) leave.settle("ok", {});
+    if (event === "phx_close") for (const leave of this._pushes()) leave.settle("ok", {});
   }
 
   isClosed() {
@@ -310,7 +320,7 @@ export class Channel {
   handleOpen() {
     this._rejoinTimer.reset();
     if (this.isErrored()) this._rejoin();
-    else if (this.isJoining()) this._sendJoin();
+    else this._sendJoin();
   }
 
   /**
@@ -319,6 +329,21 @@ export class Channel {
    */
   handleDown(reason) {
     if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);
+  }
+
+  /** A push has ended. After the last one from before a refused push, the channel joins again. @internal */
+  handleReply() {
+    if (this._isFull && this.canPush() && !this._pushes().length) {
+      this._cancelJoin();
+      this.handleDown({ source: "client", reason: "buffer_full" });
+      this.handleOpen();
+    }
+    this.socket._disconnect();
+  }
+
+  /** Whether pushes may depend on a running join, which a server drops when the connection ends. @internal */
+  isWaiting() {
+    return (this.isJoining() || this.isLeaving()) && this._pushes().some((push) => !push.event.startsWith("phx_"));
   }
 
   /**
@@ -375,6 +400,17 @@ export class Channel {
     this._buffer = this._buffer.filter((buffered) => buffered._id !== push._id);
   }
 
+  /** All pushes without a reply. @internal */
+  _pushes() {
+    return [...this._pending.values(), ...this._buffer];
+  }
+
+  /** Sends the buffered pushes. @internal */
+  _flush() {
+    // The callback of a push that fails may send or end the later ones.
+    for (const push of this._buffer) if (!push.ref && !push.received) push.resend(push.timeout);
+  }
+
   // Joining.
 
   /** @internal */
@@ -382,6 +418,7 @@ export class Channel {
     if (this.isLeaving()) return;
     this.socket.leaveOpenTopic(this);
     this.state = "joining";
+    this._isFull = false;
     this._joinPush.startTimeout(this.timeout);
     this._sendJoin();
   }
@@ -392,14 +429,21 @@ export class Channel {
    */
   _sendJoin() {
     const join = ++this._joins;
-    const isCurrent = () => join === this._joins && this.isJoining() && this.socket.isConnected();
+    const isCurrent = () => join === this._joins && (this.isJoining() || this.isWaiting()) && this.socket.isConnected();
     if (!isCurrent()) return;
     whenGiven(
       this.params,
       (payload) => {
         if (!isCurrent()) return;
+        // The params have come so late that this join would replace that of a newer channel.
+        const isRival = (/** @type {Channel} */ other) => other.topic === this.topic && other.joinRef() && !other.isLeaving();
+        if (this.isLeaving() && this.socket.channels.some(isRival)) return this._finishLeave();
         this._joinPush.payload = this.history ? { ...sendable(payload), phx_history: { .../** @type {History} */ (this.history) } } : payload ?? {};
         this._joinPush.send();
+        if (this.isLeaving()) {
+          this._joinPush.cancel();
+          this._flush();
+        }
       },
       (error) => {
         if (isCurrent()) this._joinPush.fail("params_error", { error });
@@ -411,22 +455,36 @@ export class Channel {
   _handleJoined() {
     this.state = "joined";
     this._rejoinTimer.handleSuccess();
-    for (const push of this._buffer.splice(0)) push.resend(push.timeout);
+    this._flush();
   }
 
   /** @internal */
   _handleJoinTimeout() {
-    // The server may still accept the join that has timed out, so leave.
-    if (this.socket.isConnected() && this.joinRef() !== null) new Push(this, "phx_leave", {}, this.timeout).send();
-    // Ignore the end of that join.
-    this._joinPush.ref = null;
+    // The server may still accept the join that has timed out.
+    this._cancelJoin();
     this._retryLater();
   }
 
-  /** Joins again after a delay. Without a connection, joins as soon as there is one. @internal */
-  _retryLater() {
+  /** Ends the server's channel for the join that was sent, and ignores the end of that join. @internal */
+  _cancelJoin() {
+    if (this.socket.isConnected() && this.joinRef() !== null) {
+      const leave = new Push(this, "phx_leave", {}, this.timeout);
+      leave.send();
+      leave.cancel();
+    }
+    this._joinPush.ref = null;
+  }
+
+  /**
+   * Joins again after a delay. Without a connection, joins as soon as there is one.
+   * @internal
+   * @param {unknown} [retryAfterMs] from the server
+   * @returns {void}
+   */
+  _retryLater(retryAfterMs) {
+    if (this.isLeaving()) return this._finishLeave();
     this.state = "errored";
-    if (this.socket.isConnected()) this._rejoinTimer.scheduleTimeout();
+    if (this.socket.isConnected()) this._rejoinTimer.scheduleTimeout(retryAfterMs);
   }
 
   /** @internal */
@@ -455,7 +513,7 @@ export class Channel {
     this._rejoinTimer.reset();
     this._joinPush.cancel();
     this.socket.remove(this);
-    for (const push of [...this._pending.values(), ...this._buffer]) {
+    for (const push of this._pushes()) {
       if (push.event !== "phx_leave") push.fail("channel_closed");
     }
   }

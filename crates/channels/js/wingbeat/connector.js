@@ -53,9 +53,7 @@ export class Connector {
     this._transport = socket.transport;
     this._stopCode = options.reconnectAfterNormalClose === false ? 1000 : undefined;
     this._fallback = new Fallback(socket, options.sessionStorage, () => this.abandon());
-    this._timer = new Timer(() => {
-      if (socket.reconnectWhenHidden || !isHidden()) this._open();
-    }, socket.reconnectAfterMs);
+    this._timer = new Timer(() => this._isVisible() && this._open(), socket.reconnectAfterMs);
   }
 
   /** Connects, and stays connected until `stop`. */
@@ -67,9 +65,10 @@ export class Connector {
       return;
     }
     this._wanted = true;
-    // Disconnect when the user leaves the page, and reconnect when it is visible again.
+    // Disconnect when the user leaves the page, and reconnect when it is visible again. A wait that the server has asked
+    // for outlasts both.
     this._unwatch?.();
-    this._unwatch = watchPage(() => this._hangUp(), () => this._connect());
+    this._unwatch = watchPage(() => this._timer.isWaiting() || this._hangUp(), () => this._handleVisible());
     this._connect();
   }
 
@@ -94,11 +93,27 @@ export class Connector {
     this._connect();
   }
 
+  /** Whether a connection is open, or an attempt to connect is running. */
+  isLive() {
+    return this.needsParams || /** @type {number} */ (this._socket.conn?.readyState) <= OPEN;
+  }
+
   // Connecting.
+
+  /** Whether the page may reconnect by itself. @internal */
+  _isVisible() {
+    return this._socket.reconnectWhenHidden || !isHidden();
+  }
+
+  /** The page is visible or online again. Its connection may have died meanwhile. @internal */
+  _handleVisible() {
+    this._socket._heartbeat.probe();
+    if (this._isVisible() && !this._timer.isWaiting()) this._connect();
+  }
 
   /** Connects without waiting for the next attempt, if the application wants a connection and has none. @internal */
   _connect() {
-    if (!this._wanted || this.needsParams || /** @type {number} */ (this._socket.conn?.readyState) <= OPEN) return;
+    if (!this._wanted || this.isLive()) return;
     this._timer.reset();
     this._open();
   }
@@ -149,6 +164,7 @@ export class Connector {
       this._fallback.handleFrame();
       this._socket._handleFrame(event.data);
     };
+    conn.onprogress = () => this._socket._heartbeat.handleFrame();
     conn.onclose = (event) => this._handleClose(event);
     this._socket.conn = conn;
     this.needsParams = false;
@@ -206,8 +222,10 @@ export class Connector {
     this._detach();
     if (this._stopCode && closed?.code === this._stopCode) this._wanted = false;
     // Update everything before the callbacks run, because they may connect or disconnect.
-    const fallsBack = this._wanted ? this._fallback.handleClose() : this._fallback.cancel();
-    if (this._wanted) this._timer.scheduleTimeout();
+    const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
+    // A refusal for some time does not show that the network blocks WebSockets.
+    const fallsBack = this._wanted && !retryAfterMs ? this._fallback.handleClose() : this._fallback.cancel();
+    if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
     this._down(reason);
     this._socket._callbacks.call("close", closed);
     if (fallsBack && attempt === this._attempt) this._open();
@@ -229,6 +247,7 @@ export class Connector {
       // A callback may have started the next connection, and a join that has not been sent waits for that one.
       if (channel.joinRef() || attempt === this._attempt) channel.handleDown({ source: "transport", reason });
     }
+    this._socket._disconnect();
   }
 
   // Disconnecting.

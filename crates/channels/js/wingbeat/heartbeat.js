@@ -1,9 +1,17 @@
 // Checks that the server is still there: sends a heartbeat at an interval, and expects a sign of life before a
 // timeout: any message, or that the server reads output that had to wait.
+//
+// After a hint that the connection may be dead, it sends a probe: an extra heartbeat with a short timeout. A probe must
+// not end a connection that is only slow, so it waits longer after much output, and after an earlier probe has failed.
 
 import { Deadline } from "./deadline.js";
 
 /** @typedef {import("./socket.js").Socket} Socket */
+
+/** The shortest time that a probe waits for a message, in milliseconds. */
+const MIN_PROBE_MS = 3000;
+/** The system hides how much output has arrived, so a probe allows for a link of 2,000 bytes per second. */
+const BYTES_PER_MS = 2;
 
 export class Heartbeat {
   /** @internal */ _socket;
@@ -16,6 +24,12 @@ export class Heartbeat {
   _hasHeard = false;
   /** How many bytes were ever added to `bufferedAmount`, to tell how many have left it. @internal */
   _queued = 0;
+  /** When the latest message came, by `Date.now`. @internal */
+  _heardAt = 0;
+  /** Until this time, the server may be silent because the link is slow. @internal */
+  _busyAt = 0;
+  /** @type {Deadline | undefined} of the running probe @internal */
+  _probe;
   /** @type {Map<string | null, () => void>} callbacks for the replies to pings, by ref @internal */
   _pings = new Map();
 
@@ -39,6 +53,25 @@ export class Heartbeat {
     this._ref = undefined;
     this._deadline.cancel();
     this._pings.clear();
+    this.handleFrame();
+  }
+
+  /** Tests the connection, unless a test is running. */
+  probe() {
+    if (this._probe || !this._socket.isConnected()) return;
+    const ms = this._probeMs() + Math.max(this._busyAt - Date.now(), this._waiting() / BYTES_PER_MS);
+    this._probe = new Deadline();
+    this._probe.start(ms, () => {
+      // The connection may have been slow and not dead. Then the next one needs the time that heartbeats allow.
+      this._wait(Infinity);
+      this._handleTimeout();
+    });
+    this._send(this._socket.makeRef());
+  }
+
+  /** A push has timed out. Many pushes get no reply by design, so a server that was just heard is not tested. */
+  handleTimeout() {
+    if (Date.now() - this._heardAt >= this._probeMs()) this.probe();
   }
 
   /** @param {(rttMs: number) => void} callback gets the round-trip time in milliseconds */
@@ -58,11 +91,14 @@ export class Heartbeat {
     const before = this._waiting();
     conn.send(frame);
     this._queued += this._waiting() - before;
+    this._wait((/** @type {any} */ (frame).length ?? /** @type {any} */ (frame).byteLength ?? 0) / BYTES_PER_MS);
   }
 
   /** A message has come. */
   handleFrame() {
     this._hasHeard = true;
+    this._heardAt = Date.now();
+    this._probe = void this._probe?.cancel();
   }
 
   /**
@@ -89,6 +125,17 @@ export class Heartbeat {
     const before = this._waiting() ? sent() : Infinity;
     this._deadline.start(this._socket.heartbeatTimeoutMs, () => (this._hasHeard || sent() > before ? this._beat() : this._handleTimeout()));
     this._send(this._ref);
+  }
+
+  /** An application that has raised the timeout of heartbeats expects a slow network. @internal */
+  _probeMs() {
+    return Math.max(MIN_PROBE_MS, this._socket.heartbeatTimeoutMs / 10);
+  }
+
+  /** Lets probes wait longer, at most as long as the regular heartbeats do. @param {number} ms @internal */
+  _wait(ms) {
+    const { heartbeatIntervalMs, heartbeatTimeoutMs } = this._socket;
+    this._busyAt = Math.min(Math.max(this._busyAt, Date.now()) + ms, Date.now() + heartbeatIntervalMs + heartbeatTimeoutMs);
   }
 
   /** @internal */

@@ -63,8 +63,12 @@ export class LongPoll {
   onerror = null;
   /** @type {((closed: {code: number, reason: string, wasClean: boolean}) => void) | null} */
   onclose = null;
+  /** @type {(() => void) | undefined} called when a part of the response to a poll arrives */
+  onprogress;
 
   /** @internal */ _address;
+  /** The `Retry-After` of the latest response, in milliseconds; 0 or NaN without one. @internal */
+  _retryAfterMs = 0;
   /** @type {Record<string, string>} @internal */
   _headers = { Accept: "application/json" };
   /** @type {string | null} identifies the session, if there is one @internal */
@@ -135,7 +139,7 @@ export class LongPoll {
     while (this.readyState <= OPEN) {
       const answer = await this._request();
       if (this.readyState > OPEN) return;
-      const retryAfterMs = answer.status === 0 && this._repeats ? RETRY_DELAYS[failures++] : undefined;
+      const retryAfterMs = answer.status === 0 && this._repeats && !this._retryAfterMs ? RETRY_DELAYS[failures++] : undefined;
       if (retryAfterMs === undefined) this._handleAnswer(answer);
       else await new Promise((resolve) => setTimeout(resolve, retryAfterMs));
       if (answer.status !== 0) failures = 0;
@@ -234,7 +238,13 @@ export class LongPoll {
     const keepalive = this.readyState === CLOSING && new Blob([body ?? ""]).size < MAX_KEPT_ALIVE;
     try {
       const init = { method: waits ? "GET" : "POST", headers, body, signal: controller.signal, keepalive };
-      return (await request(this._addressOf(waits), init, () => wait())) ?? NO_ANSWER;
+      const handleProgress = (/** @type {any} */ retryAfter) => {
+        wait();
+        this._retryAfterMs = retryAfter * 1000;
+        // A POST may succeed on a new connection while the poll waits on a dead one.
+        if (waits && this.readyState <= OPEN) this.onprogress?.();
+      };
+      return (await request(this._addressOf(waits), init, handleProgress)) ?? NO_ANSWER;
     } catch {
       return NO_ANSWER;
     } finally {
@@ -271,7 +281,8 @@ export class LongPoll {
     this._lines = [];
     this._posting?.abort();
     callSafely(() => this.onerror?.(status));
-    this._end(code, reason, false);
+    // The reason has the form in which a server refuses a WebSocket.
+    this._end(code, this._retryAfterMs ? `retry_after_ms=${this._retryAfterMs}; ${reason}` : reason, false);
   }
 
   /**

@@ -1,5 +1,5 @@
-// Reports when the browser hides or shows the page, or freezes it and brings it back. Does nothing outside of a
-// browser.
+// Reports when the browser hides or shows the page, freezes it and brings it back, or is online again. Does nothing
+// outside of a browser.
 
 /** Whether the page is hidden. */
 export const isHidden = () => globalThis.document?.visibilityState === "hidden";
@@ -7,7 +7,7 @@ export const isHidden = () => globalThis.document?.visibilityState === "hidden";
 /**
  * Calls back when the page is left or seen, until the returned function is called.
  * @param {() => void} leave called when the user leaves the page; the browser may keep it in memory for the back button
- * @param {() => void} see called when the page becomes visible, for the first time or again
+ * @param {() => void} see called when the page becomes visible, for the first time or again, and when the network is back
  */
 export function watchPage(leave, see) {
   if (!globalThis.document) return;
@@ -19,5 +19,6 @@ export function watchPage(leave, see) {
   document.addEventListener("resume", look, options);
   window.addEventListener("pagehide", leave, options);
   window.addEventListener("pageshow", see, options);
+  window.addEventListener("online", see, options);
   return () => watch.abort();
 }

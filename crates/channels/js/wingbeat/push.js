@@ -85,10 +85,10 @@ export class Push {
     try {
       // For a join, both refs are the same.
       const message = { join_ref: channel.joinRef(), ref, topic, event, payload };
+      const isHeldBack = channel._isFull && !event.startsWith("phx_");
       // An application may have wrapped `socket.push` in a function that returns nothing.
-      if (socket.push(message, channel) !== false) return;
-      // Later pushes must not reach the channel without this one.
-      if (socket._rejoinsAfterOverflow && channel.isJoined()) channel.handleDown({ source: "client", reason: "buffer_full" });
+      if (!isHeldBack && socket.push(message, channel) !== false) return;
+      channel._isFull = true;
       this.fail("buffer_full");
     } catch (error) {
       this.fail("cannot_encode", { error });
@@ -129,7 +129,11 @@ export class Push {
     this.ref = null;
     // A push that is still buffered must not be sent after its time. A join may wait for a connection that has opened.
     const expectsMessage = () => this.ref !== null || this.event === "phx_join";
-    this._deadline.start(timeout, () => this.settle("timeout", {}), expectsMessage);
+    const expire = () => {
+      if (this.ref) this.channel.socket._heartbeat.handleTimeout();
+      this.settle("timeout", {});
+    };
+    this._deadline.start(timeout, expire, expectsMessage);
   }
 
   /** Stops waiting. A late reply is ignored. @internal */
@@ -158,5 +162,6 @@ export class Push {
     this.cancel();
     const answer = (this.received = { status, response });
     for (const hook of this._hooks) callSafely(hook, answer);
+    this.channel.handleReply();
   }
 }

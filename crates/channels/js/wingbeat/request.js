@@ -12,20 +12,23 @@
 /**
  * @param {string} address
  * @param {Init} init
- * @param {() => void} handleProgress called when a part of the response arrives
+ * @param {(retryAfter?: string | null) => void} handleProgress called when a part of the response arrives, with its header
+ *   `Retry-After`
  * @returns {Promise<any>} the JSON of the response
  */
 export async function request(address, init, handleProgress) {
   // The `fetch` of React Native has no streams, so it hides the progress.
   if (globalThis.navigator?.product === "ReactNative") return JSON.parse(await byXhr(address, init, handleProgress));
   const response = await fetch(address, init);
+  const progress = () => handleProgress(response.headers?.get("Retry-After"));
+  progress();
   // Polyfills and mocks may have no streams either.
   const reader = globalThis.TextDecoder && response.body?.getReader?.();
   if (!reader) return response.json();
   const decoder = new TextDecoder();
   for (let text = ""; ; ) {
-    handleProgress();
     const { done, value } = await reader.read();
+    progress();
     if (done) return JSON.parse(text);
     text += decoder.decode(value, { stream: true });
   }
@@ -34,7 +37,7 @@ export async function request(address, init, handleProgress) {
 /**
  * @param {string} address
  * @param {Init} init
- * @param {() => void} handleProgress
+ * @param {(retryAfter?: string | null) => void} handleProgress
  * @returns {Promise<string>} the body of the response, which is no JSON if the request has failed
  */
 function byXhr(address, { method, headers, body, signal }, handleProgress) {
@@ -42,7 +45,7 @@ function byXhr(address, { method, headers, body, signal }, handleProgress) {
     const xhr = new XMLHttpRequest();
     xhr.open(method, address);
     for (const [name, value] of Object.entries(headers)) xhr.setRequestHeader(name, value);
-    xhr.onprogress = handleProgress;
+    xhr.onprogress = xhr.onload = () => handleProgress(xhr.getResponseHeader("Retry-After"));
     xhr.onloadend = () => resolve(xhr.responseText);
     signal.onabort = () => xhr.abort();
     xhr.send(body);

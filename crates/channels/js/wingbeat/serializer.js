@@ -71,7 +71,8 @@ export const SerializerV1 = {
    */
   decode(frame, callback) {
     const { join_ref, ref, topic, event, payload } = JSON.parse(String(frame));
-    return callback(messageOf([join_ref, ref, topic, event, payload]));
+    // In this version, the message that ends a channel carries the join's ref as its own.
+    return callback(messageOf([event === "phx_close" ? ref : join_ref, ref, topic, event, payload]));
   },
 };
 

@@ -40,7 +40,8 @@ import { CLOSED, CONNECTING, OPEN } from "./transport.js";
  *   connection to open; then it fails and is repeated; default 20,000
  * @property {number} [heartbeatIntervalMs] default 30,000
  * @property {number} [heartbeatTimeoutMs] how long the server may be silent after a heartbeat, unless it reads output
- *   that waited before the heartbeat; default: the interval
+ *   that waited before the heartbeat; default: the interval. After a hint that the connection may be dead, the client
+ *   waits a tenth of this time, at least 3 s
  * @property {(tries: number) => number} [reconnectAfterMs] `tries` starts again at 1 after a connection that lasted
  *   5 s; default: random up to 500 ms, then doubling up to 8 s
  * @property {boolean} [reconnectAfterNormalClose] whether to reconnect after a Close with code 1000, which proxies
@@ -51,8 +52,8 @@ import { CLOSED, CONNECTING, OPEN } from "./transport.js";
  *   each connection; default: `REJOIN_DELAYS` with jitter
  * @property {number} [maxBufferedPushes] how many pushes each channel buffers while it is not joined; default 100
  * @property {number} [maxBufferedMessages] how many messages `socket.push` buffers while not connected; default 100
- * @property {number} [maxBufferedBytes] how many bytes the browser may buffer before pushes are refused; default 16 MiB,
- *   with which the channel of a refused push also joins again
+ * @property {number} [maxBufferedBytes] how many bytes the browser may buffer before pushes are refused; default 16 MiB;
+ *   the channel of a refused push refuses later ones until the earlier ones have ended, and then joins again
  * @property {string} [vsn] the protocol version: "2.0.0" by default, or "1.0.0"; others need `encode` and `decode`
  * @property {BinaryType} [binaryType] default "arraybuffer"
  * @property {Encode} [encode] replaces that of the serializer; ignored if the transport is `LongPoll`, as in phoenix.js
@@ -78,8 +79,8 @@ export class Socket {
   /** @internal */ _established = 0;
   /** The ref of the latest `reauth`. @internal */
   _reauthRef = "";
-  /** Whether a channel joins again after one of its pushes has found no space. @internal */
-  _rejoinsAfterOverflow;
+  /** @type {(() => void)[]} calls of `disconnect` that wait for earlier pushes @internal */
+  _disconnects = [];
   /** @internal */ _connector;
   /** @internal */ _heartbeat;
 
@@ -108,7 +109,6 @@ export class Socket {
     this.maxBufferedPushes = options.maxBufferedPushes ?? 100;
     this.maxBufferedMessages = options.maxBufferedMessages ?? 100;
     this.maxBufferedBytes = options.maxBufferedBytes ?? 16 * 1024 * 1024;
-    this._rejoinsAfterOverflow = options.maxBufferedBytes === undefined;
     this.vsn = options.vsn ?? "2.0.0";
     this.binaryType = options.binaryType ?? "arraybuffer";
     const serializer = this.vsn.startsWith("1.") ? SerializerV1 : Serializer;
@@ -125,25 +125,30 @@ export class Socket {
    * @param {import("./params.js").Given<Params>} [params] replace those of the options
    */
   connect(params) {
+    this._disconnect(true);
     if (params) this.params = callable(params);
     this._connector.start();
   }
 
   /**
-   * Disconnects, and does not reconnect until `connect` is called. The channels are kept and rejoin then.
+   * Disconnects, and does not reconnect until `connect` is called. The channels are kept and rejoin then. If pushes
+   * wait for a running join, the socket sends them first.
    * @param {(() => void) | null} [callback] called when the connection is closed
    * @param {number} [code] of the close frame
    * @param {string} [reason] of the close frame
    */
   disconnect(callback, code, reason) {
-    const { conn } = this;
-    const done = () => {
-      this.off([ref]);
-      callback?.();
-    };
-    const ref = this.onClose(done);
-    this._connector.stop(code, reason);
-    if (!conn) callSafely(done);
+    this._disconnects.push(() => {
+      const { conn } = this;
+      const done = () => {
+        this.off([ref]);
+        callback?.();
+      };
+      const ref = this.onClose(done);
+      this._connector.stop(code, reason);
+      if (!conn) callSafely(done);
+    });
+    this._disconnect();
   }
 
   /**
@@ -170,8 +175,9 @@ export class Socket {
   push(message, _channel) {
     const { conn } = this;
     const isOpen = conn?.readyState === OPEN;
+    // Only pushes have a limit. Without a join, a leave or a renewal, client and server would disagree.
     const hasRoom = isOpen
-      ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes
+      ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes || message.topic === "phoenix" || message.event.startsWith("phx_")
       : this._buffer.length < this.maxBufferedMessages;
     if (hasRoom && isOpen) {
       this._logMessage("push", message);
@@ -288,6 +294,17 @@ export class Socket {
       const isRival = other._id !== channel._id && other.topic === channel.topic;
       if (isRival && !other.isClosed() && !other.isLeaving()) other.leave();
     }
+  }
+
+  /**
+   * Carries out the calls of `disconnect`, unless pushes still wait for a running join.
+   * @internal
+   * @param {boolean} [now] whether to do so in any case; these pushes are then sent after the next join
+   */
+  _disconnect(now) {
+    if (!this._disconnects.length) return;
+    if (!now && this._connector.isLive() && this.channels.some((channel) => channel.isWaiting())) return;
+    for (const disconnect of this._disconnects.splice(0)) disconnect();
   }
 
   // Called by the connector.

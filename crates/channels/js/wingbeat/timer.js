@@ -3,12 +3,17 @@
 /** A connection or a join that lasted this many milliseconds was healthy. */
 const MIN_HEALTHY_MS = 5000;
 
+/** The longest time that a server can ask for, in milliseconds. A wrong value must not keep clients away for days. */
+const MAX_RETRY_AFTER_MS = 3_600_000;
+
 export class Timer {
   /** @internal */ _callback;
   /** @internal */ _delayOf;
   /** @internal */ _tries = 0;
   /** When the latest retry succeeded, by `Date.now`. @internal */
   _succeededAt = Infinity;
+  /** When the time that the server has asked for ends, by `Date.now`. @internal */
+  _retryAt = 0;
   /** @type {ReturnType<typeof setTimeout> | undefined} @internal */
   _deadline;
 
@@ -30,6 +35,12 @@ export class Timer {
   /** Cancels the timer, but keeps the number of retries. */
   cancel() {
     clearTimeout(this._deadline);
+    this._retryAt = 0;
+  }
+
+  /** Whether the time that the server has asked for is still running. @internal */
+  isWaiting() {
+    return Date.now() < this._retryAt;
   }
 
   /**
@@ -42,14 +53,19 @@ export class Timer {
     this.cancel();
   }
 
-  /** Starts the timer for the next retry. Replaces a running one. */
-  scheduleTimeout() {
+  /**
+   * Starts the timer for the next retry. Replaces a running one.
+   * @param {any} [retryAfterMs] the time that the server asks for; it is added to the delay, with up to 50 % more
+   */
+  scheduleTimeout(retryAfterMs) {
+    const wait = retryAfterMs > 0 ? Math.min(retryAfterMs, MAX_RETRY_AFTER_MS) * (1 + Math.random() / 2) : 0;
     if (Date.now() - this._succeededAt >= MIN_HEALTHY_MS) this._tries = 0;
     this._succeededAt = Infinity;
     this.cancel();
+    this._retryAt = Date.now() + wait;
     this._deadline = setTimeout(() => {
       this._tries += 1;
       this._callback();
-    }, this._delayOf(this._tries + 1));
+    }, wait + this._delayOf(this._tries + 1));
   }
 }

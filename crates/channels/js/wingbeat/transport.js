@@ -12,6 +12,7 @@
  * @property {((event: any) => any) | null} onmessage
  * @property {((event: any) => any) | null} onerror
  * @property {((event: any) => any) | null} onclose
+ * @property {() => void} [onprogress] long polling calls it when a part of a message arrives
  * @property {(frame: Frame) => void} send
  * @property {(code?: number, reason?: string) => void} close
  * @property {boolean} [skipHeartbeat] whether it needs no heartbeats, because it notices by itself that the server is

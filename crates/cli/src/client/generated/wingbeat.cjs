@@ -165,11 +165,13 @@ var Presence = class Presence {
 };
 // crates/channels/js/wingbeat/timer.js
 const MIN_HEALTHY_MS = 5e3;
+const MAX_RETRY_AFTER_MS = 36e5;
 var Timer = class {
 	_callback;
 	_delayOf;
 	_tries = 0;
 	_succeededAt = 1e400;
+	_retryAt = 0;
 	_deadline;
 	constructor(callback, delayOf) {
 		this._callback = callback;
@@ -181,19 +183,25 @@ var Timer = class {
 	}
 	cancel() {
 		clearTimeout(this._deadline);
+		this._retryAt = 0;
+	}
+	isWaiting() {
+		return Date.now() < this._retryAt;
 	}
 	handleSuccess() {
 		this._succeededAt = Date.now();
 		this.cancel();
 	}
-	scheduleTimeout() {
+	scheduleTimeout(retryAfterMs) {
+		const wait = retryAfterMs > 0 ? Math.min(retryAfterMs, MAX_RETRY_AFTER_MS) * (1 + Math.random() / 2) : 0;
 		if (Date.now() - this._succeededAt >= MIN_HEALTHY_MS) this._tries = 0;
 		this._succeededAt = 1e400;
 		this.cancel();
+		this._retryAt = Date.now() + wait;
 		this._deadline = setTimeout(() => {
 			this._tries += 1;
 			this._callback();
-		}, this._delayOf(this._tries + 1));
+		}, wait + this._delayOf(this._tries + 1));
 	}
 };
 // crates/channels/js/wingbeat/deadline.js
@@ -254,11 +262,8 @@ var Push = class {
 				event,
 				payload
 			};
-			if (socket.push(message, channel) !== false) return;
-			if (socket._rejoinsAfterOverflow && channel.isJoined()) channel.handleDown({
-				source: "client",
-				reason: "buffer_full"
-			});
+			if (!(channel._isFull && !event.startsWith("phx_")) && socket.push(message, channel) !== false) return;
+			channel._isFull = true;
 			this.fail("buffer_full");
 		} catch (error) {
 			this.fail("cannot_encode", { error });
@@ -278,7 +283,11 @@ var Push = class {
 		this.received = null;
 		this.ref = null;
 		const expectsMessage = () => this.ref !== null || this.event === "phx_join";
-		this._deadline.start(timeout, () => this.settle("timeout", {}), expectsMessage);
+		const expire = () => {
+			if (this.ref) this.channel.socket._heartbeat.handleTimeout();
+			this.settle("timeout", {});
+		};
+		this._deadline.start(timeout, expire, expectsMessage);
 	}
 	cancel() {
 		this._deadline.cancel();
@@ -299,6 +308,7 @@ var Push = class {
 			response
 		};
 		for (const hook of this._hooks) callSafely(hook, answer);
+		this.channel.handleReply();
 	}
 };
 // crates/channels/js/wingbeat/base64.js
@@ -365,7 +375,7 @@ const SerializerV1 = {
 	decode(frame, callback) {
 		const { join_ref, ref, topic, event, payload } = JSON.parse(String(frame));
 		return callback(messageOf([
-			join_ref,
+			event === "phx_close" ? ref : join_ref,
 			ref,
 			topic,
 			event,
@@ -446,12 +456,14 @@ function decodeBinary(frame) {
 async function request(address, init, handleProgress) {
 	if (globalThis.navigator?.product === "ReactNative") return JSON.parse(await byXhr(address, init, handleProgress));
 	const response = await fetch(address, init);
+	const progress = () => handleProgress(response.headers?.get("Retry-After"));
+	progress();
 	const reader = globalThis.TextDecoder && response.body?.getReader?.();
 	if (!reader) return response.json();
 	const decoder = new TextDecoder();
 	for (let text = "";;) {
-		handleProgress();
 		const { done, value } = await reader.read();
+		progress();
 		if (done) return JSON.parse(text);
 		text += decoder.decode(value, { stream: true });
 	}
@@ -461,7 +473,7 @@ function byXhr(address, { method, headers, body, signal }, handleProgress) {
 		const xhr = new XMLHttpRequest();
 		xhr.open(method, address);
 		for (const [name, value] of Object.entries(headers)) xhr.setRequestHeader(name, value);
-		xhr.onprogress = handleProgress;
+		xhr.onprogress = xhr.onload = () => handleProgress(xhr.getResponseHeader("Retry-After"));
 		xhr.onloadend = () => resolve(xhr.responseText);
 		signal.onabort = () => xhr.abort();
 		xhr.send(body);
@@ -495,7 +507,9 @@ var LongPoll = class {
 	onmessage = null;
 	onerror = null;
 	onclose = null;
+	onprogress;
 	_address;
+	_retryAfterMs = 0;
 	_headers = { Accept: "application/json" };
 	_token = null;
 	_cursor = 0;
@@ -537,7 +551,7 @@ var LongPoll = class {
 		while (this.readyState <= 1) {
 			const answer = await this._request();
 			if (this.readyState > 1) return;
-			const retryAfterMs = answer.status === 0 && this._repeats ? RETRY_DELAYS[failures++] : void 0;
+			const retryAfterMs = answer.status === 0 && this._repeats && !this._retryAfterMs ? RETRY_DELAYS[failures++] : void 0;
 			if (retryAfterMs === void 0) this._handleAnswer(answer);
 			else await new Promise((resolve) => setTimeout(resolve, retryAfterMs));
 			if (answer.status !== 0) failures = 0;
@@ -612,7 +626,12 @@ var LongPoll = class {
 				signal: controller.signal,
 				keepalive
 			};
-			return await request(this._addressOf(waits), init, () => wait()) ?? NO_ANSWER;
+			const handleProgress = (retryAfter) => {
+				wait();
+				this._retryAfterMs = retryAfter * 1e3;
+				if (waits && this.readyState <= 1) this.onprogress?.();
+			};
+			return await request(this._addressOf(waits), init, handleProgress) ?? NO_ANSWER;
 		} catch {
 			return NO_ANSWER;
 		} finally {
@@ -632,7 +651,7 @@ var LongPoll = class {
 		this._lines = [];
 		this._posting?.abort();
 		callSafely(() => this.onerror?.(status));
-		this._end(code, reason, false);
+		this._end(code, this._retryAfterMs ? `retry_after_ms=${this._retryAfterMs}; ${reason}` : reason, false);
 	}
 	_end(code, reason, wasClean) {
 		this.readyState = 3;
@@ -705,6 +724,7 @@ var Channel = class {
 	_callbacks = new Callbacks();
 	_pending = new Map();
 	_buffer = [];
+	_isFull = false;
 	_joinedOnce = false;
 	_joins = 0;
 	_joinPush;
@@ -719,7 +739,7 @@ var Channel = class {
 		}, socket.rejoinAfterMs);
 		this._joinPush = new Push(this, "phx_join", {}, this.timeout);
 		this._joinPush.cancel();
-		this._joinPush.receive("ok", () => this._handleJoined()).receive("error", () => this._retryLater()).receive("timeout", () => this._handleJoinTimeout());
+		this._joinPush.receive("ok", () => this._handleJoined()).receive("error", (response) => this._retryLater(response?.retry_after_ms)).receive("timeout", () => this._handleJoinTimeout());
 	}
 	join(timeout = this.timeout) {
 		if (this._joinedOnce) throw new Error("tried to join multiple times: a channel is joined once; make another");
@@ -730,13 +750,15 @@ var Channel = class {
 	}
 	leave(timeout = this.timeout) {
 		const known = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
+		const waits = this.isJoining() && this._buffer.length;
 		this._rejoinTimer.reset();
 		this._joinPush.cancel();
 		if (!this._hasEnded()) this.state = "leaving";
 		this._joinedOnce = true;
 		const leave = new Push(this, "phx_leave", {}, timeout).whenAnswered(() => this._finishLeave());
-		if (known) leave.send();
+		if (known || waits) this._buffer.push(leave);
 		else leave.settle("ok", {});
+		if (known) this._flush();
 		return leave;
 	}
 	push(event, ...[payload = {}, timeout = this.timeout]) {
@@ -782,7 +804,7 @@ var Channel = class {
 		if (event === "phx_error") this._handleError();
 		if (event === "phx_close") this._close();
 		this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
-		if (event === "phx_close") for (const leave of [...this._pending.values()]) leave.settle("ok", {});
+		if (event === "phx_close") for (const leave of this._pushes()) leave.settle("ok", {});
 	}
 	isClosed() {
 		return this.state === "closed";
@@ -808,10 +830,24 @@ var Channel = class {
 	handleOpen() {
 		this._rejoinTimer.reset();
 		if (this.isErrored()) this._rejoin();
-		else if (this.isJoining()) this._sendJoin();
+		else this._sendJoin();
 	}
 	handleDown(reason) {
 		if (!this.isClosed() && !this.isErrored()) this.trigger("phx_error", reason);
+	}
+	handleReply() {
+		if (this._isFull && this.canPush() && !this._pushes().length) {
+			this._cancelJoin();
+			this.handleDown({
+				source: "client",
+				reason: "buffer_full"
+			});
+			this.handleOpen();
+		}
+		this.socket._disconnect();
+	}
+	isWaiting() {
+		return (this.isJoining() || this.isLeaving()) && this._pushes().some((push) => !push.event.startsWith("phx_"));
 	}
 	handleMessage({ join_ref, ref, topic, event, payload }) {
 		if (!this.isMember(topic, event, payload, join_ref)) return;
@@ -840,24 +876,37 @@ var Channel = class {
 		this._pending.delete(push.ref);
 		this._buffer = this._buffer.filter((buffered) => buffered._id !== push._id);
 	}
+	_pushes() {
+		return [...this._pending.values(), ...this._buffer];
+	}
+	_flush() {
+		for (const push of this._buffer) if (!push.ref && !push.received) push.resend(push.timeout);
+	}
 	_rejoin() {
 		if (this.isLeaving()) return;
 		this.socket.leaveOpenTopic(this);
 		this.state = "joining";
+		this._isFull = false;
 		this._joinPush.startTimeout(this.timeout);
 		this._sendJoin();
 	}
 	_sendJoin() {
 		const join = ++this._joins;
-		const isCurrent = () => join === this._joins && this.isJoining() && this.socket.isConnected();
+		const isCurrent = () => join === this._joins && (this.isJoining() || this.isWaiting()) && this.socket.isConnected();
 		if (!isCurrent()) return;
 		whenGiven(this.params, (payload) => {
 			if (!isCurrent()) return;
+			const isRival = (other) => other.topic === this.topic && other.joinRef() && !other.isLeaving();
+			if (this.isLeaving() && this.socket.channels.some(isRival)) return this._finishLeave();
 			this._joinPush.payload = this.history ? {
 				...sendable(payload),
 				phx_history: { ...this.history }
 			} : payload ?? {};
 			this._joinPush.send();
+			if (this.isLeaving()) {
+				this._joinPush.cancel();
+				this._flush();
+			}
 		}, (error) => {
 			if (isCurrent()) this._joinPush.fail("params_error", { error });
 		});
@@ -865,16 +914,24 @@ var Channel = class {
 	_handleJoined() {
 		this.state = "joined";
 		this._rejoinTimer.handleSuccess();
-		for (const push of this._buffer.splice(0)) push.resend(push.timeout);
+		this._flush();
 	}
 	_handleJoinTimeout() {
-		if (this.socket.isConnected() && this.joinRef() !== null) new Push(this, "phx_leave", {}, this.timeout).send();
-		this._joinPush.ref = null;
+		this._cancelJoin();
 		this._retryLater();
 	}
-	_retryLater() {
+	_cancelJoin() {
+		if (this.socket.isConnected() && this.joinRef() !== null) {
+			const leave = new Push(this, "phx_leave", {}, this.timeout);
+			leave.send();
+			leave.cancel();
+		}
+		this._joinPush.ref = null;
+	}
+	_retryLater(retryAfterMs) {
+		if (this.isLeaving()) return this._finishLeave();
 		this.state = "errored";
-		if (this.socket.isConnected()) this._rejoinTimer.scheduleTimeout();
+		if (this.socket.isConnected()) this._rejoinTimer.scheduleTimeout(retryAfterMs);
 	}
 	_handleError() {
 		this._joinPush.cancel();
@@ -892,7 +949,7 @@ var Channel = class {
 		this._rejoinTimer.reset();
 		this._joinPush.cancel();
 		this.socket.remove(this);
-		for (const push of [...this._pending.values(), ...this._buffer]) if (push.event !== "phx_leave") push.fail("channel_closed");
+		for (const push of this._pushes()) if (push.event !== "phx_leave") push.fail("channel_closed");
 	}
 };
 // crates/channels/js/wingbeat/fallback.js
@@ -986,6 +1043,7 @@ function watchPage(leave, see) {
 	document.addEventListener("resume", look, options);
 	window.addEventListener("pagehide", leave, options);
 	window.addEventListener("pageshow", see, options);
+	window.addEventListener("online", see, options);
 	return () => watch.abort();
 }
 // crates/channels/js/wingbeat/connector.js
@@ -1009,9 +1067,7 @@ var Connector = class {
 		this._transport = socket.transport;
 		this._stopCode = options.reconnectAfterNormalClose === false ? 1e3 : void 0;
 		this._fallback = new Fallback(socket, options.sessionStorage, () => this.abandon());
-		this._timer = new Timer(() => {
-			if (socket.reconnectWhenHidden || !isHidden()) this._open();
-		}, socket.reconnectAfterMs);
+		this._timer = new Timer(() => this._isVisible() && this._open(), socket.reconnectAfterMs);
 	}
 	start() {
 		const { endPoint } = this._socket;
@@ -1021,7 +1077,7 @@ var Connector = class {
 		}
 		this._wanted = true;
 		this._unwatch?.();
-		this._unwatch = watchPage(() => this._hangUp(), () => this._connect());
+		this._unwatch = watchPage(() => this._timer.isWaiting() || this._hangUp(), () => this._handleVisible());
 		this._connect();
 	}
 	stop(code, reason) {
@@ -1036,8 +1092,18 @@ var Connector = class {
 		this._hangUp();
 		this._connect();
 	}
+	isLive() {
+		return this.needsParams || this._socket.conn?.readyState <= 1;
+	}
+	_isVisible() {
+		return this._socket.reconnectWhenHidden || !isHidden();
+	}
+	_handleVisible() {
+		this._socket._heartbeat.probe();
+		if (this._isVisible() && !this._timer.isWaiting()) this._connect();
+	}
 	_connect() {
-		if (!this._wanted || this.needsParams || this._socket.conn?.readyState <= 1) return;
+		if (!this._wanted || this.isLive()) return;
 		this._timer.reset();
 		this._open();
 	}
@@ -1069,6 +1135,7 @@ var Connector = class {
 			this._fallback.handleFrame();
 			this._socket._handleFrame(event.data);
 		};
+		conn.onprogress = () => this._socket._heartbeat.handleFrame();
 		conn.onclose = (event) => this._handleClose(event);
 		this._socket.conn = conn;
 		this.needsParams = false;
@@ -1113,8 +1180,9 @@ var Connector = class {
 		this._socket._heartbeat.stop();
 		this._detach();
 		if (this._stopCode && closed?.code === this._stopCode) this._wanted = false;
-		const fallsBack = this._wanted ? this._fallback.handleClose() : this._fallback.cancel();
-		if (this._wanted) this._timer.scheduleTimeout();
+		const retryAfterMs = /^retry_after_ms=(\d+)/.exec(closed?.reason)?.[1];
+		const fallsBack = this._wanted && !retryAfterMs ? this._fallback.handleClose() : this._fallback.cancel();
+		if (this._wanted) this._timer.scheduleTimeout(retryAfterMs);
 		this._down(reason);
 		this._socket._callbacks.call("close", closed);
 		if (fallsBack && attempt === this._attempt) this._open();
@@ -1127,6 +1195,7 @@ var Connector = class {
 			source: "transport",
 			reason
 		});
+		this._socket._disconnect();
 	}
 	_hangUp(code, reason) {
 		const { conn } = this._socket;
@@ -1169,6 +1238,8 @@ var Connector = class {
 	}
 };
 // crates/channels/js/wingbeat/heartbeat.js
+const MIN_PROBE_MS = 3e3;
+const BYTES_PER_MS = 2;
 var Heartbeat = class {
 	_socket;
 	_handleTimeout;
@@ -1176,6 +1247,9 @@ var Heartbeat = class {
 	_ref;
 	_hasHeard = false;
 	_queued = 0;
+	_heardAt = 0;
+	_busyAt = 0;
+	_probe;
 	_pings = new Map();
 	constructor(socket, handleTimeout) {
 		this._socket = socket;
@@ -1189,6 +1263,20 @@ var Heartbeat = class {
 		this._ref = void 0;
 		this._deadline.cancel();
 		this._pings.clear();
+		this.handleFrame();
+	}
+	probe() {
+		if (this._probe || !this._socket.isConnected()) return;
+		const ms = this._probeMs() + Math.max(this._busyAt - Date.now(), this._waiting() / BYTES_PER_MS);
+		this._probe = new Deadline();
+		this._probe.start(ms, () => {
+			this._wait(1e400);
+			this._handleTimeout();
+		});
+		this._send(this._socket.makeRef());
+	}
+	handleTimeout() {
+		if (Date.now() - this._heardAt >= this._probeMs()) this.probe();
 	}
 	ping(callback) {
 		const since = Date.now();
@@ -1200,9 +1288,12 @@ var Heartbeat = class {
 		const before = this._waiting();
 		conn.send(frame);
 		this._queued += this._waiting() - before;
+		this._wait((frame.length ?? frame.byteLength ?? 0) / BYTES_PER_MS);
 	}
 	handleFrame() {
 		this._hasHeard = true;
+		this._heardAt = Date.now();
+		this._probe = void this._probe?.cancel();
 	}
 	handleReply(ref) {
 		if (ref && ref === this._ref) this.start();
@@ -1217,6 +1308,13 @@ var Heartbeat = class {
 		const before = this._waiting() ? sent() : 1e400;
 		this._deadline.start(this._socket.heartbeatTimeoutMs, () => this._hasHeard || sent() > before ? this._beat() : this._handleTimeout());
 		this._send(this._ref);
+	}
+	_probeMs() {
+		return Math.max(MIN_PROBE_MS, this._socket.heartbeatTimeoutMs / 10);
+	}
+	_wait(ms) {
+		const { heartbeatIntervalMs, heartbeatTimeoutMs } = this._socket;
+		this._busyAt = Math.min(Math.max(this._busyAt, Date.now()) + ms, Date.now() + heartbeatIntervalMs + heartbeatTimeoutMs);
 	}
 	_waiting() {
 		return this._socket.conn?.bufferedAmount ?? 0;
@@ -1246,7 +1344,7 @@ var Socket = class {
 	_ref = 0;
 	_established = 0;
 	_reauthRef = "";
-	_rejoinsAfterOverflow;
+	_disconnects = [];
 	_connector;
 	_heartbeat;
 	constructor(endPoint, options = {}) {
@@ -1266,7 +1364,6 @@ var Socket = class {
 		this.maxBufferedPushes = options.maxBufferedPushes ?? 100;
 		this.maxBufferedMessages = options.maxBufferedMessages ?? 100;
 		this.maxBufferedBytes = options.maxBufferedBytes ?? 16777216;
-		this._rejoinsAfterOverflow = options.maxBufferedBytes === void 0;
 		this.vsn = options.vsn ?? "2.0.0";
 		this.binaryType = options.binaryType ?? "arraybuffer";
 		const serializer = this.vsn.startsWith("1.") ? SerializerV1 : Serializer;
@@ -1278,18 +1375,22 @@ var Socket = class {
 		this._heartbeat = new Heartbeat(this, () => this._connector.abandon("heartbeat timeout", "heartbeat_timeout"));
 	}
 	connect(params) {
+		this._disconnect(true);
 		if (params) this.params = callable(params);
 		this._connector.start();
 	}
 	disconnect(callback, code, reason) {
-		const { conn } = this;
-		const done = () => {
-			this.off([ref]);
-			callback?.();
-		};
-		const ref = this.onClose(done);
-		this._connector.stop(code, reason);
-		if (!conn) callSafely(done);
+		this._disconnects.push(() => {
+			const { conn } = this;
+			const done = () => {
+				this.off([ref]);
+				callback?.();
+			};
+			const ref = this.onClose(done);
+			this._connector.stop(code, reason);
+			if (!conn) callSafely(done);
+		});
+		this._disconnect();
 	}
 	channel(topic, ...[params, options]) {
 		const channel = new Channel(topic, params, this);
@@ -1300,7 +1401,7 @@ var Socket = class {
 	push(message, _channel) {
 		const { conn } = this;
 		const isOpen = conn?.readyState === 1;
-		const hasRoom = isOpen ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes : this._buffer.length < this.maxBufferedMessages;
+		const hasRoom = isOpen ? (conn.bufferedAmount ?? 0) <= this.maxBufferedBytes || message.topic === "phoenix" || message.event.startsWith("phx_") : this._buffer.length < this.maxBufferedMessages;
 		if (hasRoom && isOpen) {
 			this._logMessage("push", message);
 			this.encode(message, (frame) => conn.readyState === 1 && this._heartbeat.send(conn, frame));
@@ -1362,6 +1463,11 @@ var Socket = class {
 	}
 	leaveOpenTopic(channel) {
 		for (const other of this.channels) if (other._id !== channel._id && other.topic === channel.topic && !other.isClosed() && !other.isLeaving()) other.leave();
+	}
+	_disconnect(now) {
+		if (!this._disconnects.length) return;
+		if (!now && this._connector.isLive() && this.channels.some((channel) => channel.isWaiting())) return;
+		for (const disconnect of this._disconnects.splice(0)) disconnect();
 	}
 	_handleOpen() {
 		for (const message of this._buffer.splice(0)) callSafely(() => this.push(message));

@@ -167,6 +167,7 @@ export declare class Channel<T extends Topic = any> {
     /**
      * Leaves the topic for good. From now on, only replies are delivered. The status is "ok" when the server has
      * confirmed the leave or the connection has ended, or at once if the server does not know the channel.
+     * Pushes that wait for a running join are sent first.
      * @param {number} [timeout] milliseconds
      */
     leave(timeout?: number): Push<any>;

@@ -21,6 +21,8 @@ export declare class Connector {
     stop(code?: number, reason?: string): void;
     /** @param {Transport} transport */
     replaceTransport(transport: Transport): void;
+    /** Whether a connection is open, or an attempt to connect is running. */
+    isLive(): boolean;
     /**
      * Asks the application for the params and the token. Drops the result if the attempt has changed meanwhile.
      * @param {(params: Params, token: string | undefined) => void} then

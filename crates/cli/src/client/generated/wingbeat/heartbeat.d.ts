@@ -1,5 +1,4 @@
 export type Socket = import("./socket.js").Socket;
-/** @typedef {import("./socket.js").Socket} Socket */
 export declare class Heartbeat {
     /**
      * @param {Socket} socket
@@ -10,6 +9,10 @@ export declare class Heartbeat {
     start(): void;
     /** Also drops the callbacks of pings without a reply. */
     stop(): void;
+    /** Tests the connection, unless a test is running. */
+    probe(): void;
+    /** A push has timed out. Many pushes get no reply by design, so a server that was just heard is not tested. */
+    handleTimeout(): void;
     /** @param {(rttMs: number) => void} callback gets the round-trip time in milliseconds */
     ping(callback: (rttMs: number) => void): void;
     /**

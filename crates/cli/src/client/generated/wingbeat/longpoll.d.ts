@@ -48,6 +48,8 @@ export declare class LongPoll {
         reason: string;
         wasClean: boolean;
     }) => void) | null;
+    /** @type {(() => void) | undefined} called when a part of the response to a poll arrives */
+    onprogress: (() => void) | undefined;
     /**
      * @param {string} address of the WebSocket that this replaces
      * @param {string[]} [protocols] ignored, except for a token

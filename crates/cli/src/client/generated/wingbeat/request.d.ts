@@ -16,7 +16,8 @@ export type Init = {
 /**
  * @param {string} address
  * @param {Init} init
- * @param {() => void} handleProgress called when a part of the response arrives
+ * @param {(retryAfter?: string | null) => void} handleProgress called when a part of the response arrives, with its header
+ *   `Retry-After`
  * @returns {Promise<any>} the JSON of the response
  */
-export declare function request(address: string, init: Init, handleProgress: () => void): Promise<any>;
+export declare function request(address: string, init: Init, handleProgress: (retryAfter?: string | null) => void): Promise<any>;

@@ -54,7 +54,8 @@ export type SocketOptions = {
     heartbeatIntervalMs?: number;
     /**
      * how long the server may be silent after a heartbeat, unless it reads output
-     * that waited before the heartbeat; default: the interval
+     * that waited before the heartbeat; default: the interval. After a hint that the connection may be dead, the client
+     * waits a tenth of this time, at least 3 s
      */
     heartbeatTimeoutMs?: number;
     /**
@@ -86,8 +87,8 @@ export type SocketOptions = {
      */
     maxBufferedMessages?: number;
     /**
-     * how many bytes the browser may buffer before pushes are refused; default 16 MiB,
-     * with which the channel of a refused push also joins again
+     * how many bytes the browser may buffer before pushes are refused; default 16 MiB;
+     * the channel of a refused push refuses later ones until the earlier ones have ended, and then joins again
      */
     maxBufferedBytes?: number;
     /**
@@ -157,7 +158,8 @@ export declare class Socket<R extends Route[] = any> {
      */
     connect(params?: import("./params.js").Given<Params>): void;
     /**
-     * Disconnects, and does not reconnect until `connect` is called. The channels are kept and rejoin then.
+     * Disconnects, and does not reconnect until `connect` is called. The channels are kept and rejoin then. If pushes
+     * wait for a running join, the socket sends them first.
      * @param {(() => void) | null} [callback] called when the connection is closed
      * @param {number} [code] of the close frame
      * @param {string} [reason] of the close frame

@@ -8,6 +8,9 @@ export declare class Timer {
     reset(): void;
     /** Cancels the timer, but keeps the number of retries. */
     cancel(): void;
-    /** Starts the timer for the next retry. Replaces a running one. */
-    scheduleTimeout(): void;
+    /**
+     * Starts the timer for the next retry. Replaces a running one.
+     * @param {any} [retryAfterMs] the time that the server asks for; it is added to the delay, with up to 50 % more
+     */
+    scheduleTimeout(retryAfterMs?: any): void;
 }

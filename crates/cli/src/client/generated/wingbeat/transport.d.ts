@@ -10,6 +10,10 @@ export type Connection = {
     onmessage: ((event: any) => any) | null;
     onerror: ((event: any) => any) | null;
     onclose: ((event: any) => any) | null;
+    /**
+     * long polling calls it when a part of a message arrives
+     */
+    onprogress?: () => void;
     send: (frame: Frame) => void;
     close: (code?: number, reason?: string) => void;
     /**
@@ -39,6 +43,7 @@ export type Closed = {
  * @property {((event: any) => any) | null} onmessage
  * @property {((event: any) => any) | null} onerror
  * @property {((event: any) => any) | null} onclose
+ * @property {() => void} [onprogress] long polling calls it when a part of a message arrives
  * @property {(frame: Frame) => void} send
  * @property {(code?: number, reason?: string) => void} close
  * @property {boolean} [skipHeartbeat] whether it needs no heartbeats, because it notices by itself that the server is
