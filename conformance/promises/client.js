@@ -52,6 +52,6 @@ export class Client {
   /** @param {Report} report */
   #handle(report) {
     if (report.type === "close") this.closes.push(report.code);
-    else this.members.get(report.topic)?.handle(report);
+    else if (report.type !== "census" && report.type !== "mark") this.members.get(report.topic)?.handle(report);
   }
 }

@@ -89,6 +89,22 @@ test("if the server does not read, pushes fail and disconnect gives up", limit, 
   assert.equal(await isDone(), true);
 });
 
+test("a page that is online again replaces a connection that has died in silence", limit, async (t) => {
+  const relay = await FaultyProxy.start(app.port, t);
+  const page = await openProbe(t);
+  await page.exposeFunction("forget", () => relay.forget());
+  const seconds = await page.evaluate(async (url) => {
+    const client = probe.connect(url);
+    await client.next("open");
+    await globalThis.forget();
+    const begin = performance.now();
+    dispatchEvent(new Event("online"));
+    await client.next("open");
+    return (performance.now() - begin) / 1000;
+  }, `ws://${relay.address}/socket`);
+  assert.ok(seconds < 5, `${seconds} s`);
+});
+
 test("heartbeats detect a silent server, and the client rejoins", limit, async (t) => {
   const relay = await FaultyProxy.start(app.port, t);
   const page = await openProbe(t);

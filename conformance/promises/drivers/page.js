@@ -20,10 +20,10 @@ const moduleFrom = async (path) => moduleOf(await readFile(new URL(path, import.
 
 /** @param {string} [npmPackage] by default, the page loads our client from the node */
 export function inPage(npmPackage) {
-  return async (/** @type {import("./script.js").Options} */ { address, transport, report }) => {
+  return async (/** @type {import("./script.js").Options} */ { report, ...options }) => {
     context ??= launchChromium().then((browser) => browser.newContext());
     const page = await (await context).newPage();
-    await page.goto(`http://${address}/health`);
+    await page.goto(`http://${options.address}/health`);
     await page.exposeFunction("report", report);
     const modules = [
       await moduleFrom("./script.js"),
@@ -31,11 +31,11 @@ export function inPage(npmPackage) {
       moduleOf(npmPackage ? `export ${keepPlace}` : ""),
     ];
     const driver = await page.evaluateHandle(
-      async ({ modules, address, transport }) => {
+      async ({ modules, options }) => {
         const [{ drive }, library, { keepPlace }] = await Promise.all(modules.map((url) => import(url)));
-        return drive({ library, WebSocket, keepPlace }, { address, transport, report: Reflect.get(window, "report") });
+        return drive({ library, WebSocket, keepPlace }, { ...options, report: Reflect.get(window, "report") });
       },
-      { modules, address, transport },
+      { modules, options },
     );
 
     /** @type {Command[]} */

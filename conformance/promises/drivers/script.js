@@ -2,7 +2,11 @@
 
 /**
  * @typedef {{ type: "join", topic: string, hasHistory: boolean }
- *   | { type: "push", topic: string, event: string, payload: { n: number }, timeout: number }} Command
+ *   | { type: "push", topic: string, event: string, payload: { n: number }, timeout: number }
+ *   | { type: "leave", topic: string }
+ *   | { type: "census" }
+ *   | { type: "together", commands: Command[] }} Command `census` asks for the joined topics; the commands of `together`
+ *   run before the client can send anything
  */
 
 /**
@@ -11,30 +15,35 @@
  *   | { type: "refusal", topic: string, reason: string }
  *   | { type: "error" | "gap", topic: string }
  *   | { type: "message", topic: string, n: number, length?: number }
- *   | { type: "reply", topic: string, n: number, length?: number, refusal?: string }} Report
+ *   | { type: "reply", topic: string, n: number, length?: number, refusal?: string }
+ *   | { type: "census", joined: string[] }
+ *   | { type: "mark", topic: string, name: string }} Report `mark` is an event `mark-NAME`, even if no channel takes it
  */
 
 /** @typedef {{ run: (command: Command) => void, stop: () => unknown }} Driver */
-/** @typedef {{ address: string, transport: string, report: (report: Report) => void }} Options */
+/** @typedef {{ address: string, transport: string, maxBufferedBytes?: number, report: (report: Report) => void }} Options */
 
 /** The broadcasts of the reference app in a plain topic, a history and a room. */
 const EVENTS = ["shout", "said", "added"];
 
 /**
- * Connects with the default options of the client.
+ * Connects with the default options of the client, unless `maxBufferedBytes` is set.
  * @param {{ library: any, WebSocket: unknown, keepPlace?: Function }} client a library without the option `history`
  *   needs `keepPlace`
  * @param {Options} options
  * @returns {Driver}
  */
-export function drive({ library, WebSocket, keepPlace }, { address, transport, report }) {
+export function drive({ library, WebSocket, keepPlace }, { address, transport, maxBufferedBytes, report }) {
   /** @type {Record<string, unknown>} */
   const transports = { WebSocket, "long poll": library.LongPoll };
   if (!transports[transport])
     throw new Error(`expected one of the transports ${Object.keys(transports)}, got ${transport}`);
-  const socket = new library.Socket(`ws://${address}/socket`, { transport: transports[transport] });
+  const socket = new library.Socket(`ws://${address}/socket`, { transport: transports[transport], maxBufferedBytes });
   const channels = new Map();
   socket.onClose((/** @type {any} */ closed) => report({ type: "close", code: closed?.code }));
+  socket.onMessage((/** @type {any} */ { topic, event }) => {
+    if (event.startsWith("mark-")) report({ type: "mark", topic, name: event.slice("mark-".length) });
+  });
   socket.connect();
 
   /** @param {string} topic @param {boolean} hasHistory */
@@ -71,8 +80,14 @@ export function drive({ library, WebSocket, keepPlace }, { address, transport, r
       .receive("error", (/** @type {any} */ { reason }) => report({ type: "reply", topic, n, refusal: reason }));
   }
 
-  return {
-    run: (command) => (command.type === "join" ? join(command) : push(command)),
-    stop: () => socket.disconnect(),
-  };
+  /** @param {Command} command */
+  function run(command) {
+    if (command.type === "join") join(command);
+    else if (command.type === "push") push(command);
+    else if (command.type === "leave") channels.get(command.topic).leave();
+    else if (command.type === "together") command.commands.forEach(run);
+    else report({ type: "census", joined: [...channels.keys()].filter((topic) => channels.get(topic).isJoined()) });
+  }
+
+  return { run, stop: () => socket.disconnect() };
 }

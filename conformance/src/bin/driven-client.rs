@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use wingbeat_channels_client::{
-    Channel, ClientSocketOptions, HistoryOptions, HistoryState, Payload, PushError, Socket, Transport,
+    Channel, ChannelState, ClientSocketOptions, HistoryOptions, HistoryState, Payload, PushError, Socket, Transport,
 };
 
 /// The broadcasts of the reference app in a plain topic, a history and a room.
@@ -21,6 +21,8 @@ const EVENTS: [&str; 3] = ["shout", "said", "added"];
 struct Arguments {
     url: String,
     transport: TransportName,
+    /// The size of the send buffer, instead of the default.
+    max_buffered_bytes: Option<usize>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -36,31 +38,52 @@ enum TransportName {
 enum Command {
     Join { topic: String, has_history: bool },
     Push { topic: String, event: String, payload: Value, timeout: u64 },
+    Leave { topic: String },
+    Census,
+    Together { commands: Vec<Command> },
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let Arguments { url, transport } = Arguments::parse();
+    let Arguments { url, transport, max_buffered_bytes } = Arguments::parse();
     let transport = match transport {
         TransportName::WebSocket => Transport::WebSocket,
         TransportName::LongPoll => Transport::LongPoll,
     };
-    let socket = Socket::connect(&url, ClientSocketOptions::default().with_transport(transport))?;
+    let mut options = ClientSocketOptions::default().with_transport(transport);
+    options.max_buffered_bytes = max_buffered_bytes.unwrap_or(options.max_buffered_bytes);
+    let socket = Socket::connect(&url, options)?;
+    socket.on_message(|message| {
+        if let Some(name) = message.event.strip_prefix("mark-") {
+            reporter(&message.topic)("mark", json!({ "name": name }));
+        }
+    });
     socket.on_close(|end| println!("{}", json!({ "type": "close", "code": u16::from(end.code) })));
 
     let (sender, mut lines) = mpsc::channel(1024);
     std::thread::spawn(move || std::io::stdin().lines().try_for_each(|line| sender.blocking_send(line)));
     let mut channels = HashMap::new();
     while let Some(line) = lines.recv().await {
-        match serde_json::from_str(&line?)? {
-            Command::Join { topic, has_history } => {
-                channels.insert(topic.clone(), join(&socket, &topic, has_history));
-            }
-            Command::Push { topic, event, payload, timeout } => {
-                let channel = channels.get(&topic).ok_or("expected a join before a push")?;
-                push(channel, &event, &payload, Duration::from_millis(timeout));
-            }
+        run(serde_json::from_str(&line?)?, &socket, &mut channels)?;
+    }
+    Ok(())
+}
+
+fn run(command: Command, socket: &Socket, channels: &mut HashMap<String, Channel>) -> Result<(), &'static str> {
+    match command {
+        Command::Join { topic, has_history } => {
+            channels.insert(topic.clone(), join(socket, &topic, has_history));
         }
+        Command::Push { topic, event, payload, timeout } => {
+            let channel = channels.get(&topic).ok_or("expected a join before a push")?;
+            push(channel, &event, &payload, Duration::from_millis(timeout));
+        }
+        Command::Leave { topic } => drop(channels.get(&topic).ok_or("expected a join before a leave")?.leave()),
+        Command::Census => {
+            let joined = channels.values().filter(|channel| channel.state() == ChannelState::Joined);
+            println!("{}", json!({ "type": "census", "joined": joined.map(Channel::topic).collect::<Vec<_>>() }));
+        }
+        Command::Together { commands } => commands.into_iter().try_for_each(|it| run(it, socket, channels))?,
     }
     Ok(())
 }
@@ -102,6 +125,7 @@ fn push(channel: &Channel, event: &str, payload: &Value, timeout: Duration) {
         match reply.await {
             Ok(response) => report("reply", json!({ "n": n, "length": parse(&response)["length"] })),
             Err(error @ PushError::Refused { .. }) => report("reply", json!({ "n": n, "refusal": error.reason() })),
+            Err(PushError::BufferFull) => report("reply", json!({ "n": n, "refusal": "buffer_full" })),
             Err(_) => {}
         }
     });

@@ -48,6 +48,10 @@ impl<S: AppSocket> Channel for Room<S> {
             "echo_timer" => return awaiting::after_timer(payload, Duration::from_millis(1)).await,
             "echo_second" => return awaiting::after_timer(payload, Duration::from_secs(1)).await,
             "shout" => cx.broadcast("shout", payload),
+            "shout_ok" => {
+                cx.broadcast("shout", payload);
+                return Reply::status("ok").into();
+            }
             "from" => cx.broadcast_from("from", payload),
             "fail" => return Outcome::error(json!({ "reason": "no" })),
             "reply_ok" => return Reply::status("ok").into(),
