@@ -94,7 +94,8 @@ class Run {
    */
   async rollCall(driver) {
     const name = `${++this.marks}`;
-    const [reports, closes] = [(this.reports = /** @type {Report[]} */ ([])), this.closes];
+    this.reports = [];
+    const { reports, closes } = this;
     driver.run({ type: "census" });
     const census = await eventually("the client answers", () => reports.find((report) => report.type === "census"));
     const client = census.joined.filter((topic) => topic !== this.home).sort();

@@ -115,7 +115,7 @@ export class Member {
     return (this.#lastAt.get(type) ?? -Infinity) > since;
   }
 
-  /** @param {Exclude<import("./drivers/script.js").Report, { type: "close" }>} report */
+  /** @param {Exclude<import("./drivers/script.js").Report, { type: "close" | "census" | "mark" }>} report */
   handle(report) {
     const at = performance.now();
     if (report.type === "refusal") return void this.refusals.push(report.reason);

@@ -42,9 +42,8 @@ async fn earlier_pushes_get_their_replies_and_later_ones_are_refused_until_the_c
         }
         let begin = Instant::now();
         room.push("again", json!({}));
-        let leave = client.expect("phx_leave").await;
-        client.send(json!([leave[0], leave[0], "room:1", "phx_close", {}])).await;
         client.accept_join().await;
+        client.send(json!(["1", "1", "room:1", "phx_close", {}])).await;
         client.expect("again").await;
         assert_eq!(begin.elapsed(), Duration::ZERO);
         assert!(errors.recv().await.unwrap().starts_with("a push was refused"));
@@ -66,7 +65,25 @@ async fn pushes_that_waited_for_the_join_do_not_overtake_a_refused_one() {
     client.reply(&first, "ok", json!({})).await;
     let answers = futures_util::future::join_all(pushes).await;
     assert!(matches!(answers[..], [Ok(_), Err(PushError::BufferFull), Err(PushError::BufferFull)]), "{answers:?}");
-    client.expect("phx_leave").await;
+    client.expect("phx_join").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_old_channel_is_left_if_the_new_join_fails_or_is_given_up() {
+    for is_refused in [true, false] {
+        let (mut client, _socket, room) = joined(1000).await;
+        room.push("sent", "x".repeat(600));
+        room.push("refused", "x".repeat(600));
+        let sent = client.expect("sent").await;
+        client.reply(&sent, "ok", json!({})).await;
+        let join = client.expect("phx_join").await;
+        if is_refused {
+            client.reply(&join, "error", json!({ "reason": "rate_limited" })).await;
+        } else {
+            room.leave();
+        }
+        assert_eq!(client.expect("phx_leave").await[0], sent[0]);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -24,6 +24,7 @@ impl<A> Session<A> {
             has_begun: false,
             joins: 0,
             join_ref: None,
+            replaced_ref: None,
             response: None,
             joiners: Vec::new(),
             leavers: Vec::new(),
@@ -111,11 +112,13 @@ impl<A> Session<A> {
         match &answer {
             Ok(response) => {
                 record.rejoin.succeeded_at = Some(now);
+                record.replaced_ref = None;
                 record.response = Some(response.clone());
                 self.set_state(channel, ChannelState::Joined);
                 self.send_buffer(channel);
             }
             Err(error) => {
+                self.leave_replaced(channel);
                 self.set_state(channel, ChannelState::Errored);
                 self.schedule_rejoin(channel, retry_after::of_refusal(error), now);
             }
@@ -125,27 +128,18 @@ impl<A> Session<A> {
     }
 
     pub(super) fn handle_join_overdue(&mut self, channel: ChannelId, now: Instant) {
-        if self.join_ref(channel).is_some() {
-            // The server may still accept this join after its timeout.
-            self.cancel_join(channel);
+        // Forgets the ref of the old join. The server will confirm the leave with a close, which must not close the
+        // channel, and may reply to the old join while the next one waits for its reply.
+        if let Some(join_ref) = self.channels.get_mut(&channel).and_then(|record| record.join_ref.take()) {
+            self.messages.remove(&join_ref);
+            // The server may still accept this join after its timeout. The leave cancels it.
+            if self.is_open() {
+                let message_ref = self.next_ref();
+                self.send_leave(channel, Some(join_ref), message_ref);
+            }
             self.probe_after_timeout(now);
         }
         self.handle_join_answer(channel, Err(PushError::Timeout), now);
-    }
-
-    /// Ends the server's channel for the join that was sent, but keeps the client's channel.
-    pub(super) fn cancel_join(&mut self, channel: ChannelId) {
-        if self.is_open() {
-            let message_ref = self.next_ref();
-            self.send_leave(channel, message_ref);
-        }
-        // Forgets the ref of the old join. The server will confirm the leave with a close, which must not close the
-        // channel, and may reply to the old join while the next one waits for its reply.
-        if let Some(record) = self.channels.get_mut(&channel)
-            && let Some(join_ref) = record.join_ref.take()
-        {
-            self.messages.remove(&join_ref);
-        }
     }
 
     /// Ends the wait of one caller. The channel goes on joining.

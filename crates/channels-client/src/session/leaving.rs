@@ -15,6 +15,7 @@ impl<A> Session<A> {
     /// Pushes that wait for a running join are sent before the leave. They need not wait for the reply to the join,
     /// because a server handles the messages of a topic in order.
     pub(crate) fn leave(&mut self, channel: ChannelId, answer: Option<A>, timeout: Duration, now: Instant) {
+        self.leave_replaced(channel);
         let is_open = self.is_open();
         let Some(record) = self.channels.get_mut(&channel) else {
             self.actions.extend(answer.map(|answer| Action::Answer(answer, Ok(Payload::empty()))));
@@ -53,7 +54,7 @@ impl<A> Session<A> {
         let Some(message_ref) = record.unsent_leave.take() else { return };
         let topic = record.topic.clone();
         self.send_buffer(channel);
-        self.send_leave(channel, message_ref);
+        self.send_leave(channel, self.join_ref(channel), message_ref);
         self.start_next_join(&topic);
     }
 
@@ -71,10 +72,10 @@ impl<A> Session<A> {
         }
     }
 
-    pub(super) fn send_leave(&mut self, channel: ChannelId, message_ref: u64) {
+    pub(super) fn send_leave(&mut self, channel: ChannelId, join_ref: Option<u64>, message_ref: u64) {
         if let Some(record) = self.channels.get(&channel) {
             self.actions.push_back(Action::Send(OutgoingMessage {
-                join_ref: record.join_ref,
+                join_ref,
                 message_ref,
                 topic: record.topic.clone(),
                 event: events::LEAVE.into(),

@@ -194,6 +194,8 @@ struct ChannelRecord<A> {
     joins: u64,
     /// The ref of the latest join that was sent.
     join_ref: Option<u64>,
+    /// The ref of a join that the server keeps until the running one replaces it; see `overflow`.
+    replaced_ref: Option<u64>,
     /// The response to the current join.
     response: Option<Payload>,
     /// The receivers of the next reply to a join. Each has its own timeout, because a lost connection cancels a join

@@ -2,7 +2,7 @@
 //! So the channel refuses them until all earlier pushes have ended, and then joins again. Until then it stays joined,
 //! because the replies to the earlier pushes are on their way.
 
-use super::{Action, ChannelId, Purpose, Session};
+use super::{Action, ChannelId, ConnectionState, Purpose, Session};
 use crate::error::{ChannelError, PushError};
 use crate::state::ChannelState;
 use crate::system::Instant;
@@ -38,10 +38,21 @@ impl<A> Session<A> {
         let Some(record) = self.channels.get_mut(&channel).filter(|_| is_over) else { return };
         record.has_overflowed = false;
         // In any other state, the next push is the first one of a new channel on the server.
-        if record.state == ChannelState::Joined && self.is_open() {
-            self.cancel_join(channel);
+        if record.state == ChannelState::Joined && self.connection == ConnectionState::Open {
+            record.replaced_ref = record.join_ref;
             self.actions.push_back(Action::Errored(channel, ChannelError::BufferFull));
             self.begin_join(channel, now);
+        }
+    }
+
+    /// Call this when the new join has failed or is given up. It may not have reached the server's old channel, for
+    /// example because of a rate limit.
+    pub(super) fn leave_replaced(&mut self, channel: ChannelId) {
+        if let Some(join_ref) = self.channels.get_mut(&channel).and_then(|record| record.replaced_ref.take())
+            && self.is_open()
+        {
+            let message_ref = self.next_ref();
+            self.send_leave(channel, Some(join_ref), message_ref);
         }
     }
 
