@@ -8,6 +8,6 @@ impl Hints {
     }
 
     pub(crate) async fn next(&self) {
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }
