@@ -2,8 +2,11 @@
 //! expected messages are those that Phoenix sends, because its clients must work unchanged. Each row of
 //! `conformance/rows/channels.tsv` needs a test with its id in the name, such as `ch_r13`.
 
+use std::time::Duration;
+
 use wingbeat_channels::MountOptions;
 
+use crate::support::clock::Clock;
 use crate::support::{serve, serve_with};
 
 #[test]
@@ -181,6 +184,54 @@ fn ch_r13_duplicate_join_while_a_callback_waits() {
         r#"["4","5","room:a","phx_reply",{"response":{"n":5},"status":"ok"}]"#,
     ]);
     assert_eq!(server.logged(), "room:a duplicate join");
+}
+
+#[test]
+fn a_join_behind_a_leave_waits_for_the_pushes_before_that_leave() {
+    let server = serve_with(2, MountOptions::default().with_shutdown_grace(Duration::from_secs(3600)));
+    let mut client = server.connect();
+    client.join("1", "room:a");
+    client.check(r#"["1","2","room:a","slow_echo",{}]"#, &[]);
+    client.check(r#"["1","3","room:a","echo",{}]"#, &[]);
+    client.check(r#"["1","4","room:a","phx_leave",{}]"#, &[]);
+    client.check(r#"["5","5","room:a","phx_join",{}]"#, &[]);
+    client.check(r#"["5","6","room:a","echo",{}]"#, &[]);
+    client.check(r#"["5","7","room:a","phx_leave",{}]"#, &[]);
+    client.check(r#"["8","8","room:a","phx_join",{}]"#, &[]);
+    server.open_gate(1);
+    client.expect(&[
+        r#"["1","2","room:a","phx_reply",{"response":{},"status":"ok"}]"#,
+        r#"["1","3","room:a","phx_reply",{"response":{},"status":"ok"}]"#,
+        r#"["1","4","room:a","phx_reply",{"response":{},"status":"ok"}]"#,
+        r#"["1","1","room:a","phx_close",{}]"#,
+        r#"["5","5","room:a","phx_reply",{"response":{},"status":"ok"}]"#,
+        r#"["5","6","room:a","phx_reply",{"response":{},"status":"ok"}]"#,
+        r#"["5","7","room:a","phx_reply",{"response":{},"status":"ok"}]"#,
+        r#"["5","5","room:a","phx_close",{}]"#,
+        r#"["8","8","room:a","phx_reply",{"response":{},"status":"ok"}]"#,
+    ]);
+}
+
+#[test]
+fn a_join_replaces_a_channel_that_hangs_long_after_its_leave() {
+    let grace = MountOptions::default().shutdown_grace;
+    let server = serve();
+    let clock = Clock::pause(server.running.workers());
+    let mut client = server.connect();
+    client.join("1", "room:a");
+    client.check(r#"["1","2","room:a","slow_echo",{}]"#, &[]);
+    client.check(r#"["1","3","room:a","echo",{}]"#, &[]);
+    client.check(r#"["1","4","room:a","phx_leave",{}]"#, &[]);
+    client.check(r#"["5","5","room:a","phx_join",{}]"#, &[]);
+    clock.advance(2 * grace);
+    // A client leaves after the timeout of its join, and tries again.
+    client.check(r#"["5","6","room:a","phx_leave",{}]"#, &[]);
+    client.check(r#"["7","7","room:a","phx_join",{}]"#, &[]);
+    server.open_gate(1);
+    client.expect(&[
+        r#"["7","7","room:a","phx_reply",{"response":{},"status":"ok"}]"#,
+        r#"["1","1","room:a","phx_close",{}]"#,
+    ]);
 }
 
 #[test]

@@ -4,7 +4,9 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
+use tokio::time::Instant;
 use wingbeat_phoenix::{Message, MessageBuf, Ref, Topic, events};
 use wingbeat_transport::count_limit;
 
@@ -63,6 +65,8 @@ pub(super) struct Mailbox {
     bytes: usize,
     /// The number of leaves among the messages.
     leaves: usize,
+    /// Since when there are leaves among the messages.
+    left_at: Option<Instant>,
     /// The number of infos and broadcasts, and the size of the broadcasts in bytes.
     infos: usize,
     broadcast_bytes: usize,
@@ -80,9 +84,17 @@ impl Mailbox {
         let has_space = self.messages < options.max_mailbox_messages && bytes <= options.max_mailbox_bytes;
         let has_place = has_space || is_leave && self.leaves == 0 && message.len() <= MAX_LEAVE_BYTES;
         if has_place {
+            if is_leave && self.leaves == 0 {
+                self.left_at = Some(Instant::now());
+            }
             self.put(MailboxItem::Message(message.to_buf()));
         }
         has_place
+    }
+
+    /// Whether the client has left less than `grace` ago, and other messages still wait.
+    pub(super) fn is_leaving_within(&self, grace: Duration) -> bool {
+        self.leaves > 0 && self.messages > self.leaves && self.left_at.is_some_and(|at| at.elapsed() < grace)
     }
 
     /// Adds a notification if there is space for it; there always is for an alarm, a failure or a renewal. The first
@@ -205,6 +217,9 @@ impl Mailbox {
         earlier.items.append(&mut self.items);
         earlier.messages += self.messages;
         earlier.bytes += self.bytes;
+        if earlier.leaves == 0 {
+            earlier.left_at = self.left_at;
+        }
         earlier.leaves += self.leaves;
         earlier.infos += self.infos;
         earlier.broadcast_bytes += self.broadcast_bytes;

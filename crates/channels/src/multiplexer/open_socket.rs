@@ -188,16 +188,18 @@ impl OpenSocket<'_> {
     }
 
     /// Puts a message into the mailbox of a topic whose callback waits.
+    ///
+    /// A join replaces the channel instead, unless that would drop pushes that the client has made before a recent
+    /// leave. If the callback hangs, the client repeats its join after a timeout, and that join replaces the channel.
     pub(super) fn keep(&mut self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
+        let (has_space, options) = (self.has_space_for(message), &self.client.mounted.options);
         let Stage::Busy(busy) = &mut self.slots[index].stage else { return };
-        let is_join = message.event.as_str() == Some(events::JOIN);
-        if is_join && matches!(busy.activity, Activity::Handling(..)) {
-            return self.rejoin_busy(index, message, cx);
-        }
-        let has_space = self.has_space_for(message);
-        let Stage::Busy(busy) = &mut self.slots[index].stage else { return };
-        if has_space && busy.mailbox.push_message(message, &self.client.mounted.options) {
+        let is_rejoin = message.event.as_str() == Some(events::JOIN) && matches!(busy.activity, Activity::Handling(..));
+        let may_wait = !is_rejoin || busy.mailbox.is_leaving_within(options.shutdown_grace);
+        if may_wait && has_space && busy.mailbox.push_message(message, options) {
             self.regulate(cx);
+        } else if is_rejoin {
+            self.rejoin_busy(index, message, cx);
         } else {
             self.refuse_as_busy(message, cx);
         }
