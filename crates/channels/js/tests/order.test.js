@@ -32,6 +32,17 @@ test("a push goes before the leave, even if the connection or the params are not
   }
 });
 
+test("a second leave does not drop the push that the first one waits for", () => {
+  const socket = fakeSocket();
+  socket.connect();
+  const { channel } = notify(socket);
+  const leaves = [channel.leave(), channel.leave()];
+  latest().open();
+  assert.deepEqual(latest().events.slice(0, 3), ["phx_join", "notice", "phx_leave"]);
+  latest().reply();
+  assert.deepEqual([channel.state, ...leaves.map((leave) => leave.received?.status)], ["closed", "ok", "ok"]);
+});
+
 test("a leave that waits for the connection ends with the attempt", () => {
   const socket = fakeSocket();
   socket.connect();

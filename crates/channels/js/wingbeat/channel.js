@@ -164,7 +164,7 @@ export class Channel {
    */
   leave(timeout = this.timeout) {
     const known = this.socket.isConnected() && this.joinRef() !== null && (this.isJoined() || this.isJoining());
-    const waits = this.isJoining() && this._buffer.length;
+    const waits = !this.isErrored() && this._buffer.length;
     this._rejoinTimer.reset();
     this._joinPush.cancel();
     if (!this._hasEnded()) this.state = "leaving";
