@@ -1,7 +1,8 @@
 //! Proxies from environment variables, with the rules of curl. In a CGI program `HTTP_PROXY` is ignored, because there
 //! a request can set it.
 
-use hyper_util::client::proxy::matcher::Matcher;
+use std::net::IpAddr;
+
 use wingbeat_websocket::handshake::WebSocketUri;
 
 use super::proxy::{InvalidProxy, Proxy};
@@ -17,6 +18,9 @@ impl Proxy {
     /// | `http_proxy` | `ws://` and `http://` |
     /// | `all_proxy` | both, if their own variable is missing |
     /// | `no_proxy` | hosts that need no proxy |
+    ///
+    /// `no_proxy` is a list with commas. A name includes its subdomains. An IP address has no brackets, and may be a
+    /// network such as `10.0.0.0/8`. If the whole value is `*`, no server needs a proxy; there are no other wildcards.
     ///
     /// Lower-case names take precedence over upper-case ones. A value without a scheme means `http://`. In a CGI
     /// program (`REQUEST_METHOD` is set), `HTTP_PROXY` is ignored.
@@ -48,17 +52,36 @@ fn find(variable: impl Fn(&str) -> Option<String>, server: &WebSocketUri) -> Res
         false => read("http_proxy"),
     };
     let Some(url) = own.or_else(|| read("all_proxy")) else { return Ok(None) };
-    if read("no_proxy").is_some_and(|hosts| is_listed(server, hosts)) {
+    if read("no_proxy").is_some_and(|hosts| is_listed(server.host(), &hosts)) {
         return Ok(None);
     }
     Proxy::parse(&if url.contains("://") { url } else { format!("http://{url}") }).map(Some)
 }
 
-/// Whether `hosts`, the value of `no_proxy`, includes the server. `Matcher` never gets the real proxy, because it
-/// ignores one that it cannot parse.
-fn is_listed(server: &WebSocketUri, hosts: String) -> bool {
-    let matcher = Matcher::builder().http("http://proxy").no(hosts).build();
-    format!("http://{}", server.host_header()).parse().is_ok_and(|url| matcher.intercept(&url).is_none())
+/// Whether `list`, the value of `no_proxy`, includes `host`. Names are not resolved, so an address never matches a name.
+fn is_listed(host: &str, list: &str) -> bool {
+    let mut entries = list.split(',').map(str::trim);
+    match host.parse() {
+        _ if list.trim() == "*" => true,
+        Ok(address) => entries.any(|network| is_in_network(address, network)),
+        Err(_) => entries.any(|domain| is_in_domain(host, domain)),
+    }
+}
+
+/// `network` is an address, with or without the length of a prefix.
+fn is_in_network(address: IpAddr, network: &str) -> bool {
+    let (base, prefix) = network.split_once('/').map_or((network, None), |(base, prefix)| (base, Some(prefix)));
+    let (equal_bits, all_bits) = match (address, base.parse()) {
+        (IpAddr::V4(address), Ok(IpAddr::V4(base))) => ((address.to_bits() ^ base.to_bits()).leading_zeros(), 32),
+        (IpAddr::V6(address), Ok(IpAddr::V6(base))) => ((address.to_bits() ^ base.to_bits()).leading_zeros(), 128),
+        _ => return false,
+    };
+    prefix.map_or(Ok(all_bits), str::parse).is_ok_and(|prefix_bits| equal_bits >= prefix_bits)
+}
+
+fn is_in_domain(name: &str, domain: &str) -> bool {
+    let with_one_dot = |name: &str| format!(".{}", name.trim_matches('.').to_ascii_lowercase());
+    with_one_dot(name).ends_with(&with_one_dot(domain))
 }
 
 #[cfg(test)]
@@ -87,6 +110,31 @@ mod tests {
             assert_eq!(found(&variables, url).unwrap(), expected, "{url}");
         }
         assert_eq!(found(&[], "ws://h").unwrap(), None);
+    }
+
+    #[test]
+    fn cl_gn52_no_proxy_has_the_rules_of_curl() {
+        for (list, direct, proxied) in [
+            ("*", &["a.test", "127.0.0.1", "[::1]:81"][..], &[][..]),
+            ("a.test,*", &["a.test"], &["b.test", "127.0.0.1"]),
+            ("*.a.test", &[], &["a.test", "www.a.test"]),
+            ("a.test", &["a.test:81", "www.a.test", "A.Test", "a.test."], &["aa.test", "a.test.org", "test"]),
+            (".A.test.", &["a.test", "www.a.test."], &["aa.test"]),
+            (" a.test ,,\tb.test,.", &["a.test", "b.test"], &["c.test", "c.test."]),
+            ("a.test:81", &[], &["a.test:81"]),
+            ("localhost", &["localhost"], &["127.0.0.1"]),
+            ("127.0.0.1,0.2", &["127.0.0.1:81"], &["127.0.0.2", "localhost", "[::7f00:1]"]),
+            ("192.168.5.5/23", &["192.168.4.0", "192.168.5.255"], &["192.168.3.255", "192.168.6.0"]),
+            ("10.0.0.1/32,10.0.0.2/33,10.0.0.3/x", &["10.0.0.1"], &["10.0.0.0", "10.0.0.2", "10.0.0.3"]),
+            ("0.0.0.0/0", &["10.0.0.1", "200.0.0.1"], &["[::1]", "a.test"]),
+            ("0:0::1,[::2]", &["[::1]"], &["[::2]", "0.0.0.1"]),
+            ("fd00::/9", &["[fd7f::1]"], &["[fd80::1]"]),
+        ] {
+            for host in direct.iter().chain(proxied) {
+                let proxy = found(&[("all_proxy", "proxy"), ("no_proxy", list)], &format!("ws://{host}")).unwrap();
+                assert_eq!(proxy.is_none(), direct.contains(host), "{host} with no_proxy={list}");
+            }
+        }
     }
 
     #[test]
