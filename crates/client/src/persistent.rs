@@ -150,6 +150,37 @@ impl PersistentWebSocket {
         }
     }
 
+    /// Drops the connection of the latest [`WebSocketEvent::Connected`], for example because the server has missed a
+    /// heartbeat of your protocol, or has asked for a reconnect. The next event is [`WebSocketEvent::Disconnected`],
+    /// and the next attempt follows after the same delay as for any other lost connection.
+    ///
+    /// The client tries once to send a Close frame with `code` and `reason`, and does not wait for the answer. It
+    /// discards the messages that you have not received yet.
+    ///
+    /// The call does nothing between a `Disconnected` and the next `Connected`, or after [`close`](Self::close). So it
+    /// never drops a connection that you have not seen. Restart your own timers at each `Connected`.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # use wingbeat_client::{CloseCode, PersistentWebSocket};
+    /// # async fn example(mut feed: PersistentWebSocket) {
+    /// loop {
+    ///     match tokio::time::timeout(Duration::from_secs(10), feed.recv()).await {
+    ///         Ok(Some(event)) => println!("{event:?}"),
+    ///         Ok(None) => break,
+    ///         Err(_) => feed.reconnect(CloseCode::GOING_AWAY, "no prices for 10 s"),
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    pub fn reconnect(&mut self, code: CloseCode, reason: &str) {
+        if let State::Open(socket) = &mut self.state
+            && !self.is_closed
+        {
+            socket.abandon(code, reason);
+        }
+    }
+
     /// Starts the closing handshake, or cancels the attempt to connect. No other attempt follows. Then call
     /// [`recv`](Self::recv) until it returns `None`.
     pub fn close(&mut self, code: CloseCode, reason: &str) {

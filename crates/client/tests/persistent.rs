@@ -7,7 +7,8 @@ use futures_util::FutureExt as _;
 use http::header::AUTHORIZATION;
 use tokio::time::{Instant, sleep};
 use wingbeat_client::{
-    Backoff, ClientSendError, CloseCode, ConnectOptions, Message, PersistentWebSocket, Target, WebSocketEvent,
+    Backoff, ClientSendError, CloseCode, ConnectOptions, EndCause, Message, PersistentWebSocket, Reason, Received,
+    Target, WebSocketEvent,
 };
 
 use crate::connection::dials::{Dials, answer, dials};
@@ -97,4 +98,65 @@ async fn send_says_whether_another_connection_will_follow() {
     socket.close(CloseCode::NORMAL, "");
     assert_eq!(socket.send(hello).await, Err(ClientSendError::Closed));
     assert!(socket.recv().await.is_none());
+}
+
+/// A client whose delays begin at 1 s, and have no upper limit that the tests reach.
+fn plain_client() -> (PersistentWebSocket, Dials) {
+    let (dial, dials) = dials();
+    let target = Target::new("ws://server.test", ConnectOptions::default().with_dial(dial));
+    let socket = PersistentWebSocket::new(move || std::future::ready(Ok(target.clone())));
+    (socket.with_backoff(Backoff::new(Duration::from_secs(1), Duration::from_secs(1000))), dials)
+}
+
+async fn connect(socket: &mut PersistentWebSocket, dials: &mut Dials) -> Peer<tokio::io::DuplexStream> {
+    let (event, peer) = tokio::join!(socket.recv(), async { Peer::accept(dials.accept().await).await });
+    assert!(matches!(event, Some(WebSocketEvent::Connected)), "{event:?}");
+    peer
+}
+
+#[tokio::test(start_paused = true)]
+async fn reconnect_drops_the_connection_at_once_and_the_delays_keep_growing() {
+    let ((mut socket, mut dials), code) = (plain_client(), CloseCode::new(4000).unwrap());
+    let mut peer = connect(&mut socket, &mut dials).await;
+    // The last connection lasts long enough to restart the delays.
+    for (lasts, delays) in [(0, 0..=1), (0, 1..=2), (0, 2..=4), (0, 4..=8), (6, 0..=1)] {
+        sleep(Duration::from_secs(lasts)).await;
+        // The client keeps the first message while it sends, and has not read the second.
+        peer.send_text("stale").await;
+        socket.send(Message::Text("heartbeat")).await.unwrap();
+        peer.send_text("stale").await;
+        socket.reconnect(code, "no answer");
+        socket.reconnect(CloseCode::NORMAL, "twice");
+        assert_eq!(socket.send(Message::Text("late")).await, Err(ClientSendError::Opening));
+        let event = socket.recv().now_or_never();
+        let Some(Some(WebSocketEvent::Disconnected(Reason::Closed(end)))) = event else { panic!("{event:?}") };
+        assert_eq!((end.cause, end.sent), (EndCause::Local, Some(code)));
+
+        assert_eq!(peer.recv_text().await, "heartbeat");
+        let Some(Received::Close(Some(frame))) = peer.recv().await else { panic!("expected a Close") };
+        assert_eq!((frame.code(), frame.reason()), (code, "no answer"));
+        let begin = Instant::now();
+        peer = connect(&mut socket, &mut dials).await;
+        assert!(delays.contains(&begin.elapsed().as_secs()), "{:?} is not in {delays:?}", begin.elapsed());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reconnect_spares_the_next_connection_and_the_closing_handshake() {
+    let (mut socket, mut dials) = plain_client();
+    drop(connect(&mut socket, &mut dials).await);
+    assert!(matches!(socket.recv().await, Some(WebSocketEvent::Disconnected(_))));
+    socket.reconnect(CloseCode::GOING_AWAY, "during the delay");
+    let mut peer = tokio::select! {
+        biased;
+        peer = async { Peer::accept(dials.accept().await).await } => peer,
+        event = socket.recv() => panic!("{event:?}"),
+    };
+    socket.reconnect(CloseCode::GOING_AWAY, "after the server has accepted");
+    assert!(matches!(socket.recv().await, Some(WebSocketEvent::Connected)));
+
+    peer.send_text("last").await;
+    socket.close(CloseCode::NORMAL, "");
+    socket.reconnect(CloseCode::GOING_AWAY, "while it closes");
+    assert!(matches!(socket.recv().await, Some(WebSocketEvent::Message(_))));
 }

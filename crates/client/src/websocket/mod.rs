@@ -16,7 +16,6 @@ mod unread;
 
 use std::fmt;
 use std::future::poll_fn;
-use std::task::{Context, Waker};
 use std::time::Duration;
 
 use http::Response;
@@ -316,11 +315,7 @@ impl Drop for WebSocket {
     fn drop(&mut self) {
         if self.closed.is_none() {
             let code = if std::thread::panicking() { CloseCode::INTERNAL_ERROR } else { CloseCode::GOING_AWAY };
-            self.close(code, "");
-            let cx = &mut Context::from_waker(Waker::noop());
-            if self.state.output.poll_write(&mut self.stream, cx).is_ok() {
-                let _ = self.poll_shutdown(cx);
-            }
+            self.close_without_waiting(code, "");
         }
     }
 }

@@ -10,6 +10,7 @@ use wingbeat_websocket::{CloseCode, OwnedMessage, Received};
 
 use super::deadlines::Due;
 use super::protocol_state::ProtocolState;
+use super::unread::Unread;
 use super::{Progress, WebSocket};
 use crate::error::ClientSendError;
 use crate::websocket::end::EndCause;
@@ -209,6 +210,24 @@ impl WebSocket {
                 }
             }
             Err(error) => self.state.handle_write_error(error.kind()),
+        }
+    }
+
+    /// Tries once to write a Close frame, and ends the connection without waiting for the server. Discards the messages
+    /// that the owner has not received yet.
+    pub(crate) fn abandon(&mut self, code: CloseCode, reason: &str) {
+        self.unread = Unread::default();
+        if self.closed.is_none() {
+            self.close_without_waiting(code, reason);
+            self.end(EndCause::Local);
+        }
+    }
+
+    pub(super) fn close_without_waiting(&mut self, code: CloseCode, reason: &str) {
+        self.close(code, reason);
+        let cx = &mut Context::from_waker(Waker::noop());
+        if self.state.output.poll_write(&mut self.stream, cx).is_ok() {
+            let _ = self.poll_shutdown(cx);
         }
     }
 
