@@ -4,8 +4,11 @@ use std::time::Duration;
 
 use tokio::io::{AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::time::{Instant, sleep, timeout};
-use wingbeat_client::{CloseCode, EndCause, Message, OwnedMessage, Received, WebSocket, WebSocketOptions};
+use wingbeat_client::{
+    ClientSendError, CloseCode, EndCause, Message, OwnedMessage, Progress, Received, WebSocket, WebSocketOptions,
+};
 
+use crate::connection::dials::open_http2;
 use crate::support::Peer;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -66,6 +69,114 @@ async fn a_sender_keeps_16_mib_and_loses_nothing_beyond_them() {
         }
     };
     tokio::join!(server, client);
+}
+
+/// The ways in which a program sends without receiving.
+#[derive(Clone, Copy, Debug)]
+enum Sender {
+    Send,
+    Sink,
+    Progress,
+    /// It looks for messages, but never waits for one.
+    Peek,
+    /// It sends so much at once that tokio makes its task yield.
+    Burst,
+}
+
+impl Sender {
+    const ALL: [Self; 5] = [Self::Send, Self::Sink, Self::Progress, Self::Peek, Self::Burst];
+
+    async fn send(self, socket: &mut WebSocket) -> Result<(), ClientSendError> {
+        let message = Message::Text("21.5");
+        match self {
+            Self::Send => socket.send(message).await,
+            Self::Sink => futures_util::SinkExt::send(socket, OwnedMessage::Text("21.5".into())).await,
+            Self::Progress => {
+                socket.feed(message)?;
+                while socket.take_received().is_some() {}
+                (socket.progress().await != Progress::Closed).then_some(()).ok_or(ClientSendError::Lost)
+            }
+            Self::Peek => {
+                while socket.take_received().is_some() {}
+                socket.send(message).await
+            }
+            Self::Burst => {
+                for _ in 0..200 {
+                    socket.send(message).await?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Sends after each `pause`, for 10 minutes. Returns when and why the connection has ended, if it has.
+    async fn run(self, socket: &mut WebSocket, pause: Duration) -> Option<(u64, EndCause)> {
+        let begin = Instant::now();
+        while begin.elapsed() < 600 * SECOND {
+            sleep(pause).await;
+            if let Err(error) = self.send(socket).await {
+                assert_eq!(error, ClientSendError::Lost);
+                return Some((begin.elapsed().as_secs(), socket.outcome().unwrap().cause));
+            }
+        }
+        None
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sender_notices_a_dead_server() {
+    // A late sender gives the server 5 s more, as after a pause of the process.
+    for (pause, end) in [(SECOND, 50), (100 * SECOND, 205)] {
+        for sender in Sender::ALL {
+            let ((ours, theirs), options) = (duplex(1 << 20), WebSocketOptions::default());
+            let (_peer, socket) = tokio::join!(Peer::accept(theirs), WebSocket::open(ours, "ws://test", &options));
+            assert_eq!(sender.run(&mut socket.unwrap(), pause).await, Some((end, EndCause::Silent)), "{sender:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sender_notices_a_dead_stream_of_http2() {
+    let ((connection, _events, mut dials), options) = (open_http2(), WebSocketOptions::default());
+    let server = async {
+        let mut http2 = dials.accept_http2().await;
+        let (request, mut respond) = http2.next().await;
+        (request, respond.send_response(http::Response::new(()), false), http2)
+    };
+    let (_server, socket) = tokio::join!(server, connection.websocket("/", &options));
+    assert_eq!(Sender::Send.run(&mut socket.unwrap(), SECOND).await, Some((50, EndCause::Silent)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sender_keeps_a_server_that_only_answers_pings() {
+    for pause in [5 * SECOND, 100 * SECOND] {
+        for sender in Sender::ALL {
+            let (mut peer, mut socket) = connected().await;
+            tokio::spawn(async move { while peer.recv().await.is_some() {} });
+            assert_eq!(sender.run(&mut socket, pause).await, None, "{sender:?}");
+            assert!(socket.rtt().is_some(), "{sender:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sender_keeps_a_server_whose_pong_is_behind_too_many_unread_messages() {
+    let ((ours, theirs), options) = (duplex(32 << 20), WebSocketOptions::default());
+    let (mut peer, socket) = tokio::join!(Peer::accept(theirs), WebSocket::open(ours, "ws://test", &options));
+    tokio::spawn(async move {
+        // The first Ping has been sent by then.
+        sleep(35 * SECOND).await;
+        for _ in 0..20 {
+            peer.say(|connection, output| connection.send_binary(&vec![7; 1 << 20], output).unwrap()).await;
+        }
+        while peer.recv().await.is_some() {}
+    });
+    let mut socket = socket.unwrap();
+    assert_eq!(Sender::Send.run(&mut socket, SECOND).await, None);
+    for _ in 0..20 {
+        socket.recv().await.unwrap();
+    }
+    assert_eq!(Sender::Send.run(&mut socket, SECOND).await, None);
 }
 
 #[tokio::test(start_paused = true)]

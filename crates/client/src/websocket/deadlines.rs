@@ -120,6 +120,11 @@ impl Deadlines {
         self.keep_alive.is_some() && self.is_silent_at(Instant::now())
     }
 
+    /// Whether a Ping or the answer to one is due.
+    pub(super) fn is_ping_or_answer_due(&self) -> bool {
+        self.ping_options().is_some() && self.next().is_some_and(|(deadline, _)| deadline <= Instant::now())
+    }
+
     fn is_silent_at(&self, now: Instant) -> bool {
         self.ping_options().is_some_and(|options| now.saturating_duration_since(self.last_sent) >= options.interval)
     }

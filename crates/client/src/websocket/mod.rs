@@ -163,6 +163,7 @@ impl WebSocket {
     }
 
     /// The round-trip time of the latest automatic Ping that the server answered. `None` before the first answer.
+    /// The time ends when the client reads the answer. In a program that only sends, that is at its next message.
     #[must_use]
     pub fn rtt(&self) -> Option<Duration> {
         self.state.rtt()
@@ -203,7 +204,7 @@ impl WebSocket {
     ///
     /// # Errors
     /// The same as [`feed`](Self::feed), and [`ClientSendError::Lost`] if the connection ends before the message is
-    /// written.
+    /// written, or because the server did not answer a Ping.
     pub async fn send(&mut self, message: Message<'_>) -> Result<(), ClientSendError> {
         self.feed(message)?;
         self.flush().await
@@ -255,11 +256,13 @@ impl WebSocket {
     /// HTTP/2. Only an answer proves that the server has read it. Cancel-safe.
     ///
     /// Meanwhile the client answers the Pings that have arrived, and keeps received messages for [`recv`](Self::recv).
-    /// When it has kept 16 MiB, it stops reading and answering Pings until you receive some messages.
+    /// It also sends its own [Pings](crate::PingOptions). If the answer to one is overdue, it waits a little longer for
+    /// it, and then ends the connection. When it has kept 16 MiB, it stops reading until you receive some messages.
+    /// Until then it neither answers nor sends Pings.
     ///
     /// # Errors
     /// [`ClientSendError::Closed`] if the connection had already ended, [`ClientSendError::Lost`] if it ended before
-    /// all output was written.
+    /// all output was written, or because the server did not answer a Ping.
     pub async fn flush(&mut self) -> Result<(), ClientSendError> {
         if self.closed.is_some() {
             return Err(ClientSendError::Closed);

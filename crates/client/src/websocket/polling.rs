@@ -6,6 +6,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use http::StatusCode;
 use tokio::io::AsyncWrite as _;
+use tokio::task::coop::has_budget_remaining;
 use wingbeat_websocket::{CloseCode, OwnedMessage, Received};
 
 use super::deadlines::Due;
@@ -50,7 +51,8 @@ impl WebSocket {
                 return Poll::Ready(Progress::Closed);
             }
             self.write(cx);
-            if until.is_some_and(|until| self.state.output.has_written(until)) {
+            if until.is_some_and(|until| self.state.output.has_written(until)) && !self.must_check_server() {
+                self.leave_flush();
                 return Poll::Ready(Progress::Written);
             }
             if !self.input.needs_more {
@@ -72,6 +74,13 @@ impl WebSocket {
             }
             ready!(self.poll_deadlines(cx));
         }
+    }
+
+    /// Whether a call whose output is written must still read, and then act on a deadline. A socket accepts output long
+    /// after its server has died, so a program that only sends would never get that far. While received input waits
+    /// for the owner, the client cannot read the answer to a Ping, and so cannot tell whether the server is silent.
+    fn must_check_server(&self) -> bool {
+        self.input.needs_more && self.state.deadlines.is_ping_or_answer_due()
     }
 
     /// The same as [`poll_progress`](Self::poll_progress), but keeps the input for later.
@@ -108,6 +117,7 @@ impl WebSocket {
         }
         if self.closed.is_none() && self.waiting_bytes() > 0 {
             self.write(cx);
+            self.leave_flush();
         }
     }
 
@@ -205,7 +215,8 @@ impl WebSocket {
                 }
                 if is_written {
                     deadlines.handle_written();
-                } else {
+                } else if has_budget_remaining() {
+                    // Without a budget, tokio only makes the task yield. The end of that is no sign of the server.
                     deadlines.handle_blocked(output.waiting_bytes() == 0);
                 }
             }
