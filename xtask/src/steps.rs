@@ -70,6 +70,8 @@ impl Step {
 pub(crate) const BROKERS: &[Tool] = &[program("nats-server"), program("redis-server")];
 pub(crate) const POSTGRES: &[Tool] = &[Tool::Postgres, program("pgbouncer")];
 pub(crate) const VALGRIND: &[Tool] = &[program("valgrind")];
+/// The tests of the HTTP client use the servers of Node.
+const NODE: &[Tool] = &[Tool::System { package: "nodejs", file: "node" }];
 /// The npm packages of all suites: clients, Playwright, TypeScript, the bundlers and Biome.
 pub(crate) const NPM: &[Tool] = &[Tool::Npm("conformance")];
 const PAGES: &[Tool] = &[Tool::AnyBrowser, Tool::Npm("conformance")];
@@ -99,7 +101,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("build", Computes, unit_tests::build,
         "programs, tests and examples compile, with all features"),
     Step::new("test", Waits, |workspace| Group::Ordinary.run(workspace),
-        "the Rust tests, with real NATS, Redis and PostgreSQL").uses(&[BROKERS, POSTGRES]),
+        "the Rust tests, with real NATS, Redis and PostgreSQL").uses(&[BROKERS, POSTGRES, NODE]),
     Step::new("doctest", Computes, doc_tests,
         "the examples in the documentation"),
     Step::new("npm-phoenix", Waits, conformance::npm_phoenix,

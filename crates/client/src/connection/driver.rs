@@ -188,7 +188,8 @@ async fn open(inner: &Arc<ConnectionInner>) -> Result<Opened, ConnectError> {
     } else {
         // Connecting has taken at least one round trip.
         let round_trip = dialed.peer_addr.map(|_| (2 * begin.elapsed()).min(MAX_ROUND_TRIP));
-        let session = Http1Session { inner: inner.clone(), link: link.clone(), socket: socket.clone(), round_trip };
+        let session =
+            Http1Session { inner: inner.clone(), link: link.clone(), socket: socket.clone(), receipts, round_trip };
         session.run().map(|reason| _ = reporter.send(reason)).boxed()
     };
     if let Some(lock) = dialed.address_lock {

@@ -12,7 +12,7 @@ wingbeat_base::debug_as_sentence!(RequestError);
 #[derive(Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// The request is invalid. Nothing was sent.
+    /// The request is invalid, or a piece or the end of its body does not fit its head. The call has sent nothing.
     #[error("the request cannot be sent: {0}")]
     Invalid(String),
     /// The queue of requests has reached [`max_waiting_requests`](super::ConnectionOptions::max_waiting_requests).

@@ -4,6 +4,7 @@
 use std::fmt;
 
 use bytes::{Bytes, BytesMut};
+use h2::Reason;
 use http::{HeaderMap, Response};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -11,26 +12,40 @@ use wingbeat_base::grace::{Grace, deadline_after};
 use wingbeat_websocket::handshake::redact::Redacted;
 
 use super::error::RequestError;
-use super::event::{ObserverEvent, StreamId};
+use super::event::{ObserverEvent, Protocol, StreamId};
+use super::framing::Framing;
 use super::http2::Http2Body;
-use super::job::{Reply, Ticket};
+use super::job::{Reply, Ticket, cut};
 use super::upload::{Piece, PieceSender};
 
 /// A request whose response arrives piece by piece. Unread parts block the other requests on HTTP/1.1, but not on
 /// HTTP/2.
 ///
-/// Dropping it before its end cancels the request. HTTP/2 resets the stream. HTTP/1.1 has no message for that, so the
-/// connection is closed and opened again.
+/// It ends when the response has ended and the body of the request is written, in either order. Dropping it before its
+/// end cancels the request. HTTP/2 resets the stream. HTTP/1.1 has no message for that, so the connection is closed and
+/// opened again.
 pub struct Exchange {
     ticket: Ticket,
     /// Takes the rest of the request's body, if there is any.
     pieces: Option<PieceSender>,
+    framing: Framing,
     http2_body: Option<Http2Body>,
     /// When the caller began to wait for the next part.
     waits_since: Option<Instant>,
     grace: Grace,
-    has_head: bool,
-    is_over: bool,
+    head: Option<Response<()>>,
+    stage: Stage,
+}
+
+/// How far the caller has received the response.
+#[derive(Debug)]
+enum Stage {
+    Receiving,
+    /// The last part has arrived. The end is reported once the body of the request is written.
+    Uploading,
+    Ended,
+    /// The request has failed or was cancelled before the end of its response was reported.
+    Failed(RequestError),
 }
 
 /// A part of a response, in the order in which they arrive.
@@ -47,9 +62,9 @@ pub enum Part {
 }
 
 impl Exchange {
-    pub(super) fn new(ticket: Ticket, pieces: Option<PieceSender>) -> Self {
-        let grace = Grace::default();
-        Self { ticket, pieces, http2_body: None, waits_since: None, grace, has_head: false, is_over: false }
+    pub(super) fn new(ticket: Ticket, pieces: Option<PieceSender>, framing: Framing) -> Self {
+        let (grace, stage) = (Grace::default(), Stage::Receiving);
+        Self { ticket, pieces, framing, http2_body: None, waits_since: None, grace, head: None, stage }
     }
 
     /// The ID of the request in the events of its connection.
@@ -60,81 +75,117 @@ impl Exchange {
 
     /// Waits for the next part of the response; `None` after the last one. Cancel-safe.
     ///
+    /// A server may respond before it has read the body of the request. After a status from 200 to 299, `None` comes
+    /// only when that body is written, or an HTTP/2 server has declined the rest of it (RFC 9113 §8.1). It does not
+    /// wait for a body in pieces that you have not finished; [`finish`](Self::finish) does.
+    ///
     /// # Errors
-    /// The request failed, or the server did not respond in time. No more parts follow.
+    /// The request failed, the server did not respond in time, or it reported success and the body could not be
+    /// written. No more parts follow.
     pub async fn recv(&mut self) -> Result<Option<Part>, RequestError> {
-        if self.is_over {
-            return Ok(None);
+        if matches!(self.stage, Stage::Receiving) {
+            match self.recv_in_time().await.map_err(|error| self.fail(error))? {
+                Some(part) => {
+                    self.handle_part(&part);
+                    return Ok(Some(part));
+                }
+                None => (self.stage, self.http2_body) = (Stage::Uploading, None),
+            }
         }
+        if matches!(self.stage, Stage::Uploading) {
+            let is_accepted = self.head.as_ref().is_some_and(|head| head.status().is_success());
+            if is_accepted && self.pieces.is_none() {
+                match self.ticket.written().await {
+                    Ok(()) | Err(RequestError::Reset(Reason::NO_ERROR)) => {}
+                    Err(error) => return Err(self.fail(error)),
+                }
+            }
+            self.stage = Stage::Ended;
+        }
+        Ok(None)
+    }
+
+    async fn recv_in_time(&mut self) -> Result<Option<Part>, RequestError> {
         let options = &self.ticket.inner.options;
-        let limit = if self.has_head { options.body_timeout } else { options.response_timeout };
+        let limit = if self.head.is_some() { options.body_timeout } else { options.response_timeout };
         let since = *self.waits_since.get_or_insert_with(Instant::now);
         let receiving = recv_part(&mut self.ticket, &mut self.http2_body);
-        let Ok(received) = self.grace.timeout_at(deadline_after(since, limit), receiving).await else {
-            self.cancel();
-            return Err(RequestError::TimedOut(limit));
-        };
+        let received = self.grace.timeout_at(deadline_after(since, limit), receiving).await;
+        received.map_err(|_| RequestError::TimedOut(limit))?
+    }
+
+    fn handle_part(&mut self, part: &Part) {
         // Interim responses do not restart the timeout.
-        if !matches!(received, Ok(Some(Part::Interim(_)))) {
+        if !matches!(part, Part::Interim(_)) {
             self.waits_since = None;
         }
-        self.handle_received(&received);
-        received
-    }
-
-    fn handle_received(&mut self, received: &Result<Option<Part>, RequestError>) {
         let Ticket { id, inner, .. } = &self.ticket;
-        match received {
-            Ok(Some(Part::Interim(head))) => self.ticket.handle_response_head(head),
-            Ok(Some(Part::Head(head))) => {
-                self.has_head = true;
+        match part {
+            Part::Interim(head) => self.ticket.handle_response_head(head),
+            Part::Head(head) => {
+                self.head = Some(head.clone());
                 self.ticket.handle_response_head(head);
             }
-            Ok(Some(Part::Data(data))) => inner.notify(&ObserverEvent::Data(*id, data.len())),
-            Ok(Some(Part::Trailers(trailers))) => inner.notify(&ObserverEvent::Trailers(*id, trailers)),
-            Ok(None) | Err(_) => self.cancel(),
+            Part::Data(data) => inner.notify(&ObserverEvent::Data(*id, data.len())),
+            Part::Trailers(trailers) => inner.notify(&ObserverEvent::Trailers(*id, trailers)),
         }
     }
 
-    /// Receives the complete response, without interim responses and trailers. Not cancel-safe: dropping the future
-    /// cancels the request.
+    /// Receives the complete response, without interim responses and trailers. Its body lacks the pieces that
+    /// [`recv`](Self::recv) has already returned. Not cancel-safe: dropping the future cancels the request.
+    ///
+    /// This drops the exchange, so it cancels the rest of a body that the server has refused, or that you have not
+    /// finished.
     ///
     /// # Errors
     /// The same as [`recv`](Self::recv), and [`RequestError::TooLarge`] if the body exceeds
-    /// [`max_body_bytes`](super::ConnectionOptions::max_body_bytes).
+    /// [`max_body_bytes`](super::ConnectionOptions::max_body_bytes). It also fails if the request has already failed or
+    /// was cancelled.
     pub async fn response(mut self) -> Result<Response<Bytes>, RequestError> {
-        let (mut head, mut body) = (Response::new(()), BytesMut::new());
-        let max_bytes = self.ticket.inner.options.max_body_bytes;
+        if self.framing.is_complete() && self.pieces.is_some() {
+            // The pieces have reached their `Content-Length`. If the end cannot be sent, `recv` says why.
+            let _ = self.send_piece(Piece::End(None)).await;
+        }
+        let (mut body, max_bytes) = (BytesMut::new(), self.ticket.inner.options.max_body_bytes);
         while let Some(part) = self.recv().await? {
             match part {
-                Part::Head(response) => head = response,
                 Part::Data(data) if body.len() + data.len() > max_bytes => {
                     return Err(RequestError::TooLarge(max_bytes));
                 }
                 Part::Data(data) => body.extend_from_slice(&data),
-                Part::Interim(_) | Part::Trailers(_) => {}
+                Part::Interim(_) | Part::Head(_) | Part::Trailers(_) => {}
             }
         }
-        Ok(head.map(|()| body.freeze()))
+        if let Stage::Failed(error) = self.stage {
+            return Err(error);
+        }
+        Ok(self.head.ok_or_else(cut)?.map(|()| body.freeze()))
     }
 
-    /// Sends a piece of the body, and waits until the connection has space for it. Only the response shows that the
-    /// server has it. Not cancel-safe: part of it may have been sent.
+    /// Sends a piece of the body, and waits until the connection has space for it. This also works after the response
+    /// has ended. Not cancel-safe: part of it may have been sent.
     ///
     /// # Errors
-    /// The request has ended, the body was [finished](Self::finish), or the server did not read in time.
+    /// The request has failed, the body was [finished](Self::finish) or would exceed its `Content-Length`, or the
+    /// server did not read in time. If the server has stopped the upload, you can still receive its response.
     pub async fn send(&mut self, data: Bytes) -> Result<(), RequestError> {
+        self.framing.add_piece(data.len())?;
         self.send_piece(Piece::Data(data)).await
     }
 
-    /// Ends the body, with trailers if there are any.
+    /// Ends the body, with trailers if there are any, and waits until all of it is written to the socket.
+    ///
+    /// Over HTTP/1.1, a request with trailers must name them in its header `Trailer`, and must have no
+    /// `Content-Length`.
     ///
     /// # Errors
-    /// The same as [`send`](Self::send).
+    /// The same as [`send`](Self::send), and [`RequestError::Invalid`] if the body is shorter than its
+    /// `Content-Length`, or the trailers cannot be sent. This call has then not ended the body.
     pub async fn finish(&mut self, trailers: Option<HeaderMap>) -> Result<(), RequestError> {
-        let sent = self.send_piece(Piece::End(trailers)).await;
-        self.pieces = None;
-        sent
+        let trailers = trailers.filter(|trailers| !trailers.is_empty());
+        self.framing.check_end(trailers.as_ref(), self.ticket.protocol().unwrap_or(Protocol::Http1))?;
+        self.send_piece(Piece::End(trailers)).await?;
+        self.ticket.written().await.map_err(|error| self.handle_upload_error(error))
     }
 
     async fn send_piece(&mut self, piece: Piece) -> Result<(), RequestError> {
@@ -146,21 +197,34 @@ impl Exchange {
             is_taken
         };
         let sent = self.ticket.run(sending).await;
-        match self.ticket.error().map_or(sent, Err) {
-            // hyper ends a body by itself after its `Content-Length`.
-            Ok(is_taken) => (is_taken || is_end).then_some(()).ok_or_else(body_finished),
-            Err(error @ RequestError::TimedOut(_)) => {
-                self.cancel();
-                Err(error)
-            }
+        self.pieces.take_if(|_| is_end);
+        let sent = match self.ticket.error().map_or(sent, Err) {
+            Ok(true) => Ok(()),
+            // hyper drops a body after its `Content-Length`, and when the connection ends.
+            Ok(false) => self.ticket.written().await,
             Err(error) => Err(error),
-        }
+        };
+        sent.map_err(|error| self.handle_upload_error(error))
+    }
+
+    /// The response stays readable, unless the server has stopped reading.
+    fn handle_upload_error(&mut self, error: RequestError) -> RequestError {
+        if matches!(error, RequestError::TimedOut(_)) { self.fail(error) } else { error }
     }
 
     /// Cancels the request, like dropping it.
     pub fn cancel(&mut self) {
+        self.fail(RequestError::Over(None));
+    }
+
+    /// Cancels the request, keeps `error` for [`response`](Self::response), and returns it.
+    fn fail(&mut self, error: RequestError) -> RequestError {
         self.ticket.cancel();
-        (self.pieces, self.http2_body, self.is_over) = (None, None, true);
+        (self.pieces, self.http2_body) = (None, None);
+        if matches!(self.stage, Stage::Receiving | Stage::Uploading) {
+            self.stage = Stage::Failed(error.clone());
+        }
+        error
     }
 }
 
@@ -188,7 +252,7 @@ fn body_finished() -> RequestError {
 
 impl fmt::Debug for Exchange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Exchange").field("id", &self.ticket.id).field("is_over", &self.is_over).finish_non_exhaustive()
+        f.debug_struct("Exchange").field("id", &self.ticket.id).field("stage", &self.stage).finish_non_exhaustive()
     }
 }
 

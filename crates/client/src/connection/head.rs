@@ -1,13 +1,14 @@
 //! The head of a request. It gets its final form when it is sent, because that depends on the version of HTTP.
 
 use h2::ext::Protocol as ProtocolName;
-use http::header::{CONTENT_LENGTH, COOKIE, HOST};
+use http::header::{COOKIE, HOST};
 use http::uri::Scheme;
 use http::{HeaderValue, Method, Request, Uri, Version};
 use wingbeat_websocket::handshake::{WEBSOCKET_PROTOCOL, WebSocketUri};
 
 use super::error::RequestError;
 use super::event::Protocol;
+use super::framing::add_framing;
 use super::inner::ConnectionInner;
 use super::upload::Upload;
 use crate::headers::add_default_headers;
@@ -26,7 +27,7 @@ pub(super) enum Kind {
 }
 
 impl Head {
-    /// Adds what the server expects: cookies, default headers, and host and URI in the form of the protocol.
+    /// Adds what the server expects: cookies, default headers, and host, URI and length in the form of the protocol.
     pub(super) fn complete(
         &self,
         inner: &ConnectionInner,
@@ -55,11 +56,8 @@ impl Head {
         }
         self.address(&mut request, host, &inner.origin, protocol)
             .map_err(|error| RequestError::Invalid(error.to_string()))?;
-        // Over HTTP/1.1 hyper adds this header.
-        if let (Protocol::Http2, Upload::Whole(body)) = (protocol, upload)
-            && (!body.is_empty() || request.method() == Method::POST)
-        {
-            request.headers_mut().insert(CONTENT_LENGTH, body.len().into());
+        if matches!(self.kind, Kind::Request) {
+            add_framing(&mut request, upload, protocol)?;
         }
         Ok(request)
     }

@@ -1,9 +1,10 @@
 //! An HTTP/1.1 connection on hyper: one request after the other, and in the end perhaps a WebSocket or tunnel.
 
 use std::error::Error as _;
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use futures_util::FutureExt as _;
 use http::{Method, Response, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use hyper::client::conn::http1::{Builder, SendRequest};
+use hyper::client::conn::http1::{Builder, Connection, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::oneshot;
@@ -19,11 +20,13 @@ use tokio::sync::oneshot;
 use super::error::{Lost, RequestError};
 use super::event::Protocol;
 use super::exchange::Part;
+use super::framing::Framing;
 use super::head::Kind;
+use super::http1_body::Http1Body;
 use super::inner::ConnectionInner;
 use super::job::{Job, Reply, Upgraded, send_interim};
 use super::link::{Link, OpenStream};
-use super::socket::{Socket, is_hang_up};
+use super::socket::{Receipts, Socket, is_hang_up};
 use super::upload::Upload;
 
 /// The largest number of headers in a response.
@@ -33,6 +36,7 @@ pub(super) struct Http1Session {
     pub(super) inner: Arc<ConnectionInner>,
     pub(super) link: Arc<Link>,
     pub(super) socket: Socket,
+    pub(super) receipts: Receipts,
     /// An upper bound of the round-trip time; `None` if the stream is not TCP.
     pub(super) round_trip: Option<Duration>,
 }
@@ -59,11 +63,7 @@ impl Http1Session {
             Err(error) => return lost(&error),
         };
         let (done, is_done) = oneshot::channel();
-        // `Socket::was_reset` needs a socket that is not shut down.
-        let mut transfer = pin!(connection.without_shutdown().map(move |parts| {
-            drop(done);
-            parts.map(|parts| parts.read_buf)
-        }));
+        let mut transfer = pin!(transfer(connection, self.socket.clone()).inspect(move |_| drop(done)));
         let (end, result) = {
             let mut requests = pin!(self.send_requests(sender, is_done));
             tokio::select! {
@@ -87,14 +87,14 @@ impl Http1Session {
         }
     }
 
-    async fn send_requests(&self, mut sender: SendRequest<Upload>, mut is_done: oneshot::Receiver<()>) -> End {
+    async fn send_requests(&self, mut sender: SendRequest<Http1Body>, mut is_done: oneshot::Receiver<()>) -> End {
         let limit = self.inner.options.write_timeout;
         let mut is_cancelled = false;
         loop {
             tokio::select! {
                 biased;
                 ready = sender.ready() => if ready.is_err() { break },
-                // The server has answered early, and does not read the rest of the body.
+                // The server does not read the last bytes of a cancelled request.
                 () = self.socket.stalled(limit) => return End::Lost(Lost::Cancelled),
             }
             let job = tokio::select! {
@@ -107,8 +107,12 @@ impl Http1Session {
             let outcome = tokio::select! {
                 biased;
                 outcome = self.exchange(&mut sender, &mut job) => outcome,
-                // hyper keeps the connection if the rest of the response has already arrived.
-                () = replies.closed() => Outcome::Done,
+                () = replies.closed() => match self.socket.is_blocked() {
+                    // hyper would go on to write the body that it has buffered.
+                    true => Outcome::Failed(RequestError::Over(None), Lost::Cancelled),
+                    // hyper keeps the connection if the rest of the response has already arrived.
+                    false => Outcome::Done,
+                },
                 () = self.socket.stalled(limit) => Outcome::Failed(RequestError::TimedOut(limit), Lost::Cancelled),
             };
             match outcome {
@@ -128,17 +132,36 @@ impl Http1Session {
         if is_cancelled { End::Lost(Lost::Cancelled) } else { End::Closed }
     }
 
-    /// Sends one request, and passes its response to the caller.
-    async fn exchange(&self, sender: &mut SendRequest<Upload>, job: &mut Job) -> Outcome {
+    /// Runs one request until its response has ended and its body is written. Either can happen first.
+    async fn exchange(&self, sender: &mut SendRequest<Http1Body>, job: &mut Job) -> Outcome {
+        let ((receipt, written), report) = (oneshot::channel(), job.upload_reporter());
+        let mut writing = written.map(|written| report(written.is_ok()));
+        let outcome = {
+            let mut asking = pin!(self.ask(sender, job, receipt));
+            tokio::select! {
+                biased;
+                outcome = &mut asking => outcome,
+                () = &mut writing => return asking.await,
+            }
+        };
+        if job.is_answered {
+            writing.await;
+        }
+        outcome
+    }
+
+    /// Hands one request to hyper, and passes its response to the caller. `receipt` is answered when the body is written.
+    async fn ask(&self, sender: &mut SendRequest<Http1Body>, job: &mut Job, receipt: oneshot::Sender<()>) -> Outcome {
         let (replies, read_bytes) = (job.replies.clone(), self.socket.read_bytes());
         let is_whole = matches!(job.upload, Upload::Whole(_));
         let (id, link) = (job.id, &self.link);
         let started = job.start(&self.inner, Protocol::Http1, |request, upload| {
-            let body = match upload {
+            let framing = Framing::new(request.headers(), upload)?;
+            let upload = match upload {
                 Upload::Whole(body) => Upload::Whole(body.clone()),
                 Upload::Pieces(_) => std::mem::replace(upload, Upload::EMPTY),
             };
-            let mut request = request.map(|()| body);
+            let mut request = request.map(|()| Http1Body::new(upload, framing, receipt, self.receipts.clone()));
             hyper::ext::on_informational(&mut request, move |interim| {
                 let mut response = Response::new(());
                 (*response.status_mut(), *response.headers_mut()) = (interim.status(), interim.headers().clone());
@@ -151,7 +174,7 @@ impl Http1Session {
             Ok(response) => response,
             Err(mut error) => {
                 if let Some(unsent) = error.take_message() {
-                    job.upload = unsent.into_body();
+                    job.upload = unsent.into_body().upload;
                     return Outcome::Unprocessed;
                 }
                 // A server may close an idle connection while a request is on its way (RFC 9112 §9.6). A reset is its
@@ -182,8 +205,6 @@ impl Http1Session {
         drop(stream);
         job.is_answered = true;
         let _ = job.replies.send(Reply::End).await;
-        // The body of the request may still be on its way.
-        let _ = sender.ready().await;
         Outcome::Done
     }
 
@@ -216,6 +237,20 @@ impl Http1Session {
         };
         end.map_or(Lost::HungUp, Lost::WebSocket)
     }
+}
+
+/// Runs hyper until it is done with the connection. Returns the bytes that it has read beyond the last response.
+async fn transfer(mut connection: Connection<TokioIo<Socket>, Http1Body>, socket: Socket) -> hyper::Result<Bytes> {
+    let result = poll_fn(|cx| {
+        // `Socket::was_reset` needs a socket that is not shut down.
+        ready!(connection.poll_without_shutdown(cx))?;
+        // After a response with `Connection: close`, hyper reports its end although the body of the request is still in
+        // its buffer. It writes more of it at each poll.
+        if socket.is_blocked() { Poll::Pending } else { Poll::Ready(Ok(())) }
+    })
+    .await;
+    socket.drop_receipts();
+    result.map(|()| connection.into_parts().read_buf)
 }
 
 /// How the turn of one request ends.

@@ -49,8 +49,10 @@ pub(super) struct Upgraded {
 struct Status {
     /// Whether a connection has the request. If not, it waits.
     is_sent: bool,
-    /// Whether any connection has had it.
-    was_sent: bool,
+    /// The protocol of the latest connection that has had it, if there was one.
+    protocol: Option<Protocol>,
+    /// Whether the connection has written the whole body; `None` while it still can.
+    is_written: Option<bool>,
     error: Option<RequestError>,
 }
 
@@ -81,7 +83,8 @@ impl Job {
         self.status.send_modify(|status| {
             if status.error.is_none() {
                 sent = send(request, &mut self.upload).map_err(|error| status.error = Some(error)).ok();
-                (status.is_sent, status.was_sent) = (sent.is_some(), status.was_sent || sent.is_some());
+                status.is_sent = sent.is_some();
+                status.protocol = status.is_sent.then_some(protocol).or(status.protocol);
             }
             if let (Some(_), Some(request)) = (&sent, &observed) {
                 inner.notify(&ObserverEvent::Request(self.id, request));
@@ -93,8 +96,14 @@ impl Job {
     /// Call this when the server has not processed the request. Returns whether it can be sent again.
     pub(super) fn rewind(&mut self) -> bool {
         let is_rewound = self.upload.rewind();
-        self.status.send_modify(|status| status.is_sent = !is_rewound);
+        self.status.send_modify(|status| (status.is_sent, status.is_written) = (!is_rewound, None));
         is_rewound
+    }
+
+    /// Returns a function that tells the caller whether the whole body was written.
+    pub(super) fn upload_reporter(&self) -> impl FnOnce(bool) + use<> {
+        let status = self.status.clone();
+        move |is_written| status.send_modify(|status| status.is_written = Some(is_written))
     }
 
     /// Only the first error counts.
@@ -110,13 +119,13 @@ pub(super) fn send_interim(replies: &mpsc::Sender<Reply>, response: Response<()>
     }
 }
 
-fn cut() -> RequestError {
+pub(super) fn cut() -> RequestError {
     RequestError::Lost("it was closed before the request had ended".to_owned())
 }
 
 impl Drop for Job {
     fn drop(&mut self) {
-        if !self.is_answered {
+        if !self.is_answered || self.status.borrow().is_written.is_none() {
             let is_sent = self.status.borrow().is_sent;
             self.fail(if is_sent { cut() } else { RequestError::Over(None) });
         }
@@ -165,7 +174,23 @@ impl Ticket {
     pub(super) async fn sent(&self) -> Result<(), RequestError> {
         self.left_queue().await;
         let status = self.status.borrow();
-        status.error.clone().filter(|_| !status.was_sent).map_or(Ok(()), Err)
+        status.error.clone().filter(|_| status.protocol.is_none()).map_or(Ok(()), Err)
+    }
+
+    /// Waits until the connection has written the whole body. The write timeout limits this. Cancel-safe.
+    pub(super) async fn written(&self) -> Result<(), RequestError> {
+        let mut status = self.status.subscribe();
+        let ended = self.run(async { _ = status.wait_for(|status| status.is_written.is_some()).await }).await;
+        let status = self.status.borrow();
+        match status.is_written {
+            Some(true) => Ok(()),
+            _ => ended.and(Err(status.error.clone().unwrap_or_else(cut))),
+        }
+    }
+
+    /// The protocol of the latest connection that has had the request.
+    pub(super) fn protocol(&self) -> Option<Protocol> {
+        self.status.borrow().protocol
     }
 
     pub(super) fn is_sent(&self) -> bool {
@@ -226,7 +251,7 @@ async fn failure(status: &watch::Sender<Status>, deadline: Instant, inner: &Conn
 impl Drop for Ticket {
     fn drop(&mut self) {
         self.cancel();
-        if self.status.borrow().was_sent {
+        if self.protocol().is_some() {
             self.inner.notify(&ObserverEvent::End(self.id));
         }
     }

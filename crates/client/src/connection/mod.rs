@@ -22,8 +22,10 @@ mod driver;
 mod error;
 mod event;
 mod exchange;
+mod framing;
 mod head;
 mod http1;
+mod http1_body;
 mod http2;
 mod inner;
 #[cfg(feature = "cookies")]
@@ -61,6 +63,7 @@ pub use self::tunnel::Tunnel;
 
 use self::driver::Driver;
 use self::event::MAX_EVENTS;
+use self::framing::Framing;
 use self::head::{Head, Kind, relative_path};
 use self::inner::{ConnectionInner, Phase};
 use self::job::Ticket;
@@ -185,6 +188,8 @@ impl Connection {
     /// # }
     /// ```
     ///
+    /// The client adds `Content-Length`. If the request has this header, its value must be the length of the body.
+    ///
     /// The request is sent again, within [`wait_timeout`](ConnectionOptions::wait_timeout), only in these cases:
     ///
     /// - Over HTTP/2, the server has said with GOAWAY or `REFUSED_STREAM` that it did not process it (RFC 9113 §8.7).
@@ -200,6 +205,7 @@ impl Connection {
 
     /// The same as [`request`](Self::request), but you send the body with [`Exchange::send`] and end it with
     /// [`Exchange::finish`]. Only HTTP/2 sends such a request again, and only within the first MiB of its body.
+    /// You can go on sending after the response has ended.
     ///
     /// # Errors
     /// The request was not sent.
@@ -311,9 +317,10 @@ impl Connection {
         if uri.scheme().is_none() && uri.authority().is_some() && request.method() != http::Method::CONNECT {
             return Err(relative_path());
         }
+        let framing = Framing::new(request.headers(), &upload)?;
         let ticket = Ticket::submit(&self.inner, Head { request, kind: Kind::Request }, upload);
         ticket.sent().await?;
-        Ok(Exchange::new(ticket, pieces))
+        Ok(Exchange::new(ticket, pieces, framing))
     }
 }
 

@@ -69,6 +69,18 @@ impl Socket {
         self.lock().last_read
     }
 
+    /// Whether the stream has refused the latest output.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.lock().blocked_since.is_some()
+    }
+
+    /// Call this when no flush will follow, so that nobody waits for one.
+    pub(super) fn drop_receipts(&self) {
+        let receipts = &mut self.lock().receipts;
+        receipts.close();
+        while receipts.try_recv().is_ok() {}
+    }
+
     /// Runs `session`. After the application has closed the connection, it may continue while data moves, up to a limit
     /// for the total time. Then the stream closes, even if a WebSocket or tunnel still has it.
     pub(super) async fn run(self, inner: Arc<ConnectionInner>, session: impl Future<Output = ()>) {

@@ -5,12 +5,16 @@ mod authorities;
 #[cfg(feature = "cookies")]
 mod cookies;
 pub(crate) mod dials;
+mod early;
 mod ends;
 mod flushes;
 mod frames;
 mod life;
 mod patience;
 mod proxies;
+// The tests for Windows also run under wine, which has no Node.
+#[cfg(unix)]
+mod recorded;
 mod repeats;
 mod requests;
 mod retries;

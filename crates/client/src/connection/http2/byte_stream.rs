@@ -41,8 +41,8 @@ impl Http2Bytes {
     }
 
     fn send(&mut self, bytes: Bytes, is_last: bool) -> Result<(), h2::Error> {
-        let (receipt, written) = oneshot::channel();
-        self.output.send_data(Chunk { bytes, receipt: Some((receipt, self.receipts.clone())) }, is_last)?;
+        let (chunk, written) = Chunk::with_receipt(bytes, &self.receipts);
+        self.output.send_data(chunk, is_last)?;
         self.written = Some(written);
         Ok(())
     }
@@ -124,6 +124,12 @@ pub(super) struct Chunk {
 }
 
 impl Chunk {
+    /// The receiver gets an answer when `bytes` are written, and an error if they never will be.
+    pub(super) fn with_receipt(bytes: Bytes, receipts: &Receipts) -> (Self, oneshot::Receiver<()>) {
+        let (receipt, written) = oneshot::channel();
+        (Self { bytes, receipt: Some((receipt, receipts.clone())) }, written)
+    }
+
     fn hand_in_receipt(&mut self) {
         if let Some((receipt, receipts)) = self.receipt.take_if(|_| self.bytes.is_empty()) {
             let _ = receipts.send(receipt);

@@ -4,6 +4,7 @@
 //! sends no Ping on request, has no setting for h2's limit of small DATA frames, and reports an upgraded stream as
 //! flushed before its bytes are written.
 
+mod body_sender;
 mod byte_stream;
 mod pings;
 mod stream;
@@ -19,7 +20,6 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use h2::Reason;
 use h2::client::{Connection, SendRequest};
-use http_body::Body as _;
 use tokio::sync::oneshot;
 
 use self::byte_stream::Chunk;
@@ -44,6 +44,7 @@ const MAX_OUTPUT_BYTES: usize = 64 << 10;
 pub(super) struct Http2Session {
     inner: Arc<ConnectionInner>,
     link: Arc<Link>,
+    socket: Socket,
     receipts: Receipts,
     connection: Connection<Socket, Chunk>,
     /// `None` when no more streams are opened. h2 then closes the connection after the last one.
@@ -72,10 +73,11 @@ impl Http2Session {
         builder.max_send_buffer_size(MAX_OUTPUT_BYTES).max_header_list_size(options.max_head_bytes).enable_push(false);
         let (requests, mut connection) = builder.handshake(socket.clone()).await.map_err(io::Error::other)?;
         let ping_pong = connection.ping_pong().expect("nobody has taken it before");
-        let pings = pings::run(ping_pong, link.clone(), ping_requests, socket, options.keep_alive).boxed();
+        let pings = pings::run(ping_pong, link.clone(), ping_requests, socket.clone(), options.keep_alive).boxed();
         Ok(Self {
             inner,
             link,
+            socket,
             receipts,
             connection,
             requests: Some(requests),
@@ -101,6 +103,7 @@ impl Http2Session {
         .await;
         // This ends all streams. Those that the server has not processed return to the queue before the report.
         drop((self.connection, self.pings));
+        self.socket.drop_receipts();
         while self.streams.next().await.is_some() {}
         if let Some(report) = report {
             let _ = report.send(reason);
@@ -155,7 +158,7 @@ impl Http2Session {
         let Some(requests) = &mut self.requests else { return };
         let (id, is_request) = (job.id, matches!(job.head.kind, Kind::Request));
         let started = job.start(&self.inner, Protocol::Http2, |request, upload| {
-            let sent = requests.send_request(request, is_request && upload.is_end_stream());
+            let sent = requests.send_request(request, is_request && upload.is_empty());
             Ok((sent.map_err(|error| RequestError::Invalid(error.to_string()))?, self.link.open_stream(id)))
         });
         if let Some(((response, output), open_stream)) = started {

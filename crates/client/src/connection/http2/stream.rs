@@ -4,16 +4,15 @@ use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
 use bytes::Bytes;
 use h2::client::ResponseFuture;
 use h2::{Reason, RecvStream, SendStream};
 use http::Response;
-use tokio::time::{Instant, sleep};
-use wingbeat_base::grace::idle_timeout;
+use tokio::time::sleep;
 use wingbeat_base::random_fraction;
 
+use super::body_sender::BodySender;
 use super::byte_stream::{Chunk, Http2Bytes};
 use crate::connection::error::RequestError;
 use crate::connection::exchange::Part;
@@ -22,7 +21,6 @@ use crate::connection::inner::ConnectionInner;
 use crate::connection::job::{Job, Reply, Upgraded, send_interim};
 use crate::connection::link::{Link, OpenStream};
 use crate::connection::socket::Receipts;
-use crate::connection::upload::{Piece, Upload};
 
 pub(super) struct Http2Stream {
     pub(super) inner: Arc<ConnectionInner>,
@@ -85,9 +83,12 @@ impl Http2Stream {
 
     /// Sends the body, and passes the head of the response to the caller.
     async fn exchange(&mut self, job: &mut Job, mut response: ResponseFuture) -> Result<(), Rest> {
+        // This is `None` once the body is written.
+        let mut report = Some(job.upload_reporter());
         let Job { head, upload, replies, is_answered, .. } = job;
-        let mut sending = pin!(send_body(&mut self.output, upload, &self.link, self.inner.options.write_timeout));
-        let (mut has_interim, mut is_sent) = (false, false);
+        let Self { inner, link, receipts, output, .. } = self;
+        let mut sending = pin!(BodySender { output, link, receipts, options: &inner.options }.send(upload));
+        let mut has_interim = false;
         let response = poll_fn(|cx| {
             while let Poll::Ready(Some(Ok(interim))) = response.poll_informational(cx) {
                 has_interim = true;
@@ -102,14 +103,16 @@ impl Http2Stream {
                     }
                 }));
             }
-            if !is_sent {
+            if report.is_some() {
                 ready!(sending.as_mut().poll(cx)).map_err(Rest::Failed)?;
-                is_sent = true;
+            }
+            if let Some(report) = report.take() {
+                report(true);
             }
             Poll::Pending
         });
         let response = response.await?;
-        self.link.answered.cancel();
+        link.answered.cancel();
         if !matches!(head.kind, Kind::Request) && response.status().is_success() {
             return Err(Rest::Upgraded(response));
         }
@@ -117,7 +120,13 @@ impl Http2Stream {
         let open_stream = (!input.is_end_stream()).then(|| self.open_stream.clone());
         *is_answered = true;
         let _ = replies.try_send(Reply::Http2(Response::from_parts(head, ()), Http2Body { input, open_stream }));
-        if is_sent { Ok(()) } else { sending.await.map_err(Rest::Failed) }
+        let Some(report) = report else { return Ok(()) };
+        sending.await.map_err(Rest::Failed)?;
+        // The response has come first, so it does not show that the server has the body. The answer to a Ping does. If
+        // the program ended before it, the server's next frame would reset the TCP connection with the unread bytes.
+        inner.closing.run_until_cancelled(link.ping()).await;
+        report(true);
+        Ok(())
     }
 }
 
@@ -125,53 +134,6 @@ impl Http2Stream {
 /// only to the streams above that ID.
 fn is_unprocessed(error: &h2::Error) -> bool {
     error.is_remote() && (error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM))
-}
-
-async fn send_body(
-    output: &mut SendStream<Chunk>,
-    upload: &mut Upload,
-    link: &Link,
-    limit: Duration,
-) -> Result<(), RequestError> {
-    let pieces = match upload {
-        Upload::Whole(body) => return send_data(output, body.clone(), true, link, limit).await,
-        Upload::Pieces(pieces) => pieces,
-    };
-    loop {
-        let piece = poll_fn(|cx| match output.poll_reset(cx) {
-            Poll::Ready(reset) => Poll::Ready(Err(reset.map_or_else(|error| failed(&error), RequestError::Reset))),
-            Poll::Pending => pieces.poll_next(cx).map(|piece| piece.ok_or(RequestError::Over(None))),
-        });
-        let ended = match piece.await? {
-            Piece::Data(data) => {
-                send_data(output, data, false, link, limit).await?;
-                continue;
-            }
-            Piece::End(None) => output.send_data(Bytes::new().into(), true),
-            Piece::End(Some(trailers)) => output.send_trailers(trailers),
-        };
-        return ended.map(|()| pieces.handle_passed_on()).map_err(|error| failed(&error));
-    }
-}
-
-/// Each part of `data` that the server accepts restarts the timeout. A whole body may also wait while the server reads
-/// those of other requests, because the timeout of its response limits that.
-async fn send_data(
-    output: &mut SendStream<Chunk>,
-    mut data: Bytes,
-    is_whole: bool,
-    link: &Link,
-    limit: Duration,
-) -> Result<(), RequestError> {
-    while !data.is_empty() {
-        let begin = Instant::now();
-        let latest = || link.lock().uploaded_at.filter(|_| is_whole).unwrap_or(begin).max(begin);
-        let capacity = idle_timeout(limit, latest, poll_fn(|cx| poll_capacity(output, cx, data.len()))).await;
-        let chunk = data.split_to(capacity.map_err(|_| RequestError::TimedOut(limit))??);
-        link.lock().uploaded_at = Some(Instant::now());
-        output.send_data(chunk.into(), is_whole && data.is_empty()).map_err(|error| failed(&error))?;
-    }
-    Ok(())
 }
 
 /// Waits until flow control allows to send, and returns how many of the `wanted` bytes.

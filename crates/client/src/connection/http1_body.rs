@@ -1,0 +1,101 @@
+//! The body of a request as hyper sends it over HTTP/1.1. hyper does not say when it has written a body. It flushes the
+//! socket only when its buffer is empty, so the body is written at the first flush after hyper has taken its end.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use http_body::{Body, Frame};
+use tokio::sync::oneshot;
+
+use super::error::RequestError;
+use super::event::Protocol;
+use super::framing::Framing;
+use super::socket::Receipts;
+use super::upload::{Piece, Upload};
+
+pub(super) struct Http1Body {
+    pub(super) upload: Upload,
+    framing: Framing,
+    /// Answered when the whole body is written. `None` after the end of the body.
+    receipt: Option<oneshot::Sender<()>>,
+    receipts: Receipts,
+}
+
+impl Http1Body {
+    pub(super) fn new(upload: Upload, framing: Framing, receipt: oneshot::Sender<()>, receipts: Receipts) -> Self {
+        let mut body = Self { upload, framing, receipt: Some(receipt), receipts };
+        if body.upload.is_empty() || body.framing.is_complete() {
+            body.handle_end();
+        }
+        body
+    }
+
+    fn handle_end(&mut self) {
+        if let Some(receipt) = self.receipt.take() {
+            let _ = self.receipts.send(receipt);
+        }
+    }
+
+    /// `piece` is `None` if the application has dropped the request before the end of its body. The request must fail
+    /// then, or the server would take the body for complete.
+    fn frame(&mut self, piece: Option<Piece>) -> Result<Option<Frame<Bytes>>, RequestError> {
+        match piece.ok_or(RequestError::Over(None))? {
+            Piece::Data(data) => {
+                self.framing.add_piece(data.len())?;
+                if self.framing.is_complete() || matches!(self.upload, Upload::Whole(_)) {
+                    self.handle_end();
+                }
+                Ok(Some(Frame::data(data)))
+            }
+            Piece::End(trailers) => {
+                // The caller's trailers were checked for HTTP/2 if an earlier connection has refused the request.
+                self.framing.check_end(trailers.as_ref(), Protocol::Http1)?;
+                self.handle_end();
+                Ok(trailers.map(Frame::trailers))
+            }
+        }
+    }
+}
+
+impl Body for Http1Body {
+    type Data = Bytes;
+    type Error = RequestError;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, RequestError>>> {
+        if self.is_end_stream() {
+            return Poll::Ready(None);
+        }
+        let piece = match &mut self.upload {
+            Upload::Whole(body) => Some(Piece::Data(body.clone())),
+            Upload::Pieces(pieces) => ready!(pieces.poll_next(cx)),
+        };
+        Poll::Ready(self.frame(piece).transpose())
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.receipt.is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::BodyExt as _;
+    use tokio::sync::mpsc;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn cl_gn28_a_body_without_its_end_is_an_error() {
+        for (end, is_whole) in [(Some(Piece::End(None)), true), (None, false)] {
+            let (upload, pieces) = Upload::in_pieces();
+            let body = Http1Body::new(upload, Framing::default(), oneshot::channel().0, mpsc::unbounded_channel().0);
+            let caller = async move {
+                for piece in [Piece::Data(Bytes::from_static(b"half"))].into_iter().chain(end) {
+                    assert!(pieces.send((piece, oneshot::channel().0)).await.is_ok());
+                }
+            };
+            assert_eq!(tokio::join!(caller, body.collect()).1.is_ok(), is_whole);
+        }
+    }
+}

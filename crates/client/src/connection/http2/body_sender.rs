@@ -1,0 +1,109 @@
+//! Sends the body of a request over HTTP/2, as fast as flow control allows, until its last byte is written.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use h2::SendStream;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+use wingbeat_base::grace::{deadline_after, idle_timeout};
+
+use super::byte_stream::Chunk;
+use super::stream::{failed, poll_capacity};
+use crate::connection::error::RequestError;
+use crate::connection::job::cut;
+use crate::connection::link::Link;
+use crate::connection::options::ConnectionOptions;
+use crate::connection::socket::Receipts;
+use crate::connection::upload::{Piece, Pieces, Upload};
+
+pub(super) struct BodySender<'a> {
+    pub(super) output: &'a mut SendStream<Chunk>,
+    pub(super) link: &'a Link,
+    pub(super) receipts: &'a Receipts,
+    pub(super) options: &'a ConnectionOptions,
+}
+
+/// Answered when a chunk is written. `None` if there was nothing to write.
+type Receipt = Option<oneshot::Receiver<()>>;
+
+impl BodySender<'_> {
+    pub(super) async fn send(mut self, upload: &mut Upload) -> Result<(), RequestError> {
+        match upload {
+            Upload::Whole(body) => {
+                let receipt = self.send_data(body.clone(), true).await?;
+                self.written(receipt, true).await
+            }
+            Upload::Pieces(pieces) => self.send_pieces(pieces).await,
+        }
+    }
+
+    async fn send_pieces(&mut self, pieces: &mut Pieces) -> Result<(), RequestError> {
+        let mut latest = None;
+        let trailers = loop {
+            let piece = poll_fn(|cx| match poll_reset(self.output, cx) {
+                Poll::Ready(error) => Poll::Ready(Err(error)),
+                Poll::Pending => pieces.poll_next(cx).map(|piece| piece.ok_or(RequestError::Over(None))),
+            });
+            match piece.await? {
+                Piece::Data(data) => latest = self.send_data(data, false).await?.or(latest),
+                Piece::End(trailers) => break trailers,
+            }
+        };
+        // Trailers cannot carry a receipt. Once no data waits before them, the next flush includes them.
+        self.written(latest, false).await?;
+        let ended = match trailers {
+            None => self.output.send_data(Bytes::new().into(), true),
+            Some(trailers) => self.output.send_trailers(trailers),
+        };
+        ended.map_err(|error| failed(&error))?;
+        pieces.handle_passed_on();
+        let (receipt, flushed) = oneshot::channel();
+        let _ = self.receipts.send(receipt);
+        self.written(Some(flushed), false).await
+    }
+
+    async fn send_data(&mut self, mut data: Bytes, is_whole: bool) -> Result<Receipt, RequestError> {
+        let mut receipt = None;
+        while !data.is_empty() {
+            let capacity = self.wait(is_whole, |output, cx| poll_capacity(output, cx, data.len())).await?;
+            let (chunk, written) = Chunk::with_receipt(data.split_to(capacity), self.receipts);
+            self.link.lock().uploaded_at = Some(Instant::now());
+            self.output.send_data(chunk, is_whole && data.is_empty()).map_err(|error| failed(&error))?;
+            receipt = Some(written);
+        }
+        Ok(receipt)
+    }
+
+    async fn written(&mut self, receipt: Receipt, is_whole: bool) -> Result<(), RequestError> {
+        let Some(mut receipt) = receipt else { return Ok(()) };
+        self.wait(is_whole, |output, cx| {
+            let written = ready!(Pin::new(&mut receipt).poll(cx));
+            Poll::Ready(
+                written.map_err(|_| if let Poll::Ready(error) = poll_reset(output, cx) { error } else { cut() }),
+            )
+        })
+        .await
+    }
+
+    /// Waits for the server within the write timeout. A whole body may also wait while the server reads those of other
+    /// requests, for as long as a response may take.
+    async fn wait<T>(
+        &mut self,
+        is_whole: bool,
+        mut poll: impl FnMut(&mut SendStream<Chunk>, &mut Context<'_>) -> Poll<Result<T, RequestError>>,
+    ) -> Result<T, RequestError> {
+        let (begin, limit, link) = (Instant::now(), self.options.write_timeout, self.link);
+        let end = deadline_after(begin, self.options.response_timeout);
+        let latest = || link.lock().uploaded_at.filter(|_| is_whole).unwrap_or(begin).clamp(begin, end);
+        let waited = idle_timeout(limit, latest, poll_fn(|cx| poll(self.output, cx))).await;
+        waited.map_err(|_| RequestError::TimedOut(limit))?
+    }
+}
+
+/// Ready when the server has reset the stream, or the connection has failed.
+fn poll_reset(output: &mut SendStream<Chunk>, cx: &mut Context<'_>) -> Poll<RequestError> {
+    output.poll_reset(cx).map(|reset| reset.map_or_else(|error| failed(&error), RequestError::Reset))
+}
