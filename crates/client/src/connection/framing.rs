@@ -122,7 +122,7 @@ pub(super) fn add_framing(request: &mut Request<()>, upload: &Upload, protocol: 
     match upload {
         _ if headers.contains_key(CONTENT_LENGTH) || headers.contains_key(TRANSFER_ENCODING) => {}
         Upload::Whole(body) if expects_body || !body.is_empty() => {
-            _ = headers.insert(CONTENT_LENGTH, body.len().into())
+            headers.insert(CONTENT_LENGTH, body.len().into());
         }
         Upload::Pieces(_) if protocol == Protocol::Http1 => {
             if is_connect {

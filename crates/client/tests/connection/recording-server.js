@@ -38,6 +38,21 @@ function record(request) {
 }
 
 /**
+ * Ends the connection, or resets the stream with `code`.
+ * @param {Request} request
+ * @param {number} code
+ */
+function stopUpload(request, code) {
+  if ("stream" in request) {
+    // The reset must follow the response.
+    const { stream } = request;
+    stream.session?.ping(() => stream.session?.ping(() => stream.close(code)));
+  } else {
+    request.socket.end(() => request.socket.destroy());
+  }
+}
+
+/**
  * @param {Request} request
  * @param {Response} response
  */
@@ -46,24 +61,22 @@ async function serve(request, response) {
   /** @param {number} status */
   const answer = (status, text = "answer") => Object.assign(response, { statusCode: status }).end(text);
   const behaviour = path.split("/")[1];
-  if (behaviour === "report") return answer(200, (await reports.get(path.slice("/report".length))) ?? "nothing");
-  if (behaviour === "late" || behaviour === "early") {
+  if (behaviour === "report") {
+    answer(200, (await reports.get(path.slice("/report".length))) ?? "nothing");
+  } else if (behaviour === "late" || behaviour === "early") {
     const report = record(request);
     reports.set(path, report);
     if (behaviour === "late") await report;
-    return answer(behaviour === "late" ? 200 : 202);
+    answer(behaviour === "late" ? 200 : 202);
+  } else {
+    // The other behaviours stop reading. Node would discard a body that nobody has begun to read.
+    request.once("data", () => {
+      request.pause();
+      answer(behaviour === "refuse" ? 413 : 202);
+      if (behaviour === "decline") stopUpload(request, http2.constants.NGHTTP2_NO_ERROR);
+      if (behaviour === "abort") stopUpload(request, http2.constants.NGHTTP2_INTERNAL_ERROR);
+    });
   }
-  // The other behaviours stop reading. Node would discard a body that nobody has begun to read.
-  request.once("data", () => {
-    request.pause();
-    answer(behaviour === "refuse" ? 413 : 202);
-    if (behaviour === "refuse") return;
-    if (!("stream" in request)) return request.socket.end(() => request.socket.destroy());
-    const { NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR } = http2.constants;
-    const code = behaviour === "decline" ? NGHTTP2_NO_ERROR : NGHTTP2_INTERNAL_ERROR;
-    // The reset must follow the response.
-    request.stream.session?.ping(() => request.stream.session?.ping(() => request.stream.close(code)));
-  });
 }
 
 const server = process.argv.at(-1) === "2" ? http2.createServer(serve) : http.createServer(serve);
