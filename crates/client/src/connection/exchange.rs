@@ -6,6 +6,7 @@ use std::fmt;
 use bytes::{Bytes, BytesMut};
 use h2::Reason;
 use http::{HeaderMap, Response};
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use wingbeat_base::grace::{Grace, deadline_after};
@@ -77,7 +78,8 @@ impl Exchange {
     ///
     /// A server may respond before it has read the body of the request. After a status from 200 to 299, `None` comes
     /// only when that body is written, or an HTTP/2 server has declined the rest of it (RFC 9113 §8.1). It does not
-    /// wait for a body in pieces that you have not finished; [`finish`](Self::finish) does.
+    /// wait for a body in pieces that you have not finished; [`finish`](Self::finish) does. After any other status, the
+    /// end of the response cancels the rest of the body.
     ///
     /// # Errors
     /// The request failed, the server did not respond in time, or it reported success and the body could not be
@@ -94,7 +96,11 @@ impl Exchange {
         }
         if matches!(self.stage, Stage::Uploading) {
             let is_accepted = self.head.as_ref().is_some_and(|head| head.status().is_success());
-            if is_accepted && self.pieces.is_none() {
+            if !is_accepted {
+                // The server may never read the rest, and the next request must not wait for that (RFC 9112 §9.5).
+                self.ticket.cancel();
+                self.pieces = None;
+            } else if self.has_body_ended() {
                 match self.ticket.written().await {
                     Ok(()) | Err(RequestError::Reset(Reason::NO_ERROR)) => {}
                     Err(error) => return Err(self.fail(error)),
@@ -103,6 +109,11 @@ impl Exchange {
             self.stage = Stage::Ended;
         }
         Ok(None)
+    }
+
+    /// Whether the connection needs no more from the caller. Over HTTP/1.1, `Content-Length` ends a body by itself.
+    fn has_body_ended(&self) -> bool {
+        self.pieces.is_none() || (self.framing.is_complete() && self.ticket.protocol() == Some(Protocol::Http1))
     }
 
     async fn recv_in_time(&mut self) -> Result<Option<Part>, RequestError> {
@@ -134,17 +145,18 @@ impl Exchange {
     /// Receives the complete response, without interim responses and trailers. Its body lacks the pieces that
     /// [`recv`](Self::recv) has already returned. Not cancel-safe: dropping the future cancels the request.
     ///
-    /// This drops the exchange, so it cancels the rest of a body that the server has refused, or that you have not
-    /// finished.
+    /// This drops the exchange, so it cancels a body that you have not finished.
     ///
     /// # Errors
     /// The same as [`recv`](Self::recv), and [`RequestError::TooLarge`] if the body exceeds
     /// [`max_body_bytes`](super::ConnectionOptions::max_body_bytes). It also fails if the request has already failed or
     /// was cancelled.
     pub async fn response(mut self) -> Result<Response<Bytes>, RequestError> {
-        if self.framing.is_complete() && self.pieces.is_some() {
-            // The pieces have reached their `Content-Length`. If the end cannot be sent, `recv` says why.
-            let _ = self.send_piece(Piece::End(None)).await;
+        if self.framing.is_complete() {
+            // The pieces have reached their `Content-Length`. Their end must not be awaited here: the server may refuse
+            // them, or read on only when its response is read. If the end cannot be sent, `recv` says why.
+            let end = (Piece::End(None), oneshot::channel().0);
+            self.pieces.take_if(|pieces| !matches!(pieces.try_send(end), Err(TrySendError::Full(_))));
         }
         let (mut body, max_bytes) = (BytesMut::new(), self.ticket.inner.options.max_body_bytes);
         while let Some(part) = self.recv().await? {
@@ -162,14 +174,13 @@ impl Exchange {
         Ok(self.head.ok_or_else(cut)?.map(|()| body.freeze()))
     }
 
-    /// Sends a piece of the body, and waits until the connection has space for it. This also works after the response
-    /// has ended. Not cancel-safe: part of it may have been sent.
+    /// Sends a piece of the body, and waits until the connection has space for it. This also works after the end
+    /// of a response with a status from 200 to 299. Not cancel-safe: part of it may have been sent.
     ///
     /// # Errors
     /// The request has failed, the body was [finished](Self::finish) or would exceed its `Content-Length`, or the
     /// server did not read in time. If the server has stopped the upload, you can still receive its response.
     pub async fn send(&mut self, data: Bytes) -> Result<(), RequestError> {
-        self.framing.add_piece(data.len())?;
         self.send_piece(Piece::Data(data)).await
     }
 
@@ -192,11 +203,16 @@ impl Exchange {
         let (pieces, is_end) = (self.pieces.as_ref().ok_or_else(body_finished)?, matches!(piece, Piece::End(_)));
         let (receipt, passed_on) = oneshot::channel();
         let sending = async {
-            let is_taken = pieces.send((piece, receipt)).await.is_ok();
+            // A piece counts only once it is queued, because `recv` may wait until the counted bytes are written.
+            let permit = pieces.reserve().await;
+            if let Piece::Data(data) = &piece {
+                self.framing.add_piece(data.len())?;
+            }
+            let is_taken = permit.map(|permit| permit.send((piece, receipt))).is_ok();
             let _ = passed_on.await;
-            is_taken
+            Ok(is_taken)
         };
-        let sent = self.ticket.run(sending).await;
+        let sent = self.ticket.run(sending).await.and_then(|sent| sent);
         self.pieces.take_if(|_| is_end);
         let sent = match self.ticket.error().map_or(sent, Err) {
             Ok(true) => Ok(()),

@@ -134,3 +134,15 @@ pub(super) fn add_framing(request: &mut Request<()>, upload: &Upload, protocol: 
     }
     Ok(())
 }
+
+/// Replaces `Transfer-Encoding` with a length, for HTTP/1.0. hyper would send the request without its body.
+pub(super) fn remove_chunking(headers: &mut HeaderMap, upload: &Upload) -> Result<(), RequestError> {
+    if headers.remove(TRANSFER_ENCODING).is_some() {
+        let Upload::Whole(body) = upload else {
+            let error = "the server uses HTTP/1.0, so a body in pieces needs the header `Content-Length`";
+            return Err(RequestError::Invalid(error.to_owned()));
+        };
+        headers.insert(CONTENT_LENGTH, body.len().into());
+    }
+    Ok(())
+}

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use http::{Method, Response, StatusCode};
+use http::{Method, Response, StatusCode, Version};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{Builder, Connection, SendRequest};
@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use super::error::{Lost, RequestError};
 use super::event::Protocol;
 use super::exchange::Part;
-use super::framing::Framing;
+use super::framing::{Framing, remove_chunking};
 use super::head::Kind;
 use super::http1_body::Http1Body;
 use super::inner::ConnectionInner;
@@ -154,8 +154,11 @@ impl Http1Session {
     async fn ask(&self, sender: &mut SendRequest<Http1Body>, job: &mut Job, receipt: oneshot::Sender<()>) -> Outcome {
         let (replies, read_bytes) = (job.replies.clone(), self.socket.read_bytes());
         let is_whole = matches!(job.upload, Upload::Whole(_));
-        let (id, link) = (job.id, &self.link);
-        let started = job.start(&self.inner, Protocol::Http1, |request, upload| {
+        let (id, link, is_http10) = (job.id, &self.link, self.link.lock().is_http10);
+        let started = job.start(&self.inner, Protocol::Http1, |mut request, upload| {
+            if is_http10 {
+                remove_chunking(request.headers_mut(), upload)?;
+            }
             let framing = Framing::new(request.headers(), upload)?;
             let upload = match upload {
                 Upload::Whole(body) => Upload::Whole(body.clone()),
@@ -191,6 +194,7 @@ impl Http1Session {
         };
         self.link.answered.cancel();
         let (head, body) = response.into_parts();
+        self.link.lock().is_http10 = head.version == Version::HTTP_10;
         let is_accepted = match job.head.kind {
             Kind::Request => false,
             Kind::Tunnel if job.head.request.method() == Method::CONNECT => head.status.is_success(),

@@ -37,6 +37,8 @@ pub(super) struct LinkState {
     lost: BTreeSet<StreamId>,
     /// Whether a WebSocket or tunnel has the HTTP/1.1 connection.
     pub(super) is_taken: bool,
+    /// Whether the latest response had the version HTTP/1.0. hyper then sends the next request in that version.
+    pub(super) is_http10: bool,
     pub(super) takes_websockets: Option<bool>,
     pub(super) rtt: Option<Duration>,
     /// When flow control last allowed a part of any request's body.

@@ -205,7 +205,7 @@ impl Connection {
 
     /// The same as [`request`](Self::request), but you send the body with [`Exchange::send`] and end it with
     /// [`Exchange::finish`]. Only HTTP/2 sends such a request again, and only within the first MiB of its body.
-    /// You can go on sending after the response has ended.
+    /// You can go on sending after the end of a response with a status from 200 to 299.
     ///
     /// # Errors
     /// The request was not sent.

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep};
 use wingbeat_client::connection::{Connection, ConnectionOptions, Exchange, Protocols, RequestError};
 
-use super::dials::{in_time, open, open_http2, open_with, read_to_end, status};
+use super::dials::{Dials, in_time, open, open_http2, open_with, read_to_end, status};
 use super::frames::{END_STREAM, Frames};
 use crate::support::read_request;
 
@@ -130,4 +130,75 @@ async fn a_failed_exchange_has_no_response() {
     let mut exchange = upload(&connection).await;
     exchange.cancel();
     assert!(matches!(exchange.response().await, Err(RequestError::Over(None))));
+}
+
+/// Answers the first request with 413, accepts none of its body, and keeps all connections open.
+async fn refuse(mut dials: Dials, protocols: Protocols) {
+    let mut stream = dials.accept().await;
+    if protocols == Protocols::Http2 {
+        let mut frames = Frames::accept(stream).await;
+        let id = frames.request().await;
+        frames.refuse(id).await;
+        while frames.next().await.is_some() {}
+    } else {
+        read_request(&mut stream).await;
+        stream.write_all(b"HTTP/1.1 413 Content Too Large\r\nContent-Length: 0\r\n\r\n").await.unwrap();
+        let _next = dials.accept().await;
+        std::future::pending::<()>().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_upload_frees_the_connection_although_the_caller_keeps_the_exchange() {
+    for protocols in [Protocols::Http1, Protocols::Http2] {
+        for is_whole in [false, true] {
+            let mut options = ConnectionOptions::default().with_protocols(protocols);
+            options.max_streams = 1;
+            let (connection, _events, dials) = open_with(options);
+            tokio::spawn(refuse(dials, protocols));
+            let mut refused = match is_whole {
+                true => upload(&connection).await,
+                false => connection.request_in_pieces(Request::post("/").body(()).unwrap()).await.unwrap(),
+            };
+            while refused.recv().await.unwrap().is_some() {}
+            let begin = Instant::now();
+            let next = connection.request(Request::get("/").body("").unwrap()).await;
+            assert_eq!(
+                (next.err().map(|error| error.to_string()), begin.elapsed().as_secs()),
+                (None, 0),
+                "{protocols:?}"
+            );
+            refused.send(Bytes::from_static(b"more")).await.unwrap_err();
+            assert_eq!(refused.response().await.unwrap().status(), 413);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_does_not_wait_for_pieces_that_have_reached_their_length() {
+    let ((connection, _events, dials), begin) = (open(), Instant::now());
+    tokio::spawn(refuse(dials, Protocols::Http1));
+    let request = Request::post("/").header("content-length", BYTES).body(()).unwrap();
+    let mut exchange = connection.request_in_pieces(request).await.unwrap();
+    exchange.send(Bytes::from(vec![7; BYTES])).await.unwrap();
+    assert_eq!((exchange.response().await.unwrap().status().as_u16(), begin.elapsed().as_secs()), (413, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn recv_waits_for_pieces_that_have_reached_their_length() {
+    let (connection, _events, mut dials) = open();
+    let server = async {
+        let mut stream = dials.accept().await;
+        let (_, early) = read_request(&mut stream).await;
+        stream.write_all(ACCEPTED).await.unwrap();
+        sleep(Duration::from_secs(1)).await;
+        stream.read_exact(&mut vec![0; BYTES - early.len()]).await.unwrap();
+    };
+    let client = async {
+        let request = Request::post("/").header("content-length", BYTES).body(()).unwrap();
+        let mut exchange = connection.request_in_pieces(request).await.unwrap();
+        exchange.send(Bytes::from(vec![7; BYTES])).await.unwrap();
+        while exchange.recv().await.unwrap().is_some() {}
+    };
+    tokio::join!(server, client);
 }

@@ -71,6 +71,11 @@ impl Frames {
         self.send(HEADERS, END_HEADERS | flags, id, &[0x88]).await;
     }
 
+    /// Sends a whole response with the status 413.
+    pub(super) async fn refuse(&mut self, id: u32) {
+        self.send(HEADERS, END_HEADERS | END_STREAM, id, b"\x08\x03413").await;
+    }
+
     pub(super) async fn go_away(&mut self, last_id: u32) {
         self.send(GOAWAY, 0, 0, &[last_id.to_be_bytes(), [0; 4]].concat()).await;
     }

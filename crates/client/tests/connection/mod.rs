@@ -10,6 +10,7 @@ mod ends;
 mod flushes;
 mod frames;
 mod life;
+mod old_servers;
 mod patience;
 mod proxies;
 // The tests for Windows also run under wine, which has no Node.
