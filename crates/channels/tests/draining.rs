@@ -119,10 +119,23 @@ async fn ch_r25_the_defaults_are_those_of_phoenix() {
         (options.batch_size, options.batch_interval, options.shutdown),
         (10_000, Duration::from_secs(2), Duration::from_secs(30))
     );
-    let (endpoint, sockets, seen) = endpoint(Drainer::default(), 3).await;
+    let (endpoint, sockets, seen) = endpoint(Drainer::new(options), 3).await;
     endpoint.drain(Drain::default().with_batches(1, Duration::from_secs(3600))).await;
     assert_eq!(seen.rounds(), [(3, 3, 1, 1)], "the mount's own steps count");
     assert_eq!(codes(&sockets).await, [1012; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_default_drainer_spreads_all_clients_over_half_of_the_time() {
+    for (within, batch) in [(Duration::from_secs(30), 100), (Duration::from_secs(2), 150)] {
+        let (endpoint, sockets, seen) = endpoint(Drainer::default(), 1_500).await;
+        endpoint.drain(Drain::default().with_within(within)).await;
+        let counts = Vec::from_iter(seen.rounds().iter().map(|round| round.0));
+        // The pauses are random, so several batches may be left when half of the time is over.
+        let (_, timely) = counts.split_last().expect("a round");
+        assert!(timely.len() >= 6 && timely.iter().all(|count| *count == batch), "{counts:?}");
+        assert_eq!(codes(&sockets).await, [1012; 1_500]);
+    }
 }
 
 /// After half of the time, all remaining connections are closed at once.

@@ -11,7 +11,8 @@ use wingbeat_transport::{CloseCode, Drain, DrainRound};
 
 use crate::telemetry::{Telemetry, enabled, log_at};
 
-/// The steps in which connections are closed when the server [drains](crate::Running::drain).
+/// Fixed steps in which connections are closed when the server [drains](crate::Running::drain). The defaults are those of
+/// Phoenix; [`Drainer::default`] takes smaller steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DrainOptions {
@@ -60,8 +61,14 @@ impl DrainOptions {
 
 /// Whether and how the connections of a mount are drained. Clients get the close code 1012 and reconnect. Channels end
 /// with [`Reason::Draining`](crate::Reason::Draining).
+///
+/// The default closes 100 connections about every 100 ms. If that would take more than half of the drain's time, or
+/// more than 15 s, it closes as many more in each batch as it needs to finish by then.
 #[derive(Clone)]
-pub struct Drainer(Plan);
+pub struct Drainer {
+    plan: Plan,
+    has_growing_batches: bool,
+}
 
 type Plan = Arc<dyn Fn() -> Option<DrainOptions> + Send + Sync>;
 
@@ -78,7 +85,7 @@ impl Drainer {
 
     /// Calls `plan` when the server drains, once for each worker. `None` does the same as [`off`](Self::off).
     pub fn dynamic(plan: impl Fn() -> Option<DrainOptions> + Send + Sync + 'static) -> Self {
-        Self(Arc::new(plan))
+        Self { plan: Arc::new(plan), has_growing_batches: false }
     }
 
     /// Creates the transport's drainer for one mount. `socket` is the type of its sockets.
@@ -88,14 +95,15 @@ impl Drainer {
         log: Option<Level>,
         telemetry: &Arc<Telemetry>,
     ) -> Arc<dyn wingbeat_transport::Drainer> {
-        let (plan, telemetry) = (self.0.clone(), telemetry.clone());
-        Arc::new(MountDrainer { plan, socket, log, planned_log: OnceLock::new(), telemetry })
+        let (drainer, telemetry) = (self.clone(), telemetry.clone());
+        Arc::new(MountDrainer { drainer, socket, log, planned_log: OnceLock::new(), telemetry })
     }
 }
 
 impl Default for Drainer {
     fn default() -> Self {
-        Self::new(DrainOptions::default())
+        let Drain { batch, interval, .. } = Drain::default();
+        Self { has_growing_batches: true, ..Self::new(DrainOptions::default().with_batches(batch, interval)) }
     }
 }
 
@@ -107,7 +115,7 @@ impl fmt::Debug for Drainer {
 
 /// The transport's drainer for one mount.
 struct MountDrainer {
-    plan: Plan,
+    drainer: Drainer,
     socket: &'static str,
     log: Option<Level>,
     /// The log level of the first plan, if there was one.
@@ -118,10 +126,14 @@ struct MountDrainer {
 impl wingbeat_transport::Drainer for MountDrainer {
     fn plan(&self, _: &Drain) -> Option<Drain> {
         self.telemetry.note_draining();
-        let DrainOptions { batch_size, batch_interval, shutdown, log } = (self.plan)()?;
+        let DrainOptions { batch_size, batch_interval, shutdown, log } = (self.drainer.plan)()?;
         self.planned_log.get_or_init(|| log);
         let drain = Drain::default().with_code(CloseCode::SERVICE_RESTART, "");
         Some(drain.with_batches(batch_size, batch_interval).with_within(shutdown))
+    }
+
+    fn has_growing_batches(&self) -> bool {
+        self.drainer.has_growing_batches
     }
 
     fn handle_round(&self, round: &DrainRound) {

@@ -57,6 +57,13 @@ pub trait Drainer: Send + Sync + std::fmt::Debug {
     /// `asked.within`. `None` closes all connections of the group at once, with 1001.
     fn plan(&self, asked: &Drain) -> Option<Drain>;
 
+    /// Whether the batches grow until all of them fit into the first half of the drain. Only for the crate
+    /// `wingbeat-channels`: it may change in any release.
+    #[doc(hidden)]
+    fn has_growing_batches(&self) -> bool {
+        false
+    }
+
     /// A worker has closed a batch of the connections.
     #[allow(unused_variables)]
     fn handle_round(&self, round: &DrainRound) {}
