@@ -80,11 +80,11 @@ impl Envelope {
         payload: PayloadRef<'_>,
         max_bytes: usize,
     ) -> Result<Bytes, TooLarge> {
+        let bytes = Self::size(origin, topic, event, payload);
         let (kind, payload) = match payload {
             PayloadRef::Json(json) => (JSON, json.get().as_bytes()),
             PayloadRef::Binary(bytes) => (BINARY, bytes),
         };
-        let bytes = 2 + 1 + origin.len() + 2 + topic.len() + 2 + event.len() + payload.len();
         TooLarge::check("an envelope", bytes, max_bytes)?;
         let origin_len = u8::try_from(origin.len());
         let too_large = |what, text: &str, max| TooLarge { what, bytes: text.len(), max };
@@ -99,6 +99,11 @@ impl Envelope {
         }
         output.extend_from_slice(payload);
         Ok(output.into())
+    }
+
+    /// The size of the encoded envelope, in bytes.
+    pub(crate) fn size(origin: &str, topic: &str, event: &str, payload: PayloadRef<'_>) -> usize {
+        2 + 1 + origin.len() + 2 + topic.len() + 2 + event.len() + payload.len()
     }
 
     /// Reads an envelope of at most `max_bytes`.

@@ -125,6 +125,7 @@ impl Inbound {
 
 /// Tells the metrics and observers of this node that it has made a broadcast.
 pub fn note_broadcast(endpoint: &EndpointHandle, topic: &Topic, event: &str, payload: &Payload) {
+    endpoint.pubsub().warn_if_too_large_for_broker(topic, [(topic, event, payload.borrow())]);
     endpoint.telemetry().note_broadcast(topic, event, payload);
 }
 

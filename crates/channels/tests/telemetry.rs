@@ -759,3 +759,22 @@ async fn failed_broadcasts_are_logged_once_a_second() {
         endpoint.run(sleep(Duration::from_secs(1))).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_without_a_broker_warns_once_of_a_broadcast_that_a_broker_would_refuse() {
+    let with_broker = TestEndpoint::start(endpoint().with_adapter(Hub::new().node("node-0123456789abcdef")));
+    let (log, _listening) = Log::listen(Level::WARN);
+    let warnings = || log.take().iter().filter(|line| line.contains("a broker would refuse")).count();
+    let send = |endpoint: &TestEndpoint, bytes| {
+        endpoint.handle().broadcast("room:1", "big", Payload::Binary(vec![0; bytes].into())).is_ok()
+    };
+    let largest = (0..1 << 20).rev().find(|bytes| send(&with_broker, *bytes)).expect("one that fits");
+    assert_eq!(warnings(), 0);
+    for endpoint in [endpoint(), endpoint().with_history("room:*", wingbeat_channels::History::default())] {
+        let alone = TestEndpoint::start(endpoint);
+        for (bytes, expected) in [(largest, 0), (largest + 1, 1), (largest + 1, 0)] {
+            assert!(send(&alone, bytes));
+            assert_eq!(warnings(), expected, "{bytes}");
+        }
+    }
+}

@@ -64,6 +64,10 @@ impl PubSub {
             return self.push_entry(messages, attempt, cluster, driver).map(Some);
         }
         self.check_queues(histories)?;
+        if let Some(first) = messages.first() {
+            let parts = messages.iter().map(|it| (&it.topic, it.event.as_str(), PayloadRef::Json(&it.payload)));
+            self.warn_if_too_large_for_broker(&first.topic, parts);
+        }
         if let Some(cluster) = self.cluster() {
             let (topic, envelope) = bundle::encode(cluster, &messages)?;
             let is_routed = |message: &BatchMessage, topic: &Topic| {

@@ -13,8 +13,11 @@ mod batch;
 mod error;
 mod histories;
 mod readiness;
+#[cfg(feature = "metrics")]
+mod reporting;
 mod sending;
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
 use wingbeat_base::random_bytes;
@@ -50,6 +53,8 @@ pub(crate) struct PubSub {
     extension: OnceLock<Weak<dyn Extension>>,
     /// The name of this node if there is no adapter.
     name: OnceLock<String>,
+    /// Whether this node has warned of a broadcast that a broker would refuse.
+    has_warned_of_size: AtomicBool,
 }
 
 impl PubSub {
@@ -62,6 +67,7 @@ impl PubSub {
             histories: OnceLock::new(),
             extension: OnceLock::new(),
             name: OnceLock::new(),
+            has_warned_of_size: AtomicBool::new(false),
         }
     }
 

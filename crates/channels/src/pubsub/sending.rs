@@ -7,12 +7,13 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, Topic, events};
+use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, PayloadRef, Topic, events};
 
 use super::error::BroadcastError;
 use super::{Histories, PubSub};
-use crate::cluster::{AdapterError, Confirmed, Subsystem, Unconfirmed};
+use crate::cluster::{AdapterError, Confirmed, DEFAULT_MAX_ENVELOPE_BYTES, Envelope, Subsystem, Unconfirmed};
 use crate::delivery::SubscriberId;
 use crate::history::{HistoryId, Kept};
 use crate::worker::Removal;
@@ -101,6 +102,28 @@ impl PubSub {
         Some((histories, histories.feed().patterns().find_keeping(topic, event)?))
     }
 
+    /// Warns once if this node has no adapter, and an adapter would refuse to send `messages` together. Otherwise the
+    /// application would find out only when it gets a second node.
+    pub(crate) fn warn_if_too_large_for_broker<'a>(
+        &self,
+        topic: &Topic,
+        messages: impl IntoIterator<Item = (&'a Topic, &'a str, PayloadRef<'a>)>,
+    ) {
+        if self.cluster().is_some() {
+            return;
+        }
+        let size = |(topic, event, payload): (&Topic, _, _)| Envelope::size(self.node_name(), topic, event, payload);
+        let bytes: usize = messages.into_iter().map(size).sum();
+        if bytes > DEFAULT_MAX_ENVELOPE_BYTES && !self.has_warned_of_size.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                topic = topic.as_str(),
+                bytes,
+                max_bytes = DEFAULT_MAX_ENVELOPE_BYTES,
+                "a broker would refuse this broadcast for its size: make it smaller before you run several nodes"
+            );
+        }
+    }
+
     /// Returns a future if the broadcast waits for the shared log.
     fn begin_broadcast(
         &self,
@@ -110,6 +133,7 @@ impl PubSub {
         except: Option<SubscriberId>,
     ) -> Result<Option<Confirmed>, BroadcastError> {
         let payload = sendable(event, payload)?;
+        self.warn_if_too_large_for_broker(topic, [(topic, event, payload.borrow())]);
         if let Some((histories, history)) = self.history_keeping(topic, event) {
             return self.keep(histories, Kept { history, topic, event, payload }, except);
         }
