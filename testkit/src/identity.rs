@@ -1,6 +1,7 @@
 //! A certificate with its key, and both ends of TLS with it.
 
 use std::io::{Read, Write};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -30,6 +31,14 @@ impl Identity {
         let names = Vec::from_iter(names.iter().map(ToString::to_string));
         let own = rcgen::generate_simple_self_signed(names).expect("a certificate");
         Self { certificate: own.cert.pem(), key: own.signing_key.serialize_pem() }
+    }
+
+    /// Creates a certificate for `localhost` that is valid from one New Year's Day to another.
+    pub fn valid(years: Range<i32>) -> Self {
+        let mut params = rcgen::CertificateParams::new(["localhost".to_owned()]).expect("a name");
+        [params.not_before, params.not_after] = [years.start, years.end].map(|year| rcgen::date_time_ymd(year, 1, 1));
+        let key = rcgen::KeyPair::generate().expect("a key");
+        Self { certificate: params.self_signed(&key).expect("a certificate").pem(), key: key.serialize_pem() }
     }
 
     /// Writes `certificate.pem` and `key.pem`, and returns their paths.

@@ -2,10 +2,13 @@
 //! depend on the names and labels, and `docs/guide/metrics.md` lists them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use metrics::{Label, Unit, counter, describe_counter, describe_gauge, gauge};
 
 use crate::observer::stats::Stats;
+
+const CERTIFICATE_END: &str = "wingbeat_tls_certificate_expiry_timestamp_seconds";
 
 /// Name, unit and description of each counter.
 const COUNTERS: &[(&str, Unit, &str)] = &[
@@ -32,6 +35,8 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("wingbeat_http_connections", Unit::Count, "Connections the HTTP server serves now"),
     ("wingbeat_inbox_commands", Unit::Count, "Commands that wait in the workers' inboxes"),
     ("wingbeat_output_bytes", Unit::Bytes, "Bytes that wait for peers that do not read"),
+    ("wingbeat_build_info", Unit::Count, "1, with the version of Wingbeat as a label"),
+    (CERTIFICATE_END, Unit::Seconds, "When the TLS certificate expires, in seconds since 1970"),
 ];
 
 /// The statuses with which the server itself answers handshakes.
@@ -98,6 +103,12 @@ pub(crate) fn describe() {
     }
     counter!("wingbeat_slow_turns_total", "callback" => "unknown").increment(0);
     counter!("wingbeat_log_lines_lost_total").increment(0);
+    gauge!("wingbeat_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1);
+}
+
+/// Reports when the certificate from `file` expires, as the time since 1970; `None` if that is unknown.
+pub(crate) fn set_certificate_end(file: String, end: Option<Duration>) {
+    gauge!(CERTIFICATE_END, "file" => file).set(end.map_or(f64::NAN, |end| end.as_secs_f64()));
 }
 
 /// Reports what has changed from `before` to `after`. It looks up each metric again, because a recorder may be

@@ -27,6 +27,7 @@ use crate::server::pauses::Pauses;
 use crate::server::publisher::Publisher;
 use crate::server::shutdown::{Order, Shutdown};
 use crate::server::spin::Spin;
+use crate::server::tls::TlsConfig;
 use crate::system::{Acceptor, Event, Events, Input};
 use crate::worker::held_output::Holds;
 use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
@@ -70,6 +71,9 @@ impl EventLoop {
         watchdog: Watchdog,
     ) -> io::Result<Self> {
         let server = &handshakes.server;
+        if id.index() == 0 {
+            server.listeners.iter().filter_map(|listener| listener.tls.as_ref()).for_each(TlsConfig::report);
+        }
         let (config, deadlines) = (&server.config, DeadlineQueue::new(clock::now()));
         let state = TurnState::new(
             id,

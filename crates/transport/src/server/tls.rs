@@ -1,9 +1,12 @@
 //! The certificate and key of a TLS listener. They can be replaced at run time.
 
+mod validity;
+
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use parking_lot::RwLock;
 use rustls::crypto::ring;
@@ -11,6 +14,7 @@ use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ProducesTickets;
 use rustls::{ServerConfig, SupportedProtocolVersion};
+use validity::Validity;
 use wingbeat_base::pem;
 
 /// The certificate and key of a listener. All clones share them, so [`reload`](Self::reload) on one clone changes all.
@@ -35,9 +39,12 @@ struct Files {
     tickets: Arc<dyn ProducesTickets>,
 }
 
-/// The configuration without HTTP/2, and the one with it.
-#[derive(Clone)]
-struct Current([Arc<ServerConfig>; 2]);
+struct Current {
+    /// The configuration without HTTP/2, and the one with it.
+    configs: [Arc<ServerConfig>; 2],
+    /// The dates of the server's own certificate. They are unknown for a configuration of the application.
+    validity: Option<Validity>,
+}
 
 const VERSIONS: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13, &rustls::version::TLS12];
 
@@ -81,10 +88,15 @@ impl TlsConfig {
     /// Reads the files again, for new connections. Returns `false` if this configuration does not come from files.
     ///
     /// # Errors
-    /// As [`from_pem_files`](Self::from_pem_files). The old certificate and key stay in use.
+    /// As [`from_pem_files`](Self::from_pem_files), and if the new certificate has expired or is not valid yet while the
+    /// old one is valid. The old certificate and key stay in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
         let Some(files) = &self.inner.files else { return Ok(false) };
-        self.set(files.load()?);
+        let (new, now) = (files.load()?, SystemTime::now());
+        if let Some(fault) = new.fault(now).filter(|_| self.inner.current.read().fault(now).is_none()) {
+            return Err(TlsError::OutOfDate { path: files.certificates.clone(), fault });
+        }
+        self.set(new);
         Ok(true)
     }
 
@@ -95,6 +107,23 @@ impl TlsConfig {
 
     fn set(&self, current: Current) {
         *self.inner.current.write() = current;
+        self.report();
+    }
+
+    /// Tells the log and the metrics when the certificate ends. A server calls this when it starts.
+    pub(crate) fn report(&self) {
+        let validity = self.inner.current.read().validity;
+        let file = self.inner.files.as_ref().map(|files| name(&files.certificates));
+        #[cfg(feature = "metrics")]
+        crate::observer::metrics::set_certificate_end(
+            file.clone().unwrap_or_default(),
+            validity.map(|validity| validity.not_after.unix_duration()),
+        );
+        let Some(validity) = validity else { return };
+        match validity.fault(SystemTime::now()) {
+            Some(fault) => tracing::warn!(file, "the TLS certificate {fault}, so clients refuse it"),
+            None => tracing::info!(file, "the TLS certificate is valid until {}", validity.not_after),
+        }
     }
 
     /// The rustls configuration for a new connection, if you accept TLS connections yourself. `offers_http2` adds `h2`
@@ -102,7 +131,7 @@ impl TlsConfig {
     #[must_use]
     pub fn server_config(&self, offers_http2: bool) -> Arc<ServerConfig> {
         let current = self.inner.current.read();
-        current.0[usize::from(offers_http2)].clone()
+        current.configs[usize::from(offers_http2)].clone()
     }
 }
 
@@ -129,23 +158,28 @@ struct Pem<'a> {
 impl Current {
     fn from_pem(chain: Pem<'_>, key: Pem<'_>, tickets: Arc<dyn ProducesTickets>) -> Result<Self, TlsError> {
         let (chain, key) = (parse_chain(chain.place, chain.text)?, parse_key(key.place, key.text)?);
+        let validity = chain.first().and_then(|own| Validity::of(own));
         let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
         let builder = builder.with_protocol_versions(VERSIONS).map_err(TlsError::Unusable)?;
         let mut config = builder.with_no_client_auth().with_single_cert(chain, key).map_err(TlsError::Unusable)?;
         config.ticketer = tickets;
-        Ok(Self::new(config))
+        Ok(Self { validity, ..Self::new(config) })
+    }
+
+    fn fault(&self, now: SystemTime) -> Option<String> {
+        self.validity?.fault(now)
     }
 
     fn new(config: ServerConfig) -> Self {
         if !config.alpn_protocols.is_empty() {
             let config = Arc::new(config);
-            return Self([config.clone(), config]);
+            return Self { configs: [config.clone(), config], validity: None };
         }
         let mut without = config;
         let mut with = without.clone();
         without.alpn_protocols = vec![b"http/1.1".to_vec()];
         with.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Self([Arc::new(without), Arc::new(with)])
+        Self { configs: [Arc::new(without), Arc::new(with)], validity: None }
     }
 }
 
@@ -189,6 +223,15 @@ pub enum TlsError {
     /// The key does not match the certificate, or one of them is of an unsupported kind.
     #[error("the certificate cannot be used: {0}")]
     Unusable(#[source] rustls::Error),
+    /// A reload has found a certificate that has expired, or is not valid yet.
+    #[error("{}: expected a certificate that is valid now, found one that {fault}", name(path))]
+    #[non_exhaustive]
+    OutOfDate {
+        /// The path of the file.
+        path: PathBuf,
+        /// What is wrong, with the date.
+        fault: String,
+    },
 }
 
 fn explain(error: &PemError) -> String {
@@ -258,6 +301,26 @@ mod tests {
         let (certificate, key) = pem();
         let both = format!("\u{FEFF}{:?}", key + &certificate);
         TlsConfig::from_pem(both.as_bytes(), both.as_bytes()).expect("a pair");
+    }
+
+    #[test]
+    fn a_certificate_that_is_out_of_date_replaces_only_another_such() {
+        let folder = wingbeat_testkit::Folder::new("dates");
+        let install = |from, until| wingbeat_testkit::Identity::valid(from..until).save(&folder);
+        let [chain, key] = install(2001, 2002);
+        let config = TlsConfig::from_pem_files(chain, key).expect("a server starts with an expired one");
+        for (from, until, refusal, in_use) in [
+            (2001, 2003, None, 2003),
+            (2001, 2200, None, 2200),
+            (2001, 2004, Some("found one that expired at 2004-01-01T00:00:00Z"), 2200),
+            (2300, 2400, Some("found one that is not valid before 2300-01-01T00:00:00Z"), 2200),
+            (2001, 2100, None, 2100),
+        ] {
+            install(from, until);
+            let error = config.reload().err().map(|error| error.to_string());
+            assert_eq!(error.as_deref().and_then(|error| error.split(", ").last()), refusal);
+            assert_eq!(config.inner.current.read().validity.expect("dates").not_after.year(), in_use);
+        }
     }
 
     #[test]
