@@ -30,7 +30,7 @@ test("events are signed with each secret, keep their order, and keep their id in
     else response.writeHead(204).end();
   });
   const secrets = [`whsec_${btoa("an older secret of the webhook")}`, WEBHOOK_SECRET];
-  const server = await serve(t, "--offline-after 1s", { ...backend.variables, WINGBEAT_WEBHOOK_SECRET: secrets.join() });
+  const server = await serve(t, "--offline-after 1s --metrics 0", { ...backend.variables, WINGBEAT_WEBHOOK_SECRET: secrets.join() });
   const id = 'Zoë "\n';
   const user = await User.connect(server, sign({ sub: id }));
   await server.untilPrints(/webhook.*302/);
@@ -45,6 +45,12 @@ test("events are signed with each secret, keep their order, and keep their id in
     assert.ok(Math.abs(Date.parse(event.timestamp) - Date.now()) < limit.timeout);
     for (const secret of secrets) new Webhook(secret).verify(body, headers);
   }
+  const metrics = await server.untilPrints(/^metrics at (\S+)/);
+  const counts = ['"failed"} 2', '"dropped"} 1', '"ok"} 1'].map((end) => `wingbeat_webhook_calls_total{result=${end}\n`);
+  await eventually("the calls are counted", async () => {
+    const text = await (await fetch(metrics)).text();
+    return counts.every((line) => text.includes(line));
+  });
 });
 
 test("a backend that hangs holds up no client, and gets more than four requests only once it answers", limit, async (t) => {

@@ -26,6 +26,7 @@ pub use crate::history::read_notes;
 use crate::payload::event_or_panic;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
+pub use crate::telemetry::note_broker_delay;
 pub use crate::worker::Recipient;
 use crate::worker::deliver_change;
 pub use crate::worker::post::job as post_job;

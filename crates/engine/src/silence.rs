@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use wingbeat_channels::hooks::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES};
+use wingbeat_channels::hooks::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SERVES, note_broker_delay};
 
 /// The time between two checks that an idle connection still answers.
 pub const CHECK_INTERVAL: Duration = LEASE_RENEWAL_INTERVAL;
@@ -52,8 +52,9 @@ struct Period {
 }
 
 impl RoundTrip {
-    /// Notes the answer to a request that was sent at `sent_at`.
+    /// Notes the answer to a request that was sent at `sent_at`, also in the metrics.
     pub fn handle_answer(&self, sent_at: Instant) {
+        note_broker_delay(sent_at.elapsed());
         let (mut periods, now) = (self.0.lock(), Instant::now());
         match &mut periods[0] {
             Some(period) if now < period.began_at + CHECK_INTERVAL => {

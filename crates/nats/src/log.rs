@@ -8,7 +8,8 @@ use async_nats::jetstream::Context;
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::message::PublishMessage;
 use bytes::Bytes;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
+use wingbeat_channels::hooks::note_broker_delay;
 use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, LogLimits, SharedLog};
 use wingbeat_engine::Calls;
 
@@ -99,5 +100,8 @@ impl SharedLog for JetStreamLog {
 /// Returns whether the id is new.
 async fn append(jetstream: &Context, stream: &Stream, id: u64, entry: Bytes) -> Result<bool, PublishError> {
     let message = PublishMessage::build().payload(entry).message_id(format!("{id:x}")).expected_stream(stream.name());
-    jetstream.send_publish(stream.subject(), message).await?.await.map(|ack| !ack.duplicate)
+    let sent_at = Instant::now();
+    let ack = jetstream.send_publish(stream.subject(), message).await?.await?;
+    note_broker_delay(sent_at.elapsed());
+    Ok(!ack.duplicate)
 }

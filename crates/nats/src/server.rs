@@ -8,7 +8,9 @@ use std::sync::Arc;
 use async_nats::{Message, RequestErrorKind, Subject, Subscriber, jetstream};
 use futures_util::StreamExt as _;
 use parking_lot::Mutex;
-use wingbeat_engine::silence::TIMEOUT;
+use tokio::time::{Instant, sleep};
+use wingbeat_channels::hooks::note_broker_delay;
+use wingbeat_engine::silence::{CHECK_INTERVAL, TIMEOUT};
 use wingbeat_engine::{ConnectError, Engine, Fault, Packet, Routing, Session, TopicChanges, TopicKey};
 
 use crate::OVERHEAD_BYTES;
@@ -89,6 +91,7 @@ impl Engine for Servers {
         };
         let (server, (client, for_leases)) = self.directory.find(connect).await?;
         tokio::spawn(client.clone().watch(session.clone(), || TIMEOUT));
+        tokio::spawn(measure_delays(client.nats.clone(), self.subjects.flush_probe(), session.clone()));
         let jetstream = client.jetstream.clone();
         let leases = Arc::new(LeaseClient::new(target(&server, " leases"), client.clone(), session.clone()));
         if session.has_leases() {
@@ -239,6 +242,25 @@ impl Servers {
             pings.handle_published(payload.len()).await;
         }
         Ok(nats.flush().await?)
+    }
+}
+
+/// Measures the delay of NATS for the metrics, until the session ends. NATS answers no broadcast, and its client does not
+/// report the answers to pings, so this sends requests to `probe`, which has no subscribers.
+async fn measure_delays(nats: async_nats::Client, probe: String, session: Session) {
+    let measure = async {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let sent_at = Instant::now();
+            let answer = nats.request(probe.clone(), "delay".into()).await;
+            if answer.is_err_and(|error| error.kind() == RequestErrorKind::NoResponders) {
+                note_broker_delay(sent_at.elapsed());
+            }
+        }
+    };
+    tokio::select! {
+        _ = session.ended() => {}
+        () = measure => {}
     }
 }
 

@@ -112,8 +112,9 @@ async fn an_idle_node_stays_connected_while_a_tool_watches_all_subjects_in_real_
     let node = Node::start(Nats::connect(server.url()));
     let tool = async_nats::connect(server.url()).await.expect("a connection");
     let all = tool.subscribe(">").await.expect("a subscription");
-    // A node checks each new connection with a request.
-    let mut checks = all.filter(|message| std::future::ready(message.subject.ends_with(".nobody")));
+    // A node checks each new connection with an empty request. Those that measure the delay have a payload.
+    let is_check = |message: &async_nats::Message| message.subject.ends_with(".nobody") && message.payload.is_empty();
+    let mut checks = all.filter(|message| std::future::ready(is_check(message)));
     assert!(timeout(silence::TIMEOUT + 2 * silence::CHECK_INTERVAL, checks.next()).await.is_err());
     assert!(node.adapter.is_connected());
 }

@@ -36,6 +36,7 @@ use crate::handle::EndpointHandle;
 use crate::handle::revocations::{self, Revocation};
 use crate::limits::{Rate, RateLimits, rate};
 use crate::pubsub::{Attempt, BatchError};
+use crate::telemetry;
 
 /// How long a body may take to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -45,6 +46,9 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time between two warnings of one kind.
 const WARN_EVERY: Duration = Duration::from_secs(10);
+
+/// The statuses of all responses.
+const STATUSES: &[u16] = &[200, 400, 401, 405, 408, 413, 415, 422, 429, 503, 504];
 
 const ROUTES: [(&str, Route); 6] = [
     ("broadcast", Route::Broadcast),
@@ -101,6 +105,7 @@ pub(crate) fn mounts(
         tracing::info!("the HTTP API is off because it has no key; {KEY_VARIABLE} usually holds one");
         return Ok(Vec::new());
     }
+    telemetry::start_api_calls(STATUSES);
     let api = Arc::new(Api {
         handle,
         keys: Keys::new(&options.keys)?,
@@ -121,13 +126,15 @@ impl HttpMount for ApiMount {
     fn handle_request(&self, request: Request, body: RequestBody) -> HttpAnswer {
         let (api, route) = (self.0.clone(), self.1);
         Box::pin(async move {
-            match api.answer(route, &request, body).await {
+            let response = match api.answer(route, &request, body).await {
                 Ok(json) => respond(StatusCode::OK, json),
                 Err(failure) => {
                     api.log(&failure, &request);
                     failure.into_response()
                 }
-            }
+            };
+            telemetry::count_api_call(response.status());
+            response
         })
     }
 }

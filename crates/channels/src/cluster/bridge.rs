@@ -10,7 +10,7 @@ use wingbeat_phoenix::{PayloadRef, Topic, events};
 
 use super::adapter::AdapterError;
 use super::inbound::Inbound;
-use crate::worker::{Local, post};
+use crate::worker::Local;
 
 /// The part of an [adapter](super::Adapter::bridge) that talks to Phoenix nodes.
 pub trait Bridge: Send + Sync {
@@ -85,5 +85,4 @@ impl Inbound {
 /// Counts a packet to or from a Phoenix node that was dropped.
 pub(super) fn count_dropped(local: &Local) {
     local.context.telemetry.shared_tally().phoenix_dropped.increment();
-    local.workers().into_iter().for_each(post::wake_for_metrics);
 }

@@ -324,6 +324,7 @@ impl Driver {
         loop {
             let step = reader.poll_step(feed, Instant::now());
             for loss in reader.take_losses() {
+                self.telemetry.shared_tally().shared_log_losses.increment();
                 let is_behind = matches!(loss, Loss::Behind);
                 // A node that stays too slow falls behind with each read.
                 if !is_behind || behind_warnings.admit().is_some() {

@@ -147,16 +147,7 @@ impl EndpointHandle {
             extension.start(workers, has_threads);
         }
         #[cfg(feature = "metrics")]
-        if self.pubsub().cluster().is_some() {
-            use crate::worker::post;
-
-            let pubsub = Arc::downgrade(&self.0.pubsub);
-            let is_unavailable = move || pubsub.upgrade().is_some_and(|pubsub| !pubsub.is_broker_available());
-            let woken = workers.clone();
-            let watch = crate::telemetry::watch_broker(is_unavailable, move || post::wake_for_metrics(&woken));
-            // An error only means that the worker has ended.
-            let _ = post::job(workers, post::first(workers), move |_| drop(tokio::spawn(watch)));
-        }
+        self.0.pubsub.start_reporting(workers, has_threads);
     }
 
     #[track_caller]

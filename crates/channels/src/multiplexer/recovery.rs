@@ -167,6 +167,7 @@ impl Client for Connection<'_, '_> {
     }
 
     fn send_gap(&mut self, at: Position) {
+        self.socket.client.tally().gaps.increment();
         self.send_history(gap(at));
     }
 

@@ -1,20 +1,20 @@
 //! Sends the statistics to the metrics recorder that the application has installed. Dashboards and alerts of users
 //! depend on the names and labels.
 //!
-//! Each worker reports the changes of its own counters. The first one also reports the counters that all threads share,
-//! so that nothing is counted twice.
+//! Code that counts in a [`Tally`](super::Tally) need not do anything else. Each worker publishes the sum of all tallies
+//! soon after it has had work, and `pubsub/reporting.rs` publishes it once a second.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
-use wingbeat_transport::Turn;
+use http::StatusCode;
+use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 
 use crate::telemetry::Telemetry;
 use crate::telemetry::tally::ChannelStats;
 
-/// How often the metric of the broker is updated.
-const BROKER_INTERVAL: Duration = Duration::from_secs(1);
+const API_CALLS: &str = "wingbeat_channels_api_calls_total";
+const BROKER_DELAY: &str = "wingbeat_channels_broker_delay_seconds";
+const BROKER_UNAVAILABLE: &str = "wingbeat_channels_broker_unavailable";
 
 /// The names and descriptions of all counters.
 const COUNTERS: &[(&str, &str)] = &[
@@ -32,6 +32,9 @@ const COUNTERS: &[(&str, &str)] = &[
     ("wingbeat_channels_recoveries_total", "Joins of clients that came back to a topic with history, by result"),
     ("wingbeat_channels_recovered_messages_total", "Messages that joining clients got from a history"),
     ("wingbeat_channels_rate_limited_total", "Connects, joins and messages beyond a rate limit, by result"),
+    ("wingbeat_channels_gaps_total", "Gaps in a history that joined clients were told of"),
+    ("wingbeat_channels_shared_log_losses_total", "Times that this node found messages of the shared log lost"),
+    (API_CALLS, "Calls of the HTTP API, by the status of the response"),
 ];
 
 pub(super) fn describe() {
@@ -41,38 +44,60 @@ pub(super) fn describe() {
     describe_gauge!("wingbeat_channels_joined", Unit::Count, "Channels that are joined now");
     describe_gauge!("wingbeat_channels_history_bytes", Unit::Bytes, "Memory that histories take");
     describe_gauge!("wingbeat_channels_nodes", Unit::Count, "Nodes that this node knows, including itself");
+    describe_gauge!(BROKER_UNAVAILABLE, Unit::Count, "1 while the broker is away or refuses histories or rooms");
+    describe_histogram!(BROKER_DELAY, Unit::Seconds, "How long the broker takes to answer a request");
 }
 
-/// Makes the worker of this turn publish these metrics together with those of the transport.
-pub(super) fn publish(telemetry: Arc<Telemetry>, turn: &mut Turn) {
-    let (worker, mut before) = (turn.worker(), ChannelStats::default());
-    turn.at_publish(move || {
-        let mut after = telemetry.tally(worker).read();
-        if worker.index() == 0 {
-            after.add(&telemetry.shared_tally().read());
-        }
-        record(&before, &after);
-        before = after;
-    });
+/// The values of an endpoint that the recorder has. The endpoints of a process add up, so each reports only its changes.
+#[derive(Default)]
+pub(super) struct Published {
+    stats: ChannelStats,
+    is_broker_unavailable: bool,
 }
 
-/// Returns a task that publishes whether the broker is unavailable. The endpoints of a process add up.
-pub(crate) fn watch_broker(is_unavailable: impl Fn() -> bool, wake_worker: impl Fn()) -> impl Future<Output = ()> {
-    const NAME: &str = "wingbeat_channels_broker_unavailable";
-    describe_gauge!(NAME, Unit::Count, "1 while the broker is away or refuses histories or rooms");
-    async move {
-        let mut before = false;
-        loop {
-            let after = is_unavailable();
-            gauge!(NAME).increment(f64::from(after) - f64::from(before));
-            if before || after {
-                // An idle worker publishes nothing, but broadcasts may have been given up.
-                wake_worker();
-            }
-            before = after;
-            tokio::time::sleep(BROKER_INTERVAL).await;
+/// An endpoint that is gone misses no broker.
+impl Drop for Published {
+    fn drop(&mut self) {
+        if self.is_broker_unavailable {
+            gauge!(BROKER_UNAVAILABLE).decrement(1);
         }
     }
+}
+
+impl Telemetry {
+    /// Reports the counters of all workers and threads.
+    pub(super) fn publish(&self) {
+        let mut published = self.published.lock();
+        let stats = self.stats();
+        record(&published.stats, &stats);
+        published.stats = stats;
+    }
+
+    /// Reports the counters, and the state of the broker if there is one.
+    pub(crate) fn publish_with_broker(&self, is_unavailable: Option<bool>) {
+        self.publish();
+        if let Some(after) = is_unavailable {
+            let before = std::mem::replace(&mut self.published.lock().is_broker_unavailable, after);
+            gauge!(BROKER_UNAVAILABLE).increment(f64::from(after) - f64::from(before));
+        }
+    }
+}
+
+/// Counts a call of the HTTP API.
+pub(crate) fn count_api_call(status: StatusCode) {
+    counter!(API_CALLS, "status" => status.as_str().to_owned()).increment(1);
+}
+
+/// Starts the counters of the HTTP API at 0. Prometheus sees no increase in a series that begins with 1.
+pub(crate) fn start_api_calls(statuses: &[u16]) {
+    for status in statuses {
+        counter!(API_CALLS, "status" => status.to_string()).increment(0);
+    }
+}
+
+/// Records how long the broker took to answer a request.
+pub fn note_broker_delay(delay: Duration) {
+    histogram!(BROKER_DELAY).record(delay);
 }
 
 fn record(before: &ChannelStats, after: &ChannelStats) {
@@ -87,6 +112,8 @@ fn record(before: &ChannelStats, after: &ChannelStats) {
         ("wingbeat_channels_phoenix_dropped_total", before.phoenix_dropped, after.phoenix_dropped),
         ("wingbeat_channels_presences_unheard_total", before.presences_unheard, after.presences_unheard),
         ("wingbeat_channels_recovered_messages_total", before.recovered_messages, after.recovered_messages),
+        ("wingbeat_channels_gaps_total", before.gaps, after.gaps),
+        ("wingbeat_channels_shared_log_losses_total", before.shared_log_losses, after.shared_log_losses),
     ] {
         counter!(name).increment(after - before);
     }
@@ -105,7 +132,7 @@ fn record(before: &ChannelStats, after: &ChannelStats) {
     ] {
         counter!(name, "result" => result).increment(after - before);
     }
-    // The number of one worker may wrap around, so compute the difference with integers.
+    // A sum that is read while workers count may wrap around, so compute the difference with integers.
     let history_bytes = after.history_bytes.wrapping_sub(before.history_bytes);
     gauge!("wingbeat_channels_history_bytes").increment(history_bytes as i64 as f64);
     gauge!("wingbeat_channels_nodes").increment(after.nodes.wrapping_sub(before.nodes) as i64 as f64);

@@ -9,7 +9,7 @@
 mod durations;
 mod filter;
 mod level;
-#[cfg(feature = "metrics")]
+#[cfg_attr(not(feature = "metrics"), path = "no_metrics.rs")]
 mod metrics;
 mod observer;
 mod tally;
@@ -21,8 +21,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-#[cfg(feature = "metrics")]
-pub(crate) use self::metrics::watch_broker;
+pub use self::metrics::note_broker_delay;
+pub(crate) use self::metrics::{count_api_call, start_api_calls};
 use durations::Recorder;
 pub(crate) use durations::{Histogram, RouteHistograms, Stopwatch};
 pub(crate) use level::{enabled, log_at};
@@ -50,6 +50,8 @@ pub(crate) struct Telemetry {
     tallies: OnceLock<Box<[Tally]>>,
     /// The counters for events without a worker.
     shared_tally: Tally,
+    #[cfg(feature = "metrics")]
+    published: parking_lot::Mutex<metrics::Published>,
     /// Whether the server has started to drain.
     is_draining: AtomicBool,
 }
@@ -90,12 +92,15 @@ impl Telemetry {
         is_first
     }
 
-    /// Makes the worker of this turn count the messages that it drops, publish its counters, and report its end.
+    /// Makes the worker of this turn count the messages that it drops, publish the counters, and report its end.
     pub(crate) fn watch(self: Arc<Self>, turn: &mut Turn) {
         let worker = turn.worker();
         turn.local::<WorkerEnd>().0.get_or_init(|| self.clone());
         #[cfg(feature = "metrics")]
-        metrics::publish(self.clone(), turn);
+        turn.at_publish({
+            let telemetry = self.clone();
+            move || telemetry.publish()
+        });
         turn.at_drop(move |count| self.tally(worker).dropped.add(count));
     }
 

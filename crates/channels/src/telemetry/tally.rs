@@ -110,6 +110,10 @@ figures! {
     joins_recovered,
     /// Joins of clients that reconnected, but had missed more than the history keeps.
     joins_with_gap,
+    /// Gaps that clients were told of after their join, one for each client and topic.
+    gaps,
+    /// How often this node has found that the shared log lost messages, or that the node has fallen behind it.
+    shared_log_losses,
     /// Messages that joining clients got from a history.
     recovered_messages,
     /// The memory that histories take now, in bytes.

@@ -202,12 +202,6 @@ pub(crate) fn question(
     workers.run(worker, move |turn| turn.run_later(job))
 }
 
-/// Gives the first worker a turn, in which it publishes the metrics that all threads share. A worker with a full inbox
-/// has a turn anyway.
-pub(crate) fn wake_for_metrics(workers: &Workers) {
-    let _ = workers.run(first(workers), |_| {});
-}
-
 /// Sends a message of a channel to its own client, right after the callback. A full inbox refuses it.
 #[inline]
 pub(crate) fn push(connection: &ConnectionHandle, message: EncodedMessage) -> Result<(), SendError> {

@@ -9,6 +9,7 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, USER_AGENT};
 use axum::http::{Request, Response, StatusCode, Uri};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use metrics::{Unit, counter, describe_counter};
 use parking_lot::Mutex;
 use ring::hmac;
 use serde_json::json;
@@ -28,6 +29,8 @@ const MIN_KEY_BYTES: usize = 24;
 /// The limits for the body of a response. Beyond them, the connection is not used again.
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_BODY_BYTES: usize = 64 << 10;
+
+const CALLS: &str = "wingbeat_webhook_calls_total";
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
@@ -94,6 +97,11 @@ impl Webhook {
             return Err(invalid("an invalid host or port"));
         }
         let target = uri.query().map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path()));
+        describe_counter!(CALLS, Unit::Count, "Calls of the webhook, by result");
+        // Prometheus sees no increase in a series that begins with 1.
+        for result in ["ok", "failed", "dropped"] {
+            counter!(CALLS, "result" => result).increment(0);
+        }
         Ok(Self {
             origin: format!("{scheme}://{authority}"),
             target,
@@ -165,8 +173,12 @@ impl Webhook {
 impl Reporter for Webhook {
     async fn report(&self, change: &Change) -> Result<(), Retry> {
         let (why, retry) = match self.post(change).await {
-            Ok(response) if response.status().is_success() => return Ok(()),
+            Ok(response) if response.status().is_success() => {
+                counter!(CALLS, "result" => "ok").increment(1);
+                return Ok(());
+            }
             Ok(response) if response.status() == StatusCode::GONE => {
+                counter!(CALLS, "result" => "dropped").increment(1);
                 tracing::warn!(id = change.id(), "dropping an event: the webhook has answered 410");
                 return Ok(());
             }
@@ -176,6 +188,7 @@ impl Reporter for Webhook {
             Err(error) if error.is::<Elapsed>() => (format!("no answer within {TIMEOUT:?}"), Retry::new()),
             Err(error) => (format!("{error:?}"), Retry::new()),
         };
+        counter!(CALLS, "result" => "failed").increment(1);
         tracing::warn!(id = change.id(), why, "the webhook has failed; the server will try again");
         Err(retry)
     }

@@ -27,7 +27,7 @@ use self::roster::Roster;
 use super::catch_up::{self, CatchUp};
 use crate::envelope::Envelope;
 use crate::history::Feed;
-use crate::worker::{Local, post};
+use crate::worker::Local;
 
 /// The payload of an envelope.
 #[derive(Serialize, Deserialize)]
@@ -189,11 +189,9 @@ impl Nodes {
 
     fn change<R>(&self, change: impl FnOnce(&mut Roster) -> R) -> R {
         let mut roster = self.roster.write();
-        let before = roster.count();
         let result = change(&mut roster);
         self.has_differences.store(roster.has_differences(), Ordering::Relaxed);
         self.local.context.telemetry.shared_tally().nodes.set(roster.count() as u64);
-        self.local.workers().filter(|_| roster.count() != before).into_iter().for_each(post::wake_for_metrics);
         result
     }
 }

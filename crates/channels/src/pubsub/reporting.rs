@@ -1,0 +1,46 @@
+//! Publishes the metrics of an endpoint once a second. Workers publish them, too, but not while they are idle or stuck,
+//! and other threads count meanwhile.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use wingbeat_transport::Workers;
+
+use super::PubSub;
+use crate::worker::post;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+impl PubSub {
+    /// Publishes the metrics now, and then until the endpoint is dropped.
+    pub(crate) fn start_reporting(self: &Arc<Self>, workers: &Workers, has_threads: bool) {
+        let pubsub = Arc::downgrade(self);
+        report(&pubsub);
+        if has_threads {
+            let keep_reporting = move || {
+                while report(&pubsub) {
+                    std::thread::sleep(INTERVAL);
+                }
+            };
+            if let Err(error) = std::thread::Builder::new().name("wingbeat-metrics".into()).spawn(keep_reporting) {
+                tracing::warn!(%error, "cannot start the thread for metrics; they will be late on a quiet server");
+            }
+        } else if self.cluster().is_some() {
+            // The endpoint of a test has a timer only for a broker, because each tick slows down a paused clock.
+            let keep_reporting = async move {
+                while report(&pubsub) {
+                    tokio::time::sleep(INTERVAL).await;
+                }
+            };
+            // An error only means that the worker has ended.
+            let _ = post::job(workers, post::first(workers), move |_| drop(tokio::spawn(keep_reporting)));
+        }
+    }
+}
+
+/// Returns whether the endpoint still exists.
+fn report(pubsub: &Weak<PubSub>) -> bool {
+    let Some(pubsub) = pubsub.upgrade() else { return false };
+    pubsub.telemetry().publish_with_broker(pubsub.cluster().map(|_| !pubsub.is_broker_available()));
+    true
+}
