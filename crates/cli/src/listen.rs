@@ -16,7 +16,7 @@ pub(crate) struct Listen {
     // Parsed in `apply`, whose error is a single line.
     #[arg(long, value_name = "ADDR")]
     listen: Option<String>,
-    /// Lets a second server listen on the same address (SO_REUSEPORT), for a restart without downtime
+    /// Lets a second server listen on all the same addresses (SO_REUSEPORT), for a restart without downtime
     #[arg(long)]
     shared_port: bool,
     /// Also listens on a Unix socket; the server creates this file, and removes it when it stops

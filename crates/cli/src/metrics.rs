@@ -1,13 +1,15 @@
 //! `--metrics`: serves metrics for Prometheus at an address of their own, because they are not for the public.
 
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
-use metrics_exporter_prometheus::{BuildError, PrometheusBuilder, PrometheusHandle};
-use tokio::net::TcpListener;
+use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use tokio::net::TcpSocket;
+use tokio::task::JoinHandle;
 
 use crate::system;
 
@@ -28,27 +30,60 @@ const BUCKETS: [f64; 12] = [0.000_025, 0.000_1, 0.000_25, 0.001, 0.002_5, 0.01, 
 /// How often measured values are sorted into the buckets. Until then, or until a scrape, each takes memory.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Starts to record metrics.
-pub(crate) fn record() -> Result<PrometheusHandle, BuildError> {
-    PrometheusBuilder::new().set_buckets(&BUCKETS)?.install_recorder()
+/// How many connections may wait to be accepted.
+const BACKLOG: u32 = 1024;
+
+/// The recorder, and the socket at which it will be served.
+pub(crate) struct Exporter {
+    metrics: PrometheusHandle,
+    socket: TcpSocket,
+    address: SocketAddr,
+    started_at: SystemTime,
 }
 
-/// Serves the metrics at `/metrics`, and the routes of `probes`, until the process ends. Returns the bound address.
-pub(crate) async fn serve(
-    address: SocketAddr,
-    metrics: PrometheusHandle,
-    probes: Router,
-) -> Result<SocketAddr, String> {
-    let fail = |error| format!("--metrics: cannot listen on {address}: {error}");
-    let listener = TcpListener::bind(address).await.map_err(fail)?;
-    let address = listener.local_addr().map_err(fail)?;
-    tokio::spawn(keep_up(metrics.clone()));
-    tokio::spawn(async {
-        if let Err(error) = axum::serve(listener, router(metrics).merge(probes)).await {
-            tracing::error!(%error, "the metrics server has stopped");
+impl Exporter {
+    /// Starts to record metrics, and binds the address. Call it before the server starts, so that an address in use
+    /// costs no client its connection.
+    pub(crate) fn bind(address: SocketAddr, is_shared: bool) -> Result<Self, Box<dyn std::error::Error>> {
+        let metrics = PrometheusBuilder::new().set_buckets(&BUCKETS)?.install_recorder()?;
+        let bind = || {
+            let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+            system::prepare_listener(&socket, is_shared)?;
+            socket.bind(address)?;
+            Ok(Self { metrics, address: socket.local_addr()?, socket, started_at: SystemTime::now() })
+        };
+        Ok(bind().map_err(|error| cannot_listen(address, &error))?)
+    }
+
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Serves the metrics at `/metrics`, and the routes of `probes`, until the returned task is aborted. `others` are
+    /// the server's other addresses.
+    pub(crate) fn serve(self, probes: Router, others: &[SocketAddr]) -> Result<JoinHandle<()>, String> {
+        let Self { metrics, socket, address, started_at } = self;
+        // With a shared port, both listeners would start, and each would get some of the connections.
+        if let Some(other) = others.iter().find(|other| overlap(address, **other)) {
+            return Err(format!("--metrics: expected a port of its own, found that of {other}"));
         }
-    });
-    Ok(address)
+        let listener = socket.listen(BACKLOG).map_err(|error| cannot_listen(address, &error))?;
+        tokio::spawn(keep_up(metrics.clone()));
+        Ok(tokio::spawn(async move {
+            if let Err(error) = axum::serve(listener, router(metrics, started_at).merge(probes)).await {
+                tracing::error!(%error, "the metrics server has stopped");
+            }
+        }))
+    }
+}
+
+fn cannot_listen(address: SocketAddr, error: &io::Error) -> String {
+    format!("--metrics: cannot listen on {address}: {error}")
+}
+
+/// Whether a connection could be meant for both addresses.
+fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
+    one.port() == other.port() && (one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified())
 }
 
 async fn keep_up(metrics: PrometheusHandle) {
@@ -58,18 +93,20 @@ async fn keep_up(metrics: PrometheusHandle) {
     }
 }
 
-fn router(metrics: PrometheusHandle) -> Router {
+fn router(metrics: PrometheusHandle, started_at: SystemTime) -> Router {
     let render = move || async move {
         // Counting many descriptors takes long, and this thread also answers probes.
-        let process = tokio::task::spawn_blocking(render_process).await.unwrap_or_default();
+        let process = tokio::task::spawn_blocking(move || render_process(started_at)).await.unwrap_or_default();
         ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], metrics.render() + &process)
     };
     Router::new().route("/metrics", get(render))
 }
 
 /// The gauges of the process that this system reports, under the usual names of Prometheus.
-fn render_process() -> String {
+fn render_process(started_at: SystemTime) -> String {
+    let start_time = started_at.duration_since(UNIX_EPOCH).ok().map(|time| time.as_secs());
     let gauges = [
+        ("process_start_time_seconds", "When the server started, in seconds since 1970", start_time),
         ("process_resident_memory_bytes", "Resident memory", system::resident_bytes()),
         ("process_open_fds", "Open file descriptors", system::open_descriptors()),
         ("process_max_fds", "The limit for open file descriptors", system::max_descriptors()),

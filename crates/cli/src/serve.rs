@@ -12,7 +12,7 @@ use wingbeat_standalone::Options as Standalone;
 
 use crate::inspect::{self, Access};
 use crate::listen::{self, Listen};
-use crate::metrics;
+use crate::metrics::{self, Exporter};
 use crate::nodes::Nodes;
 use crate::output;
 use crate::secret::Secret;
@@ -99,7 +99,7 @@ async fn serve(
     inspect: Option<Access>,
 ) -> Result<(), Box<dyn std::error::Error>> {
     let mut reload = Signals::new([Signal::Hangup])?;
-    let figures = metrics.map(|address| metrics::record().map(|figures| (address, figures))).transpose()?;
+    let exporter = metrics.map(|address| Exporter::bind(address, config.transport.shared_port)).transpose()?;
     let (transport, has_chat) = (config.transport.clone(), matches!(application, Application::Chat));
     let endpoint = nodes.connect(if has_chat { wingbeat_chat::endpoint(config) } else { Endpoint::new(config) })?;
     let (endpoint, client_example, jwks) = match realtime {
@@ -134,15 +134,19 @@ async fn serve(
     if let Some(access) = &inspect {
         lines.extend(places.iter().map(|place| format!("inspecting at {}", inspect::address(place, access))));
     }
-    if let Some((address, figures)) = figures {
-        lines.push(format!("metrics at http://{}/metrics", metrics::serve(address, figures, readiness).await?));
-    }
+    lines.extend(exporter.as_ref().map(|exporter| format!("metrics at http://{}/metrics", exporter.address())));
+    let exporting = exporter.map(|exporter| exporter.serve(readiness, server.running().local_addrs())).transpose()?;
     announce(lines);
     loop {
         tokio::select! {
             () = server.signal() => break,
             _ = reload.recv() => reload_files(server.running(), &transport, jwks.as_ref()),
         }
+    }
+    if let Some(exporting) = exporting.filter(|_| transport.shared_port) {
+        // The next server answers at this address. A probe that came here would find the node not ready.
+        exporting.abort();
+        let _ = exporting.await;
     }
     server.stop().await;
     Ok(())

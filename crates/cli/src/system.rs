@@ -1,5 +1,18 @@
 //! Settings of the operating system for this process, and its use of resources, which only Linux reports.
 
+/// Sets the options of a listener before it is bound. With `is_shared`, other processes may listen on its port, too.
+#[cfg(unix)]
+pub(crate) fn prepare_listener(socket: &tokio::net::TcpSocket, is_shared: bool) -> std::io::Result<()> {
+    socket.set_reuseaddr(true)?;
+    socket.set_reuseport(is_shared)
+}
+
+/// Windows cannot share ports. The server says so when it binds its own listeners.
+#[cfg(not(unix))]
+pub(crate) fn prepare_listener(_: &tokio::net::TcpSocket, _: bool) -> std::io::Result<()> {
+    Ok(())
+}
+
 /// Makes sleeps of this thread end on time. By default, Linux may delay a sleep by 50 us to save power.
 pub(crate) fn sleep_precisely() {
     #[cfg(target_os = "linux")]

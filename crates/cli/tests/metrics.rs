@@ -4,17 +4,18 @@ use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use wingbeat_testkit::frame::{CLOSE, FIN, TEXT, masked};
-use wingbeat_testkit::{Program, ask_to_end, dial, eventually, upgrade};
+use wingbeat_testkit::{Folder, Identity, Program, ask_to_end, dial, eventually, upgrade};
 
-use crate::support::{SECRET, wingbeat};
+use crate::support::{SECRET, run, wingbeat};
 
 const SOCKET: &str = "wingbeat_chat::character::CharacterSocket";
 
 /// A running server with its addresses. It is killed at the end of the test.
 struct Server {
-    _program: Program,
+    program: Program,
     public: SocketAddr,
     metrics: SocketAddr,
 }
@@ -25,11 +26,14 @@ impl Server {
     }
 
     fn start_with(args: &[&str], log: Stdio) -> Self {
-        let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--metrics", "0"]);
-        let mut program = Program::listening(command.args(args).stderr(log).env("WINGBEAT_SECRET", SECRET));
+        Self::of(wingbeat(&["serve", "--listen", "127.0.0.1:0", "--metrics", "0"]).args(args).stderr(log))
+    }
+
+    fn of(command: &mut Command) -> Self {
+        let mut program = Program::listening(command.env("WINGBEAT_SECRET", SECRET));
         let line = program.stdout.next().unwrap();
         let metrics = line.strip_prefix("metrics at http://").unwrap().strip_suffix("/metrics").unwrap();
-        Self { public: program.address(), metrics: metrics.parse().unwrap(), _program: program }
+        Self { public: program.address(), metrics: metrics.parse().unwrap(), program }
     }
 
     /// Returns the values of the metrics by name and labels.
@@ -157,4 +161,78 @@ async fn with_a_closed_log_clients_are_served_and_lost_lines_are_counted() {
         wingbeat::client::connect(&format!("ws://{}/socket/websocket?vsn=2.0.0", server.public)).await.unwrap();
     }
     eventually("they are counted", || server.scrape()["wingbeat_log_lines_lost_total"] >= 6.0);
+}
+
+#[test]
+fn a_quiet_server_counts_a_refused_client_of_any_worker() {
+    let mut command = wingbeat(&["serve", "--listen", "127.0.0.1:0", "--metrics", "0"]);
+    let server = Server::of(command.env("WINGBEAT_THREADS", "32"));
+    for count in 1..=8 {
+        let answer = ask_to_end(server.public, &upgrade("/socket/websocket?vsn=2.0.0&token=wrong", "h", ""));
+        assert!(answer.starts_with("HTTP/1.1 403"), "{answer}");
+        server.expect(&[("wingbeat_channels_connects_total{result=\"refused\"}", count.into())]);
+    }
+}
+
+#[test]
+fn calls_of_the_api_are_counted_by_status() {
+    const KEY: &str = "the-key-of-the-tests";
+    let server = Server::start_with(&["--api-key", KEY], Stdio::inherit());
+    let series = |status| format!("wingbeat_channels_api_calls_total{{status=\"{status}\"}}");
+    let valid = r#"{"topic": "chat:1", "event": "news", "payload": {}}"#;
+    for (key, body, status) in [(KEY, valid, 200), ("wrong", valid, 401), (KEY, "{", 400)] {
+        server.expect(&[(&series(status), 0.0)]);
+        let head = format!("Authorization: Bearer {key}\r\nContent-Length: {}\r\nConnection: close", body.len());
+        ask_to_end(server.public, &format!("POST /api/broadcast HTTP/1.1\r\nHost: h\r\n{head}\r\n\r\n{body}"));
+        server.expect(&[(&series(status), 1.0), (&series(503), 0.0)]);
+    }
+}
+
+#[test]
+fn the_server_reports_its_version_and_its_start() {
+    let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() as f64;
+    let (before, figures) = (now(), Server::start().scrape());
+    assert!((before..=now()).contains(&figures["process_start_time_seconds"]), "{figures:?}");
+    assert_eq!(figures[&format!("wingbeat_build_info{{version=\"{}\"}}", env!("CARGO_PKG_VERSION"))], 1.0);
+}
+
+#[test]
+fn the_log_and_a_metric_show_the_end_of_the_certificate_in_use() {
+    let folder = Folder::new("expiry");
+    let [chain, key] = Identity::valid(2000..2001).save(&folder).map(|path| path.display().to_string());
+    let mut server = Server::start_with(&["--tls-cert", &chain, "--tls-key", &key], Stdio::piped());
+    let series = format!("wingbeat_tls_certificate_expiry_timestamp_seconds{{file=\"{chain}\"}}");
+    server.program.stderr.up_to("the TLS certificate expired at 2001-01-01T00:00:00Z, so clients refuse it");
+    server.expect(&[(&series, 978_307_200.0)]);
+    for (until, line) in [(2100, "is valid until 2100-01-01"), (2002, "found one that expired at 2002-01-01")] {
+        Identity::valid(2000..until).save(&folder);
+        server.program.signal("HUP");
+        server.program.stderr.up_to(line);
+        server.expect(&[(&series, 4_102_444_800.0)]);
+    }
+}
+
+#[test]
+fn with_a_shared_port_the_next_server_takes_over_the_metrics() {
+    let mut old = Server::start_with(&["--shared-port"], Stdio::piped());
+    let (public, metrics) = (old.public.to_string(), old.metrics.to_string());
+    let alone = run(&["serve", "--listen", "127.0.0.1:0", "--metrics", &metrics], b"");
+    assert!(alone.stderr.contains("--metrics: cannot listen on"), "{alone:?}");
+    let mixed = run(&["serve", "--shared-port", "--listen", &public, "--metrics", &public], b"");
+    assert!(mixed.stderr.contains("--metrics: expected a port of its own"), "{mixed:?}");
+
+    // This client does not answer its Close, so the old server drains for seconds.
+    let mut client = dial(old.public);
+    client.write_all(upgrade("/socket/websocket?vsn=2.0.0", "h", "").as_bytes()).unwrap();
+    old.expect(&[("wingbeat_connections", 1.0)]);
+    let new = Server::of(&mut wingbeat(&["serve", "--shared-port", "--listen", &public, "--metrics", &metrics]));
+    old.program.signal("TERM");
+    old.program.stderr.up_to("DRAINING");
+    for _ in 0..20 {
+        let answer = ask_to_end(new.metrics, "GET /ready HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    }
+    drop(client);
+    assert!(old.program.wait().success());
+    new.expect(&[("wingbeat_connections_opened_total", 0.0)]);
 }
