@@ -29,6 +29,8 @@ pub(crate) enum Suite {
     Nodes,
     /// Tests the standalone server: its options, tokens and webhook, on one node and on several.
     Standalone,
+    /// Tests the Kubernetes manifest, the alert rules and the dashboard, with a real server and Prometheus.
+    Deploy,
     /// Tests our Supabase server with npm's realtime-js, the latest and one from two years ago.
     Supabase,
     /// Fuzzes the HTTP API from its OpenAPI file, and runs the examples of its guide.
@@ -82,6 +84,7 @@ impl Suite {
             Self::Phoenix => &["npm-phoenix", "phoenix"],
             Self::Nodes => &["nodes"],
             Self::Standalone => &["standalone"],
+            Self::Deploy => &["deploy"],
             Self::Supabase => &["supabase"],
             Self::Api => &["api"],
             Self::Autobahn(_) => &["autobahn"],
@@ -136,7 +139,7 @@ pub(crate) fn node_test(workspace: &Workspace, suite: &str) -> Command {
     let options: &[&str] = match suite {
         "nodes" | "promises" | "standalone" | "wasm" => &["--test-force-exit", "--test-concurrency=1"],
         "phoenix" | "supabase" => &["--test-force-exit", "--test-concurrency=2"],
-        "peers" | "proxies" => &["--test-force-exit"],
+        "deploy" | "peers" | "proxies" => &["--test-force-exit"],
         _ => &[],
     };
     let mut node = workspace.command("node");
@@ -219,6 +222,12 @@ pub(crate) fn standalone(workspace: &Workspace) -> Result<Tally, Failure> {
     node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?)
         .envs((!workspace.is_thorough).then_some(("FEW_BROKERS", "1")));
     Ok(Tally::of(&workspace.run(&mut node)?))
+}
+
+/// Tests the manifest, the alert rules and the dashboard in the folder `deploy`.
+pub(crate) fn deploy(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut node = node_test(workspace, "deploy");
+    Ok(Tally::of(&workspace.run(node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?))?))
 }
 
 /// Runs the clients of Supabase in Node, Chromium and Python.

@@ -160,6 +160,9 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("backends", Waits, projects::server_tutorial,
         "the tutorial of the standalone server, from the archive, with Python and Node, in a real browser")
         .needs(&[PAGES, &[Tool::Venv, program("curl"), program("openssl")]]),
+    Step::new("deploy", Waits, conformance::deploy,
+        "the Kubernetes manifest, the alert rules and the dashboard, with a real server and Prometheus")
+        .needs(&[BROKERS, POSTGRES, NPM, &[Tool::System { package: "prometheus", file: "promtool" }]]),
     Step::new("peers", Waits, conformance::peers,
         "ws, Python's websockets and Chromium, compressed")
         .needs(&[CHROMIUM, NPM, &[Tool::Python("conformance/peers")]]),

@@ -26,7 +26,7 @@ const REST: &[Stage] = &[
         &["clippy", "doc", "package", "features", "mistakes", "scripts", "documents", "projects"],
         &["guard", "targets", "wasm-build", "fuzz", "oldest", "semver", "old-programs"],
         &["simulations", "book"],
-        &["erlang", "client", "api", "backends", "peers", "proxies", "inspector", "watched", "deflate"],
+        &["erlang", "client", "api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
     &[&["nodes", "feed"], &["phoenix", "supabase", "browser", "wasm"]],
     // These keep the cores busy, and their clients have their default timeouts.

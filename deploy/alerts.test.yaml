@@ -1,0 +1,239 @@
+# Tests for `promtool test rules`. Each rule is quiet at first and then fires, but never for the node or job `good`.
+rule_files: [alerts.yaml]
+
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="wingbeat", instance="bad"}', values: 1 0x9 }
+      - { series: 'up{job="wingbeat", instance="good"}', values: 1 0 1x9 }
+    alert_rule_test:
+      - { alertname: WingbeatNodeDown, eval_time: 2m }
+      - alertname: WingbeatNodeDown
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: critical }
+            exp_annotations:
+              summary: Prometheus cannot reach a node.
+
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="wingbeat", instance="bad"}', values: 1x4 stale }
+    alert_rule_test:
+      - { alertname: WingbeatNoNodes, eval_time: 6m }
+      - alertname: WingbeatNoNodes
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, severity: critical }
+            exp_annotations:
+              summary: Prometheus finds no node in the job wingbeat.
+
+  - interval: 1m
+    input_series:
+      - { series: 'process_start_time_seconds{job="wingbeat", instance="bad"}', values: 1 2 3 4x9 }
+      - { series: 'process_start_time_seconds{job="wingbeat", instance="good"}', values: 1 2x9 }
+    alert_rule_test:
+      - { alertname: WingbeatNodeRestarts, eval_time: 2m }
+      - alertname: WingbeatNodeRestarts
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: warning }
+            exp_annotations:
+              summary: A node restarts again and again. Check its log and its memory limit.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_channels_nodes{job="wingbeat", instance="bad"}', values: 1x9 }
+      - { series: 'wingbeat_channels_nodes{job="wingbeat", instance="good"}', values: 2x9 }
+      - { series: 'wingbeat_channels_nodes{job="without-broker"}', values: 0x9 }
+    alert_rule_test:
+      - { alertname: WingbeatClusterSplit, eval_time: 4m }
+      - alertname: WingbeatClusterSplit
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: critical }
+            exp_annotations:
+              summary: A node does not know all others, so clients miss broadcasts. Check that all have the same broker and cluster name.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_channels_broker_unavailable{job="wingbeat", instance="bad"}', values: 0 1x9 }
+      - { series: 'wingbeat_channels_broker_unavailable{job="wingbeat", instance="good"}', values: 0 1 0x9 }
+    alert_rule_test:
+      - { alertname: WingbeatBrokerUnavailable, eval_time: 1m }
+      - alertname: WingbeatBrokerUnavailable
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: critical }
+            exp_annotations:
+              summary: A node cannot use its broker. Its log says why.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_channels_broker_delay_seconds_bucket{job="wingbeat", instance="bad", le="0.25"}', values: 0+80x20 }
+      - { series: 'wingbeat_channels_broker_delay_seconds_bucket{job="wingbeat", instance="good", le="0.25"}', values: 0+95x20 }
+      - { series: 'wingbeat_channels_broker_delay_seconds_bucket{job="wingbeat", instance="bad", le="1"}', values: 0+100x20 }
+      - { series: 'wingbeat_channels_broker_delay_seconds_bucket{job="wingbeat", instance="good", le="1"}', values: 0+100x20 }
+      - { series: 'wingbeat_channels_broker_delay_seconds_bucket{job="wingbeat", instance="bad", le="+Inf"}', values: 0+100x20 }
+      - { series: 'wingbeat_channels_broker_delay_seconds_bucket{job="wingbeat", instance="good", le="+Inf"}', values: 0+100x20 }
+    alert_rule_test:
+      - { alertname: WingbeatBrokerSlow, eval_time: 9m }
+      - alertname: WingbeatBrokerSlow
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: warning }
+            exp_annotations:
+              summary: The broker takes more than 250 ms for a tenth of the requests of a node.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_channels_shared_log_losses_total{job="wingbeat", instance="bad"}', values: 0 0 1x9 }
+      - { series: 'wingbeat_channels_shared_log_losses_total{job="wingbeat", instance="good"}', values: 3x11 }
+    alert_rule_test:
+      - { alertname: WingbeatSharedLogLost, eval_time: 1m }
+      - alertname: WingbeatSharedLogLost
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: critical }
+            exp_annotations:
+              summary: The broker has lost messages, or a node has fallen behind it. The log of the node says which.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_channels_broadcasts_given_up_total{job="wingbeat", instance="bad"}', values: 0 0 1x9 }
+      - { series: 'wingbeat_channels_broadcasts_given_up_total{job="wingbeat", instance="good"}', values: 3x11 }
+    alert_rule_test:
+      - { alertname: WingbeatBroadcastsGivenUp, eval_time: 1m }
+      - alertname: WingbeatBroadcastsGivenUp
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: critical }
+            exp_annotations:
+              summary: A node has given up broadcasts that the broker did not confirm.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_channels_gaps_total{job="wingbeat", instance="bad"}', values: 0 0 5x9 }
+      - { series: 'wingbeat_channels_gaps_total{job="wingbeat", instance="good"}', values: 3x11 }
+    alert_rule_test:
+      - { alertname: WingbeatGaps, eval_time: 1m }
+      - alertname: WingbeatGaps
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: warning }
+            exp_annotations:
+              summary: Connected clients were told that they may have missed messages.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_channels_api_calls_total{job="wingbeat", status="200"}', values: 0+90x30 }
+      - { series: 'wingbeat_channels_api_calls_total{job="wingbeat", status="503"}', values: 0+10x30 }
+      - { series: 'wingbeat_channels_api_calls_total{job="good", status="200"}', values: 0+80x30 }
+      - { series: 'wingbeat_channels_api_calls_total{job="good", status="504"}', values: 0+1x30 }
+      - { series: 'wingbeat_channels_api_calls_total{job="good", status="401"}', values: 0+19x30 }
+    alert_rule_test:
+      - { alertname: WingbeatApiFails, eval_time: 4m }
+      - alertname: WingbeatApiFails
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, severity: critical }
+            exp_annotations:
+              summary: More than 5 % of the calls of the HTTP API fail.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_channels_api_calls_total{job="wingbeat", status="200"}', values: 0+90x30 }
+      - { series: 'wingbeat_channels_api_calls_total{job="wingbeat", status="401"}', values: 0+10x30 }
+      - { series: 'wingbeat_channels_api_calls_total{job="good", status="200"}', values: 0+80x30 }
+      - { series: 'wingbeat_channels_api_calls_total{job="good", status="429"}', values: 0+1x30 }
+      - { series: 'wingbeat_channels_api_calls_total{job="good", status="503"}', values: 0+19x30 }
+    alert_rule_test:
+      - { alertname: WingbeatApiRefuses, eval_time: 14m }
+      - alertname: WingbeatApiRefuses
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, severity: warning }
+            exp_annotations:
+              summary: The HTTP API refuses more than 5 % of the calls. Check the key, the rate and the requests of your backend.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_webhook_calls_total{job="wingbeat", result="ok"}', values: 0+1x30 }
+      - { series: 'wingbeat_webhook_calls_total{job="wingbeat", result="failed"}', values: 0+2x30 }
+      - { series: 'wingbeat_webhook_calls_total{job="good", result="ok"}', values: 0+2x30 }
+      - { series: 'wingbeat_webhook_calls_total{job="good", result="failed"}', values: 0+1x30 }
+    alert_rule_test:
+      - { alertname: WingbeatWebhookFails, eval_time: 9m }
+      - alertname: WingbeatWebhookFails
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, severity: warning }
+            exp_annotations:
+              summary: Most calls of the webhook fail, so your backend does not learn who is online.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_tls_certificate_expiry_timestamp_seconds{job="wingbeat", instance="bad"}', values: 604920x9 }
+      - { series: 'wingbeat_tls_certificate_expiry_timestamp_seconds{job="wingbeat", instance="good"}', values: 691200x9 }
+    alert_rule_test:
+      - { alertname: WingbeatCertificateExpires, eval_time: 1m }
+      - alertname: WingbeatCertificateExpires
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: warning }
+            exp_annotations:
+              summary: The TLS certificate of a node expires within a week. Renew it, and send SIGHUP.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_turned_away_total{job="wingbeat", instance="bad"}', values: 0+10x10 }
+      - { series: 'wingbeat_turned_away_total{job="wingbeat", instance="good"}', values: 0 10x10 }
+    alert_rule_test:
+      - { alertname: WingbeatTurnsClientsAway, eval_time: 4m }
+      - alertname: WingbeatTurnsClientsAway
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: warning }
+            exp_annotations:
+              summary: A node refuses clients because it has reached a connection limit.
+
+  - interval: 1m
+    input_series:
+      - { series: 'process_open_fds{job="wingbeat", instance="bad"}', values: 810x9 }
+      - { series: 'process_open_fds{job="wingbeat", instance="good"}', values: 790x9 }
+      - { series: 'process_max_fds{job="wingbeat", instance="bad"}', values: 1000x9 }
+      - { series: 'process_max_fds{job="wingbeat", instance="good"}', values: 1000x9 }
+    alert_rule_test:
+      - { alertname: WingbeatFewDescriptors, eval_time: 4m }
+      - alertname: WingbeatFewDescriptors
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: warning }
+            exp_annotations:
+              summary: A node uses more than 80 % of its file descriptors.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_limits_total{job="wingbeat", instance="bad", limit="output_budget"}', values: 0 0 1x9 }
+      - { series: 'wingbeat_limits_total{job="wingbeat", instance="good", limit="output_budget"}', values: 0x11 }
+      - { series: 'wingbeat_limits_total{job="wingbeat", instance="good", limit="output"}', values: 0+1x11 }
+    alert_rule_test:
+      - { alertname: WingbeatOutputBudgetFull, eval_time: 1m }
+      - alertname: WingbeatOutputBudgetFull
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, limit: output_budget, severity: warning }
+            exp_annotations:
+              summary: A node disconnects slow clients because their unsent messages take too much memory.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_log_lines_lost_total{job="wingbeat", instance="bad"}', values: 0 0 1x9 }
+      - { series: 'wingbeat_log_lines_lost_total{job="wingbeat", instance="good"}', values: 3x11 }
+    alert_rule_test:
+      - { alertname: WingbeatLogLinesLost, eval_time: 1m }
+      - alertname: WingbeatLogLinesLost
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: warning }
+            exp_annotations:
+              summary: A node drops lines of its log, because it cannot write them fast enough.
