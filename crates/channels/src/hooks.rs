@@ -26,6 +26,7 @@ pub use crate::history::read_notes;
 use crate::payload::event_or_panic;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
+pub use crate::telemetry::note_broker_delay;
 pub use crate::worker::Recipient;
 use crate::worker::deliver_change;
 pub use crate::worker::post::job as post_job;
@@ -131,6 +132,7 @@ impl Inbound {
 
 /// Tells the metrics and observers of this node that it has made a broadcast.
 pub fn note_broadcast(endpoint: &EndpointHandle, topic: &Topic, event: &str, payload: &Payload) {
+    endpoint.pubsub().warn_if_too_large_for_broker(topic, [(topic, event, payload.borrow())]);
     endpoint.telemetry().note_broadcast(topic, event, payload);
 }
 
