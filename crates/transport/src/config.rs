@@ -32,6 +32,8 @@ pub struct Config {
     /// Whether other processes may listen on the same TCP ports, so that a new server can start before the old one has
     /// [drained](crate::Running::drain). All of these processes must set this option and run as the same user. Default:
     /// no; a port that is in use is then an error. Windows cannot share ports, so the server does not start there.
+    ///
+    /// A Unix socket cannot be shared, so the new server takes its path over, and gets all new connections.
     pub shared_port: bool,
     /// The number of workers. Each has its own thread. Default: one per core.
     ///

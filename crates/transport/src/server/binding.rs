@@ -16,7 +16,7 @@ use crate::system::{Acceptor, BACKLOG, prepare_listener};
 pub(crate) fn bind(place: &Place, count: usize, config: &Config) -> Result<(Vec<Acceptor>, Option<SocketAddr>), Error> {
     match place {
         Place::Tcp(address) => bind_tcp(*address, count, config).map(|(acceptors, local)| (acceptors, Some(local))),
-        Place::Unix { path, mode } => Acceptor::unix(path, *mode, count)
+        Place::Unix { path, mode } => Acceptor::unix(path, *mode, count, config.shared_port)
             .map(|acceptors| (acceptors, None))
             .map_err(|source| Error::ListenUnix { path: path.clone(), source }),
     }

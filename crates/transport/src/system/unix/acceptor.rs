@@ -36,19 +36,29 @@ impl Acceptor {
         Self::Tcp(mio::net::TcpListener::from_std(listener))
     }
 
-    /// Binds a Unix socket, and returns `count` acceptors that share it.
-    pub(crate) fn unix(path: &Path, mode: Option<u32>, count: usize) -> io::Result<Vec<Self>> {
-        remove_stale(path)?;
+    /// Binds a Unix socket, and returns `count` acceptors that share it. With `is_shared`, it takes `path` over from a
+    /// process that listens there, without a moment in which connections fail.
+    pub(crate) fn unix(path: &Path, mode: Option<u32>, count: usize, is_shared: bool) -> io::Result<Vec<Self>> {
+        let first_path = match remove_stale(path) {
+            Err(error) if is_shared && error.kind() == ErrorKind::AddrInUse => {
+                let beside = with_suffix(path, ".new");
+                remove_stale(&beside).map(|()| beside)?
+            }
+            removed => removed.map(|()| path.to_owned())?,
+        };
         let socket = RawSocket::new(Domain::UNIX, Type::STREAM, None)?;
         socket.set_nonblocking(true)?;
-        socket.bind(&SockAddr::unix(path)?)?;
-        let file = Arc::new(SocketFile { path: path.to_owned(), identity: identity(path)? });
+        socket.bind(&SockAddr::unix(&first_path)?)?;
+        let mut file = SocketFile::at(first_path)?;
         if let Some(mode) = mode {
-            std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode))?;
+            std::fs::set_permissions(&file.path, std::fs::Permissions::from_mode(mode))?;
         }
         // Clients can connect only from here on, after the permissions are set.
         socket.listen(BACKLOG)?;
-        let listener = UnixListener::from(socket);
+        if file.path != path {
+            file.take_over(path)?;
+        }
+        let (listener, file) = (UnixListener::from(socket), Arc::new(file));
         let acceptor = |_| {
             let listener = mio::net::UnixListener::from_std(listener.try_clone()?);
             Ok(Self::Unix(listener, file.clone()))
@@ -90,14 +100,49 @@ impl Acceptor {
 pub(crate) struct SocketFile {
     path: PathBuf,
     identity: (u64, u64),
+    /// A link to the socket that had the path before. It gets the path back if its process still listens, so a new
+    /// server that fails does not cut off the old one.
+    previous: Option<Box<Self>>,
+}
+
+impl SocketFile {
+    fn at(path: PathBuf) -> io::Result<Self> {
+        Ok(Self { identity: identity(&path)?, path, previous: None })
+    }
+
+    /// Moves this file to `path`, where another socket is.
+    fn take_over(&mut self, path: &Path) -> io::Result<()> {
+        let link = with_suffix(path, ".old");
+        if link.symlink_metadata().is_ok_and(|file| file.file_type().is_socket()) {
+            std::fs::remove_file(&link)?;
+        }
+        // Not every file system can link to a socket.
+        self.previous = std::fs::hard_link(path, &link).and_then(|()| Self::at(link)).ok().map(Box::new);
+        std::fs::rename(&self.path, path)?;
+        self.path = path.to_owned();
+        Ok(())
+    }
+
+    fn is_there(&self) -> bool {
+        identity(&self.path).is_ok_and(|identity| identity == self.identity)
+    }
 }
 
 impl Drop for SocketFile {
     fn drop(&mut self) {
-        if identity(&self.path).is_ok_and(|identity| identity == self.identity) {
-            let _ = std::fs::remove_file(&self.path);
+        if self.is_there() {
+            let _ = match self.previous.take().filter(|it| it.is_there() && UnixStream::connect(&it.path).is_ok()) {
+                Some(previous) => std::fs::rename(&previous.path, &self.path),
+                None => std::fs::remove_file(&self.path),
+            };
         }
     }
+}
+
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut path = path.as_os_str().to_owned();
+    path.push(suffix);
+    path.into()
 }
 
 fn identity(path: &Path) -> io::Result<(u64, u64)> {
@@ -142,13 +187,36 @@ mod tests {
     fn a_socket_file_lives_as_long_as_its_listeners() {
         let folder = Folder::new("lives");
         let path = folder.0.join("a.sock");
-        let acceptors = Acceptor::unix(&path, Some(0o600), 3).expect("a socket");
+        let acceptors = Acceptor::unix(&path, Some(0o600), 3, false).expect("a socket");
         assert_eq!(path.metadata().expect("there").permissions().mode() & 0o777, 0o600);
-        let error = Acceptor::unix(&path, None, 1).expect_err("it is taken");
+        let error = Acceptor::unix(&path, None, 1, false).expect_err("it is taken");
         assert_eq!(error.to_string(), "somebody listens there");
         UnixStream::connect(&path).expect("it is still ours");
         drop(acceptors);
         assert!(!path.exists());
+    }
+
+    #[test]
+    fn a_shared_path_belongs_to_the_newest_socket_that_listens() {
+        let folder = Folder::new("takeover");
+        let path = folder.0.join("a.sock");
+        let start = || Acceptor::unix(&path, Some(0o600), 1, true).expect("a socket").remove(0);
+        let gets_clients = |acceptor: &Acceptor| {
+            let _client = UnixStream::connect(&path).expect("somebody listens");
+            acceptor.accept().is_ok()
+        };
+        let old = start();
+        drop(start());
+        assert!(gets_clients(&old), "the old socket has the path again");
+        let new = start();
+        assert!(gets_clients(&new));
+        assert_eq!(path.metadata().expect("there").permissions().mode() & 0o777, 0o600);
+        drop(old);
+        let newest = start();
+        drop(new);
+        assert!(gets_clients(&newest));
+        drop(newest);
+        assert_eq!(std::fs::read_dir(&folder.0).expect("a folder").count(), 0, "no file is left");
     }
 
     #[test]
@@ -157,7 +225,7 @@ mod tests {
         let path = folder.0.join("a.sock");
         drop(UnixListener::bind(&path).expect("a socket that std leaves behind"));
         assert!(path.exists());
-        let acceptors = Acceptor::unix(&path, None, 1).expect("the stale one is replaced");
+        let acceptors = Acceptor::unix(&path, None, 1, false).expect("the stale one is replaced");
         // Another listener replaces the file.
         std::fs::remove_file(&path).expect("it is there");
         let other = UnixListener::bind(&path).expect("a socket");
@@ -166,7 +234,7 @@ mod tests {
         drop(other);
         let file = folder.0.join("precious");
         std::fs::write(&file, "text").expect("a file");
-        let error = Acceptor::unix(&file, None, 1).expect_err("a file is no socket");
+        let error = Acceptor::unix(&file, None, 1, true).expect_err("a file is no socket");
         assert_eq!(error.to_string(), "there is a file that is no socket");
         assert_eq!(std::fs::read_to_string(&file).expect("still there"), "text");
     }

@@ -44,7 +44,7 @@ impl Acceptor {
         Self(mio::net::TcpListener::from_std(listener))
     }
 
-    pub(crate) fn unix(_: &Path, _: Option<u32>, _: usize) -> io::Result<Vec<Self>> {
+    pub(crate) fn unix(_: &Path, _: Option<u32>, _: usize, _: bool) -> io::Result<Vec<Self>> {
         Err(io::Error::new(ErrorKind::Unsupported, "Unix sockets are not supported on Windows; use a TCP address"))
     }
 
