@@ -237,3 +237,30 @@ tests:
           - exp_labels: { job: wingbeat, instance: bad, severity: warning }
             exp_annotations:
               summary: A node drops lines of its log, because it cannot write them fast enough.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_workers_stuck{job="wingbeat", instance="bad"}', values: 0 0 1x9 }
+      - { series: 'wingbeat_workers_stuck{job="wingbeat", instance="good"}', values: 0x11 }
+    alert_rule_test:
+      - { alertname: WingbeatWorkerStuck, eval_time: 1m }
+      - alertname: WingbeatWorkerStuck
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, severity: critical }
+            exp_annotations:
+              summary: A worker of a node is stuck, and its clients wait. The log of the node names the callback.
+
+  - interval: 1m
+    input_series:
+      - { series: 'wingbeat_limits_total{job="wingbeat", instance="bad", limit="input_budget"}', values: 0 0 1x9 }
+      - { series: 'wingbeat_limits_total{job="wingbeat", instance="good", limit="input_budget"}', values: 0x11 }
+      - { series: 'wingbeat_limits_total{job="wingbeat", instance="good", limit="message_size"}', values: 0+1x11 }
+    alert_rule_test:
+      - { alertname: WingbeatInputBudgetFull, eval_time: 1m }
+      - alertname: WingbeatInputBudgetFull
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: wingbeat, instance: bad, limit: input_budget, severity: warning }
+            exp_annotations:
+              summary: A node disconnects clients because their messages take too much memory. Its log names them.

@@ -108,6 +108,18 @@ groups:
         annotations:
           summary: A node uses more than 80 % of its file descriptors.
 
+      - alert: WingbeatWorkerStuck
+        expr: wingbeat_workers_stuck > 0
+        labels: { severity: critical }
+        annotations:
+          summary: A worker of a node is stuck, and its clients wait. The log of the node names the callback.
+
+      - alert: WingbeatInputBudgetFull
+        expr: increase(wingbeat_limits_total{limit="input_budget"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A node disconnects clients because their messages take too much memory. Its log names them.
+
       - alert: WingbeatOutputBudgetFull
         expr: increase(wingbeat_limits_total{limit="output_budget"}[10m]) > 0
         labels: { severity: warning }

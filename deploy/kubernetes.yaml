@@ -33,6 +33,7 @@ spec:
           env:
             - { name: WINGBEAT_LISTEN, value: "0.0.0.0:4000" }
             - { name: WINGBEAT_API_LISTEN, value: "0.0.0.0:4001" }
+            - { name: WINGBEAT_LOG_FORMAT, value: json }
             # Without a CPU limit, the default is a worker for each core of the machine.
             - { name: WINGBEAT_THREADS, value: "2" }
             # Each user has an inbox that keeps missed messages. Separate further patterns with spaces.
@@ -63,6 +64,7 @@ spec:
             # Kubernetes still sends new connections to a pod for a moment after it has begun to stop it.
             preStop:
               sleep: { seconds: 5 }
+          # The server's budgets for input and output follow the memory limit.
           resources:
             requests: { cpu: "1", memory: 1Gi }
             limits: { memory: 1Gi }

@@ -83,7 +83,7 @@ describe("the folder deploy", { concurrency: true }, () => {
     ]);
     const command = [variable("WINGBEAT_BINARY"), ...container.args.map(local)];
     const server = await Program.start(command, { t, env: Object.fromEntries(variables), isQuiet: true });
-    for (const { httpGet } of [container.readinessProbe]) {
+    for (const { httpGet } of [container.readinessProbe, container.livenessProbe]) {
       await server.until(async () => (await fetch(at(httpGet.port).url + httpGet.path)).ok);
     }
 

@@ -44,7 +44,8 @@ pub(crate) struct Serve {
     /// Leaves out the chat, which is open to everybody: its page, its login and its socket
     #[arg(long)]
     no_chat: bool,
-    /// Serves Prometheus metrics at /metrics, and /ready, on this address or local port; without ADDR on 127.0.0.1:9464
+    /// Serves Prometheus metrics at /metrics, and /ready and /live, on this address or local port; without ADDR on
+    /// 127.0.0.1:9464
     #[arg(long, value_name = "ADDR", num_args = 0..=1, default_missing_value = metrics::DEFAULT)]
     metrics: Option<String>,
     /// Shows every frame on a page at /inspector; without TOKEN only browsers on this machine can open it

@@ -36,7 +36,7 @@ use crate::handle::EndpointHandle;
 use crate::handle::revocations::{self, Revocation};
 use crate::limits::{Rate, RateLimits, rate};
 use crate::pubsub::{Attempt, BatchError};
-use crate::telemetry;
+use crate::telemetry::{self, Peer};
 
 /// How long a body may take to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -247,8 +247,8 @@ impl Api {
             _ => return tracing::debug!(why = ?failure.message, "the HTTP API refused a request"),
         };
         if let Some(suppressed) = warnings.admit() {
-            let (status, peer) = (failure.status.as_u16(), request.peer_addr);
-            tracing::warn!(status, ?peer, why = failure.message, suppressed, "a call of the HTTP API failed");
+            let (status, peer) = (failure.status.as_u16(), Peer::new(request.peer_addr).field());
+            tracing::warn!(status, peer, why = failure.message, suppressed, "a call of the HTTP API failed");
         }
     }
 }

@@ -74,6 +74,7 @@ const LIMITS: &[&str] = &[
     "long_poll_body",
     "long_poll_lines",
     "long_poll_timeout",
+    "input_budget",
     "output",
     "output_budget",
     "dropped_messages",
