@@ -240,7 +240,7 @@ tests:
 
   - interval: 1m
     input_series:
-      - { series: 'wingbeat_workers_stuck{job="wingbeat", instance="bad"}', values: 0 0 1x9 }
+      - { series: 'wingbeat_workers_stuck{job="wingbeat", instance="bad"}', values: 0 0 1 0x9 }
       - { series: 'wingbeat_workers_stuck{job="wingbeat", instance="good"}', values: 0x11 }
     alert_rule_test:
       - { alertname: WingbeatWorkerStuck, eval_time: 1m }

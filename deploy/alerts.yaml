@@ -109,7 +109,8 @@ groups:
           summary: A node uses more than 80 % of its file descriptors.
 
       - alert: WingbeatWorkerStuck
-        expr: wingbeat_workers_stuck > 0
+        # The probe for liveness soon restarts such a node, perhaps between two evaluations.
+        expr: max_over_time(wingbeat_workers_stuck[5m]) > 0
         labels: { severity: critical }
         annotations:
           summary: A worker of a node is stuck, and its clients wait. The log of the node names the callback.

@@ -210,6 +210,10 @@ impl Mailbox {
                 self.messages -= 1;
                 self.bytes -= bytes;
                 self.leaves -= leaves;
+                // The channel makes progress, so the next leave gets its own time.
+                if leaves > 0 {
+                    self.left_at = (self.leaves > 0).then(Instant::now);
+                }
             }
             MailboxItem::Notification(_, Notification::Alarm(_) | Notification::End(_) | Notification::Renewal) => {}
             MailboxItem::Notification(_, notification) => {

@@ -3,6 +3,7 @@
 //! of them need belongs in [`RareState`].
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use wingbeat_base::bucket::Bucket;
 use wingbeat_base::error_throttled;
@@ -198,7 +199,9 @@ impl OpenSocket<'_> {
         let (has_space, options) = (self.has_space_for(message), &self.client.mounted.options);
         let Stage::Busy(busy) = &mut self.slots[index].stage else { return };
         let is_rejoin = message.event.as_str() == Some(events::JOIN) && matches!(busy.activity, Activity::Handling(..));
-        let may_wait = !is_rejoin || busy.mailbox.is_leaving_within(options.shutdown_grace);
+        // A channel that waits for its client to read does not hang.
+        let grace = if busy.task.wait.is_some() { Duration::MAX } else { options.shutdown_grace };
+        let may_wait = !is_rejoin || busy.mailbox.is_leaving_within(grace);
         if may_wait && has_space && busy.mailbox.push_message(message, options) {
             self.regulate(cx);
         } else if is_rejoin {

@@ -62,8 +62,8 @@ impl DrainOptions {
 /// Whether and how the connections of a mount are drained. Clients get the close code 1012 and reconnect. Channels end
 /// with [`Reason::Draining`](crate::Reason::Draining).
 ///
-/// The default closes 100 connections about every 100 ms. If that would take more than half of the drain's time, or
-/// more than 15 s, it closes as many more in each batch as it needs to finish by then.
+/// The default closes 100 connections about every 100 ms, or up to 500 if that lets it finish within 5 s. It closes
+/// still more if it would otherwise take more than half of the drain's time, or more than 15 s.
 #[derive(Clone)]
 pub struct Drainer {
     plan: Plan,

@@ -39,6 +39,18 @@ impl Default for Drain {
 }
 
 impl Drain {
+    /// The size of the batches for `total` connections, for a drainer whose batches grow.
+    pub(crate) fn grown_batch(&self, total: usize) -> usize {
+        /// Docker kills a process 10 s after SIGTERM, and the last tasks need time, too.
+        const USUAL_TIME: Duration = Duration::from_secs(5);
+        /// With the default batches, this is the pace of Phoenix: 5,000 connections a second.
+        const USUAL_GROWTH: usize = 5;
+        let to_end_in = |time: Duration| total.div_ceil((time.div_duration_f64(self.interval) as usize).max(1));
+        let usual = to_end_in(USUAL_TIME).clamp(self.batch, self.batch.saturating_mul(USUAL_GROWTH));
+        // After half of its time, a worker closes all remaining connections at once.
+        usual.max(to_end_in(self.within / 2))
+    }
+
     setters! {
         /// Sets the close code and its reason.
         fn with_code(code: CloseCode, reason: &str);
@@ -86,4 +98,18 @@ pub struct DrainRound {
     pub rounds: usize,
     /// The average time between two batches.
     pub interval: Duration,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batches_grow_so_that_a_drain_usually_takes_five_seconds_at_most() {
+        for (total, seconds, batch) in
+            [(1_500, 30, 100), (1_500, 2, 150), (10_000, 30, 200), (50_000, 30, 500), (150_000, 30, 1_000)]
+        {
+            assert_eq!(Drain::default().with_within(Duration::from_secs(seconds)).grown_batch(total), batch, "{total}");
+        }
+    }
 }

@@ -284,7 +284,7 @@ fn groups(turn: &Turn, asked: &Drain, listening: &Arc<AtomicUsize>, now: Instant
         let is_open = |connection: &&Connection| connection.phase == Phase::Open && group.has(connection);
         group.total = connections().filter(is_open).count();
         if group.drainer.as_ref().is_some_and(|drainer| drainer.has_growing_batches()) {
-            group.grow_batches();
+            group.plan.batch = group.plan.grown_batch(group.total);
         }
     }
     groups
@@ -317,12 +317,6 @@ impl DrainGroup {
             closed: 0,
             round: 0,
         }
-    }
-
-    /// Makes the batches so large that no crowd is left when the worker closes all remaining connections at once.
-    fn grow_batches(&mut self) {
-        let rounds = (self.plan.within / 2).div_duration_f64(self.plan.interval) as usize;
-        self.plan.batch = self.plan.batch.max(self.total.div_ceil(rounds.max(1)));
     }
 
     /// Whether `connection` is one of the group.

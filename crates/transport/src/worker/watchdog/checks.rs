@@ -16,7 +16,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_IDLE_CHECKS: u32 = 50;
 /// An activity blocks its worker if the thread sees it at this many checks in a row.
 const BLOCKING_CHECKS: u32 = 3;
-/// A worker is stuck if it stays in one activity for this time. A batch of many callbacks may take longer.
+/// A worker is stuck if it stays in one activity for this time. The messages of one read are one activity.
 const STUCK: Duration = Duration::from_secs(5);
 
 /// The thread, as the workers see it.
