@@ -108,6 +108,11 @@ impl Budget {
         self.used_bytes.load(Ordering::Relaxed)
     }
 
+    /// Whether `bytes` may be taken before they are needed. That leaves half of what is not short to those in need.
+    pub(crate) fn can_spare(&self, bytes: usize) -> bool {
+        self.used_bytes() + bytes <= self.short_bytes / 2
+    }
+
     /// Returns an empty claim of a new holder. `end` is called at most once, if the holder must free its memory.
     pub(crate) fn add_holder(self: &Arc<Self>, end: impl Fn() + Send + Sync + 'static) -> Claim {
         let holder = Arc::new_cyclic(|holder| {
@@ -188,6 +193,14 @@ impl Claim {
         }
         ledger.end_stalled(key, budget.short_bytes, &mut notices);
         false
+    }
+
+    /// The holder no longer waits for [memory](Self::may_grow). If its turn has come, the next holder gets it.
+    pub(crate) fn stop_waiting(&self) {
+        let mut notices = Notices::default();
+        let mut ledger = self.holder.budget.ledger.lock();
+        ledger.accounts[self.holder.key].wanted = None;
+        ledger.wake_waiting(self.holder.budget.short_bytes, &mut notices);
     }
 
     /// Waits until the holder is ended.

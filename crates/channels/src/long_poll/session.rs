@@ -51,6 +51,21 @@ struct Delivery {
 /// Allows one POST to send messages to the session. The next POST waits until this is dropped.
 pub(super) struct PostPermit<'a>(AsyncMutexGuard<'a, Posts>);
 
+/// Tells the connection when a poll has ended, also if its client has closed the request.
+struct OpenPoll<'a> {
+    session: &'a Session,
+    poll: u64,
+}
+
+impl Drop for OpenPoll<'_> {
+    fn drop(&mut self) {
+        let delivery = self.session.delivery();
+        if delivery.poll == self.poll {
+            self.session.client.set_polling(false);
+        }
+    }
+}
+
 /// The result of a poll.
 pub(super) struct Batch {
     pub(super) messages: Vec<OwnedMessage>,
@@ -109,9 +124,11 @@ impl Session {
                 self.client.set_kept_bytes(delivery.bytes);
             }
             delivery.poll += 1;
+            self.client.set_polling(true);
             let acknowledged = delivery.cursor - delivery.unacknowledged.len() as u64;
             (delivery.poll, cursor.map_or(acknowledged, |cursor| cursor.min(delivery.cursor)))
         };
+        let _open = OpenPoll { session: self, poll };
         // A poll shows that the client is there, both when it begins and when it ends. The Ping restarts the idle
         // timeout.
         let _ = self.client.ping();

@@ -34,6 +34,8 @@ fn all_sessions_get_a_broadcast_whose_copies_would_exceed_the_budget() {
 fn a_session_that_keeps_its_copy_while_others_wait_is_ended() {
     let (server, clock, pollers) = joined(1);
     broadcast(&server, &clock, 300_000);
+    // A client with a cursor keeps its copy until its next poll.
+    assert_eq!(pollers[0].poll_with("&_wingbeat_cursor=1").messages().len(), 1);
     let reader = Poller::open(server.running.local_addr(), SOCKET);
     reader.join("room:a");
     broadcast(&server, &clock, 300_000);
@@ -44,11 +46,30 @@ fn a_session_that_keeps_its_copy_while_others_wait_is_ended() {
 }
 
 #[test]
-fn copies_of_small_messages_count_too() {
+fn sessions_that_do_not_poll_keep_no_client_waiting() {
+    let (server, clock, pollers) = joined(10);
+    broadcast(&server, &clock, 300_000);
+    // The clock stands still, so no session is ended to make space.
+    for poller in pollers.iter().rev() {
+        assert!(poller.poll().messages()[0].len() > 300_000);
+    }
+}
+
+#[test]
+fn all_sessions_get_a_burst_of_small_messages_whose_copies_would_exceed_the_budget() {
     let (server, clock, pollers) = joined(30);
     (0..6).for_each(|_| broadcast(&server, &clock, 10_000));
-    eventually("sessions are ended", || server.handle.stats().disconnects >= 10);
-    assert!(pollers.iter().any(|poller| poller.poll().status() == 200));
+    let count_polls = |poller: &Poller| {
+        let (mut messages, mut polls) = (0, 0);
+        while messages < 6 {
+            let answer = poller.poll();
+            assert_eq!(answer.status(), 200);
+            (messages, polls) = (messages + answer.messages().len(), polls + 1);
+        }
+        polls
+    };
+    let polls: usize = pollers.iter().map(count_polls).sum();
+    assert!(polls > pollers.len(), "the sessions did not all have their copies at once");
 }
 
 #[test]

@@ -156,6 +156,9 @@ fn change<R>(shared: &Mutex<State>, change: impl FnOnce(&mut State, &mut Woken) 
     let result = change(state, &mut woken);
     if let Some(charges) = &mut state.charges {
         charges.count(state.unread.capacity(), state.waiting_bytes);
+        if charges.is_held && charges.is_needed(state.waiting_bytes) {
+            woken.worker = woken.worker.take().or(state.worker.take());
+        }
     }
     result
 }
@@ -174,6 +177,11 @@ impl State {
     /// Whether the next message for the client waits for memory in the server's budget.
     fn waits_for_budget(&self) -> bool {
         self.charges.as_ref().is_some_and(|charges| charges.is_waiting)
+    }
+
+    /// Whether the worker can write nothing more until the client or the budget makes space.
+    fn is_blocked(&self) -> bool {
+        self.is_full() || self.charges.as_ref().is_some_and(|charges| charges.is_waiting || charges.is_held)
     }
 
     fn unread_bytes(&self) -> usize {
@@ -326,7 +334,7 @@ impl MemoryClient {
     /// # Errors
     /// [`SendError::Closed`] if the connection is closed before that.
     pub fn poll_taken(&self, ping: u64, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
-        let is_taken = |state: &State| (state.is_full() || state.waits_for_budget()) && state.unread_bytes() == 0;
+        let is_taken = |state: &State| state.is_blocked() && state.unread_bytes() == 0;
         self.poll_until(|state| state.pongs >= ping || is_taken(state), cx)
     }
 
@@ -407,6 +415,11 @@ impl MemoryClient {
     /// Received messages count in the budget until this says that only `bytes` of them are still kept.
     pub fn set_kept_bytes(&self, bytes: usize) {
         change(&self.0, |state, _| state.charges.iter_mut().for_each(|charges| charges.kept_bytes = bytes));
+    }
+
+    /// Says whether the client has a poll open. If the budget is tight, only such a client gets copies of messages.
+    pub fn set_polling(&self, is_polling: bool) {
+        change(&self.0, |state, _| state.charges.iter_mut().for_each(|charges| charges.is_polling = is_polling));
     }
 
     /// Ends the connection without a Close, and drops the messages of both directions.
@@ -490,8 +503,11 @@ impl AsyncWrite for MemoryStream {
             if state.has_hung_up {
                 return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
             }
-            let announced = state.protocol.announced_bytes();
-            if state.is_full() || state.charges.as_mut().is_some_and(|charges| !charges.admits(announced, cx.waker())) {
+            let (announced, waiting) = (state.protocol.announced_bytes(), state.waiting_bytes);
+            let must_wait = |charges: &mut Charges| {
+                charges.holds_back(announced.max(bytes.len()), waiting) || !charges.admits(announced, cx.waker())
+            };
+            if state.is_full() || state.charges.as_deref_mut().is_some_and(must_wait) {
                 state.worker = Some(cx.waker().clone());
                 woken.sender = state.sender.take();
                 return Poll::Pending;

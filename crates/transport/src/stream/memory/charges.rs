@@ -1,7 +1,8 @@
 //! Counts the memory of a long-poll session in the budgets of its server.
 //!
-//! Each session has its own copy of a broadcast. If the copies take much memory, a large message is not copied yet: it
-//! stays in the worker's store, where all sessions share it.
+//! Each session has its own copy of a broadcast. If the copies take much memory, messages are copied only for a poll
+//! that waits for them, and large ones for one poll after another. Until then they stay in the worker's store, where all
+//! sessions share them.
 
 use std::sync::Arc;
 use std::task::Waker;
@@ -22,11 +23,26 @@ pub(super) struct Charges {
     pub(super) kept_bytes: usize,
     /// The message that the worker writes waits for memory.
     pub(super) is_waiting: bool,
+    /// The message that the worker writes waits until the client [needs](Self::is_needed) it.
+    pub(super) is_held: bool,
+    /// The client has a poll open.
+    pub(super) is_polling: bool,
 }
 
 impl Charges {
     pub(super) fn new(budgets: Budgets, end: EndSession) -> Self {
-        Self { budgets, end, input: None, output: None, copying_bytes: 0, kept_bytes: 0, is_waiting: false }
+        let (is_waiting, is_held, is_polling) = (false, false, false);
+        Self {
+            budgets,
+            end,
+            input: None,
+            output: None,
+            copying_bytes: 0,
+            kept_bytes: 0,
+            is_waiting,
+            is_held,
+            is_polling,
+        }
     }
 
     /// Counts the memory of the input that the worker has not read, and of the messages that wait for the client.
@@ -40,6 +56,24 @@ impl Charges {
         } else {
             self.output().set(0);
         }
+    }
+
+    /// Whether the client has received all its messages, and asks for more.
+    pub(super) fn is_needed(&self, waiting_bytes: usize) -> bool {
+        self.is_polling && waiting_bytes + self.kept_bytes == 0
+    }
+
+    /// Whether the next `bytes` must wait until the client needs them. Otherwise clients that have left would take the
+    /// turns of the others, and a burst of small messages would fill the budget with copies that nobody reads yet.
+    pub(super) fn holds_back(&mut self, bytes: usize, waiting_bytes: usize) -> bool {
+        self.is_held = self.copying_bytes == 0
+            && waiting_bytes + self.kept_bytes + bytes > Claim::UNCOUNTED_BYTES
+            && !self.is_needed(waiting_bytes)
+            && !self.budgets.copies.can_spare(bytes);
+        if self.is_held && std::mem::take(&mut self.is_waiting) {
+            self.output().stop_waiting();
+        }
+        self.is_held
     }
 
     /// Whether the worker may go on to write an incomplete message of `bytes`. If not, `worker` is called later.
