@@ -58,6 +58,11 @@ impl Intake {
         Poll::Pending
     }
 
+    /// Accepts no further message. The handler may be in the middle of one on another thread, and finishes it.
+    pub(super) fn close(&self) {
+        self.change(|state| state.has_ended = true);
+    }
+
     /// Gives up the messages that the handler has not begun with: it never gets them. Returns their number.
     pub(super) fn give_up(&self) -> usize {
         let mut state = self.state();

@@ -186,7 +186,7 @@ impl Session {
     /// Frees the messages of a session that was removed, although its requests may still refer to it. These requests
     /// end, and deliver nothing more.
     pub(super) fn abort(&self) {
-        self.intake.handle_end();
+        self.intake.close();
         let mut delivery = self.delivery();
         self.client.abort();
         let cursor = delivery.cursor;
@@ -299,6 +299,17 @@ mod tests {
 
     fn expected(texts: &[&str], cursor: u64) -> (Vec<String>, u64) {
         (texts.iter().map(|text| (*text).to_owned()).collect(), cursor)
+    }
+
+    #[test]
+    fn an_abort_does_not_give_up_the_message_that_is_being_handled() {
+        let (_stream, session) = session();
+        (0..2).for_each(|_| session.intake.add(|| session.client.send(Message::Text("[]"))).expect("space"));
+        assert!(session.intake.begin_message());
+        session.abort();
+        assert_eq!(session.intake.give_up(), 1, "only the second message");
+        session.intake.end_message(true);
+        assert!(!session.intake.begin_message());
     }
 
     #[tokio::test(start_paused = true)]
