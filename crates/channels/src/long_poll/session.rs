@@ -53,6 +53,21 @@ struct Delivery {
 /// Allows one POST to send messages to the session. The next POST waits until this is dropped.
 pub(super) struct PostPermit<'a>(AsyncMutexGuard<'a, Posts>);
 
+/// Tells the connection when a poll has ended, also if its client has closed the request.
+struct OpenPoll<'a> {
+    session: &'a Session,
+    poll: u64,
+}
+
+impl Drop for OpenPoll<'_> {
+    fn drop(&mut self) {
+        let delivery = self.session.delivery();
+        if delivery.poll == self.poll {
+            self.session.client.set_polling(false);
+        }
+    }
+}
+
 /// The result of a poll.
 pub(super) struct Batch {
     pub(super) messages: Vec<OwnedMessage>,
@@ -112,9 +127,11 @@ impl Session {
                 self.client.set_kept_bytes(delivery.bytes);
             }
             delivery.poll += 1;
+            self.client.set_polling(true);
             let acknowledged = delivery.cursor - delivery.unacknowledged.len() as u64;
             (delivery.poll, cursor.map_or(acknowledged, |cursor| cursor.min(delivery.cursor)))
         };
+        let _open = OpenPoll { session: self, poll };
         // A poll shows that the client is there, both when it begins and when it ends. The Ping restarts the idle
         // timeout.
         let _ = self.client.ping();
@@ -172,7 +189,7 @@ impl Session {
     /// Frees the messages of a session that was removed, although its requests may still refer to it. These requests
     /// end, and deliver nothing more.
     pub(super) fn abort(&self) {
-        self.intake.handle_end();
+        self.intake.close();
         let mut delivery = self.delivery();
         self.client.abort();
         let cursor = delivery.cursor;
@@ -285,6 +302,17 @@ mod tests {
 
     fn expected(texts: &[&str], cursor: u64) -> (Vec<String>, u64) {
         (texts.iter().map(|text| (*text).to_owned()).collect(), cursor)
+    }
+
+    #[test]
+    fn an_abort_does_not_give_up_the_message_that_is_being_handled() {
+        let (_stream, session) = session();
+        (0..2).for_each(|_| session.intake.add(|| session.client.send(Message::Text("[]"))).expect("space"));
+        assert!(session.intake.begin_message());
+        session.abort();
+        assert_eq!(session.intake.give_up(), 1, "only the second message");
+        session.intake.end_message(true);
+        assert!(!session.intake.begin_message());
     }
 
     #[tokio::test(start_paused = true)]
