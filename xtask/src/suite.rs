@@ -168,6 +168,7 @@ mod tests {
                 "conformance/autobahn/.venv",
                 "conformance/node_modules",
                 "nats-server",
+                "nodejs",
                 "pgbouncer",
                 "postgresql",
                 "redis-server"

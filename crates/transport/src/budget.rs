@@ -108,6 +108,10 @@ impl Budget {
         self.used_bytes.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn is_short(&self) -> bool {
+        self.used_bytes() > self.short_bytes
+    }
+
     /// Whether `bytes` may be taken before they are needed. That leaves half of what is not short to those in need.
     pub(crate) fn can_spare(&self, bytes: usize) -> bool {
         self.used_bytes() + bytes <= self.short_bytes / 2

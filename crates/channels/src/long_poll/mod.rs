@@ -111,7 +111,7 @@ impl Polling {
         let token = request.header(TOKEN_HEADER).or_else(|| params.get("token"))?;
         let session = self.sessions.find(&self.tokens, token, self.options.max_age)?;
         // This is the span of the request.
-        Span::current().record("socket_id", session.socket_id.as_deref());
+        Span::current().record("socket_id", session.name.socket_id.as_deref());
         Some((session, token.to_owned()))
     }
 

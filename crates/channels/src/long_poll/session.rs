@@ -24,6 +24,7 @@ use super::answer::Status;
 use super::intake::Intake;
 use super::options::transfer_time;
 use super::posts::{Post, Posts};
+use crate::telemetry::Peer;
 
 /// No message is added to a response that has reached this size. The next response has the rest.
 const MAX_BATCH_BYTES: usize = 256 << 10;
@@ -35,7 +36,12 @@ pub(super) struct Session {
     pub(super) intake: Intake,
     /// Locked by one POST at a time.
     posts: tokio::sync::Mutex<Posts>,
-    /// The client's name in the log.
+    pub(super) name: Box<ClientName>,
+}
+
+/// The client of a session in the log.
+pub(super) struct ClientName {
+    pub(super) peer: Peer,
     pub(super) socket_id: Option<Box<str>>,
 }
 
@@ -104,8 +110,9 @@ impl Delivery {
 
 impl Session {
     pub(super) fn new(client: MemoryClient, serializer: Option<Arc<dyn Serializer>>) -> Self {
-        let posts = Posts::new(serializer).into();
-        Self { client, delivery: Mutex::default(), intake: Intake::default(), posts, socket_id: None }
+        let (posts, name) =
+            (Posts::new(serializer).into(), Box::new(ClientName { peer: Peer::new(None), socket_id: None }));
+        Self { client, delivery: Mutex::default(), intake: Intake::default(), posts, name }
     }
 
     fn delivery(&self) -> MutexGuard<'_, Delivery> {

@@ -14,7 +14,7 @@ use wingbeat_transport::{MemoryLimits, OpenError, Request, Upgrade, memory, note
 
 use super::handler::{PolledSocket, SessionHandler};
 use super::opener::Opened;
-use super::session::Session;
+use super::session::{ClientName, Session};
 use crate::telemetry::{Peer, client_span};
 use crate::token::{MaxAge, SignOptions, Tokens, VerifyOptions};
 
@@ -85,11 +85,10 @@ impl Sessions {
         let id = random();
         let (stream, client) = memory(MemoryLimits::default());
         let (sessions, runtime) = (Arc::downgrade(self), Handle::current());
-        let peer = Peer::new(request.peer_addr);
-        let end = move |limit| Self::end_for_budget(&sessions, id, peer, limit, &runtime);
+        let end = move |limit| Self::end_for_budget(&sessions, id, limit, &runtime);
         request.workers.count_memory_of(&client, end);
         let mut owned = Session::new(client, serializer);
-        owned.socket_id = handler.socket_id().map(Into::into);
+        *owned.name = ClientName { peer: Peer::new(request.peer_addr), socket_id: handler.socket_id().map(Into::into) };
         let owned = Arc::new(owned);
         let session = Arc::downgrade(&owned);
         self.shard(id).insert(id, owned);
@@ -128,12 +127,12 @@ impl Sessions {
     }
 
     /// Removes a session with all its messages. A task does this, because the caller may hold a lock of the session.
-    fn end_for_budget(sessions: &Weak<Self>, id: SessionId, peer: Peer, limit: &'static str, runtime: &Handle) {
+    fn end_for_budget(sessions: &Weak<Self>, id: SessionId, limit: &'static str, runtime: &Handle) {
         let Some(sessions) = sessions.upgrade() else { return };
         runtime.spawn(async move {
             let session = sessions.shard(id).remove(&id);
             if let Some(session) = session {
-                client_span(peer, session.socket_id.as_deref()).in_scope(|| note_limit(limit, None));
+                client_span(session.name.peer, session.name.socket_id.as_deref()).in_scope(|| note_limit(limit, None));
                 session.abort();
             }
         });

@@ -2,8 +2,10 @@
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-use tracing::Span;
 use tracing::field::{DisplayValue, display};
+use tracing::{Level, Span};
+
+use super::level::{enabled, span_at};
 
 /// A client may choose its socket id, so the log cuts it. Ids of real users are much shorter.
 const MAX_ID_CHARS: usize = 256;
@@ -32,7 +34,10 @@ pub(crate) fn logged_id(id: &str) -> &str {
     id.char_indices().nth(MAX_ID_CHARS).map_or(id, |(end, _)| &id[..end])
 }
 
-/// The span of the lines about a client. It has the highest level, so that it shows wherever a line does.
+/// The span of the lines about a client. It has the lowest usual level that the subscriber shows: some subscribers write
+/// a line for each span, which must not look like an error.
 pub(crate) fn client_span(peer: Peer, socket_id: Option<&str>) -> Span {
-    tracing::error_span!("client", peer = peer.field(), socket_id = socket_id.map(logged_id))
+    let level = enabled(Some(Level::INFO)).or_else(|| enabled(Some(Level::WARN)));
+    let span = |level| span_at!(level, "client", peer = peer.field(), socket_id = socket_id.map(logged_id));
+    level.map_or_else(Span::none, span)
 }

@@ -34,6 +34,7 @@ use crate::connection::quota::ConnectionPermit;
 use crate::connection::rare::RareState;
 use crate::connection::turn_state::TurnState;
 use crate::id::ConnectionId;
+use crate::observer::limits::{ReachedLimit, count_limit};
 use crate::options::SocketOptions;
 use crate::output::{Output, PAUSE_OUTPUT_BYTES};
 use crate::send_error::SendError;
@@ -154,6 +155,15 @@ impl DerefMut for ConnectionMut<'_> {
 impl ConnectionMut<'_> {
     pub(crate) fn id(&self) -> ConnectionId {
         ConnectionId { index: self.index, generation: self.connection.generation, worker: self.turn.worker }
+    }
+
+    /// Counts that the peer has reached `limit`, and logs it at most once a second.
+    #[cold]
+    pub(crate) fn note_limit(&mut self, limit: &'static str) {
+        if let Some(unsaid) = count_limit(limit) {
+            let (id, peer) = (self.id(), self.peer_addr());
+            self.turn.reached_limits.push(ReachedLimit { id, peer, limit, unsaid });
+        }
     }
 
     /// Makes the worker read this connection again without waiting for its socket, if there may be input.

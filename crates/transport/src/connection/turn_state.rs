@@ -10,12 +10,12 @@ use crate::connection::deflate_pools::DeflatePools;
 use crate::connection::large_buffers::LargeBuffers;
 use crate::id::{ConnectionId, WorkerId};
 use crate::observer::Observer;
+use crate::observer::limits::ReachedLimit;
 use crate::observer::redaction::Redaction;
 use crate::observer::stats::Stats;
 use crate::observer::watch::Watcher;
 use crate::output::answers::Answers;
 use crate::output::store::Store;
-use crate::worker::client_log::ReachedLimit;
 
 pub(crate) struct TurnState {
     pub(crate) worker: WorkerId,

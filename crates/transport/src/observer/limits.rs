@@ -1,11 +1,22 @@
 //! Logs and counts the limits that peers reach.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use wingbeat_base::LogThrottles;
 
+use crate::id::ConnectionId;
+
 /// Each limit has its own throttle, so that a frequent one does not hide the others.
 static THROTTLES: LogThrottles<&str> = LogThrottles::new(Duration::from_secs(1));
+
+/// A log line that waits for the socket id of its connection. The throttle admits one a second for each limit.
+pub(crate) struct ReachedLimit {
+    pub(crate) id: ConnectionId,
+    pub(crate) peer: Option<SocketAddr>,
+    pub(crate) limit: &'static str,
+    pub(crate) unsaid: u64,
+}
 
 /// For the crates of Wingbeat: counts that a peer has reached `limit`, and logs it at most once a second.
 /// `metrics.rs` and `docs/guide/metrics.md` list the names.

@@ -53,7 +53,7 @@ use crate::server::state::ServerState;
 use crate::system::{self, Acceptor};
 use crate::websocket::WebSocket;
 use crate::worker::inbox::{Inbox, InboxReceiver, Workers};
-use crate::worker::watchdog::Watchdog;
+use crate::worker::watchdog::{Watchdog, checks};
 
 /// How many refused connections may stay open until their clients have read the refusal. Each takes a file descriptor.
 const MAX_TURNED_AWAY: usize = 64;
@@ -215,7 +215,7 @@ impl Server {
         let distributed = acceptors.pop_if(|set| !is_balanced && !set.is_empty());
         let acceptors = acceptors.into_iter().chain(std::iter::repeat_with(Vec::new));
         let (server, receivers) = self.into_state(listeners)?;
-        let watchdogs = Watchdog::start(&server.workers);
+        let watchdogs = checks::start(&server.workers);
         let (stop, stopped) = watch::channel(false);
         let (done, all_done) = mpsc::channel(1);
         for ((id, acceptors), (inbox, watchdog)) in

@@ -221,10 +221,14 @@ impl Context<'_> {
         let id = self.id();
         if self.turn.slots[self.index as usize].handler.is_some() {
             self.turn.log_limits();
-            if tracing::enabled!(tracing::Level::DEBUG) {
-                let _client = self.turn.client_span(id, self.peer_addr()).entered();
-                tracing::debug!(connection = %id, code = closed.code.value(), cause = ?closed.cause, "a connection closed");
-            }
+            tracing::debug!(
+                connection = %id,
+                code = closed.code.value(),
+                cause = ?closed.cause,
+                peer = self.peer_addr().map(tracing::field::display),
+                socket_id = self.turn.socket_id(id),
+                "a connection closed"
+            );
             let state = &mut self.turn.state;
             state.stats.count_close(&closed);
             state.watcher.tell(|observer| observer.handle_close(id, &closed));

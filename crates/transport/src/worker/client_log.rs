@@ -4,34 +4,22 @@
 use std::net::{IpAddr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use tracing::Span;
+use tracing::{Level, Span};
 
-use crate::connection::ConnectionMut;
 use crate::id::ConnectionId;
-use crate::observer::limits::{count_limit, log_limit};
+use crate::observer::limits::{ReachedLimit, log_limit};
 use crate::worker::turn::Turn;
 
-/// A log line that waits. The throttle admits one a second for each limit.
-pub(crate) struct ReachedLimit {
-    id: ConnectionId,
-    peer: Option<SocketAddr>,
-    limit: &'static str,
-    unsaid: u64,
-}
-
-/// The span of the lines about a client. It has the highest level, so that it shows wherever a line does.
+/// The span of the lines about a client. It has the lowest usual level that the subscriber shows: some subscribers write
+/// a line for each span, which must not look like an error.
 pub(crate) fn client_span(peer: Option<IpAddr>, socket_id: Option<&str>) -> Span {
-    tracing::error_span!("client", peer = peer.map(|peer| tracing::field::display(peer.to_canonical())), socket_id)
-}
-
-impl ConnectionMut<'_> {
-    /// Counts that the peer has reached `limit`, and logs it at most once a second.
-    #[cold]
-    pub(crate) fn note_limit(&mut self, limit: &'static str) {
-        if let Some(unsaid) = count_limit(limit) {
-            let (id, peer) = (self.id(), self.peer_addr());
-            self.turn.reached_limits.push(ReachedLimit { id, peer, limit, unsaid });
-        }
+    let peer = peer.map(|peer| tracing::field::display(peer.to_canonical()));
+    if tracing::enabled!(Level::INFO) {
+        tracing::info_span!("client", peer, socket_id)
+    } else if tracing::enabled!(Level::WARN) {
+        tracing::warn_span!("client", peer, socket_id)
+    } else {
+        Span::none()
     }
 }
 
@@ -51,11 +39,15 @@ impl Turn {
         }
     }
 
-    /// The span for the connection `id`, with the socket id if its handler is there.
+    /// The span for the connection `id`.
     pub(crate) fn client_span(&self, id: ConnectionId, peer: Option<SocketAddr>) -> Span {
+        client_span(peer.map(|peer| peer.ip()), self.socket_id(id))
+    }
+
+    /// The socket id of a connection, if its handler is there.
+    pub(crate) fn socket_id(&self, id: ConnectionId) -> Option<&str> {
         let slot = self.slots.get(id.index as usize).filter(|slot| slot.connection.generation == id.generation);
         // The handler may have panicked before, and left its state incomplete.
-        let socket_id = catch_unwind(AssertUnwindSafe(|| slot?.handler.as_ref()?.socket_id())).ok().flatten();
-        client_span(peer.map(|peer| peer.ip()), socket_id)
+        catch_unwind(AssertUnwindSafe(|| slot?.handler.as_ref()?.socket_id())).ok().flatten()
     }
 }

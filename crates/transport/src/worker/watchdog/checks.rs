@@ -1,14 +1,14 @@
 //! The thread that observes the workers. It counts its checks instead of reading a clock, so that a process that was
 //! stopped as a whole does not look stuck afterwards.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
-use std::thread::Thread;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::{Activity, Doing, Observed, SLOW, Suspect};
+use super::{Activity, Doing, Observed, SLOW, Suspect, Watchdog, WatchdogThread};
 use crate::id::WorkerId;
 use crate::worker::inbox::Workers;
+use crate::worker::turn::Turn;
 
 /// The time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -19,32 +19,20 @@ const BLOCKING_CHECKS: u32 = 3;
 /// A worker is stuck if it stays in one activity for this time. The messages of one read are one activity.
 const STUCK: Duration = Duration::from_secs(5);
 
-/// The thread, as the workers see it.
-#[derive(Debug, Default)]
-pub(super) struct WatchdogThread {
-    sleeps: AtomicBool,
-    thread: OnceLock<Thread>,
+/// Starts the thread, and returns an end for each of the `workers`. If the thread cannot start, the code that blocks a
+/// worker is not found.
+pub(crate) fn start(workers: &Workers) -> Vec<Watchdog> {
+    let shared = Arc::new(WatchdogThread::default());
+    let (own, watched) = (shared.clone(), workers.clone());
+    match std::thread::Builder::new().name("wingbeat-watchdog".to_owned()).spawn(move || own.run(&watched)) {
+        Ok(thread) => drop(shared.thread.set(thread.thread().clone())),
+        Err(error) => tracing::warn!(%error, "cannot start the thread that reports blocked workers"),
+    }
+    let end = |id| Watchdog { observed: workers.inbox(id).observed().clone(), thread: shared.clone(), batch: 0 };
+    workers.ids().map(end).collect()
 }
 
 impl WatchdogThread {
-    pub(super) fn start(workers: Workers) -> Arc<Self> {
-        let shared = Arc::new(Self::default());
-        let own = shared.clone();
-        match std::thread::Builder::new().name("wingbeat-watchdog".to_owned()).spawn(move || own.run(&workers)) {
-            Ok(thread) => drop(shared.thread.set(thread.thread().clone())),
-            Err(error) => tracing::warn!(%error, "cannot start the thread that reports blocked workers"),
-        }
-        shared
-    }
-
-    pub(super) fn wake_if_asleep(&self) {
-        if self.sleeps.load(Ordering::SeqCst)
-            && let Some(thread) = self.thread.get()
-        {
-            thread.unpark();
-        }
-    }
-
     fn run(&self, workers: &Workers) {
         let mut watched: Vec<_> = workers.ids().map(|id| (id, Seen::default())).collect();
         let mut idle_checks = 0;
@@ -117,6 +105,21 @@ fn report(finding: Finding, workers: &Workers, id: WorkerId) {
     set_stuck(observed, matches!(finding, Finding::Stuck(_) | Finding::StillStuck));
 }
 
+impl Turn {
+    /// Logs and counts that `suspect` has kept the worker from its other work.
+    #[cold]
+    pub(crate) fn note_slow(&mut self, suspect: Option<Suspect>, spent: Duration) {
+        let worker = self.worker().index();
+        let callback = suspect.map_or_else(|| "unknown".to_owned(), |it| self.watchdog.observed.describe(it.doing));
+        if suspect.is_some_and(|it| it.blocks && it.doing.activity != Activity::Other) {
+            tracing::warn!(worker, ?spent, callback, "a callback blocks its worker");
+        } else {
+            tracing::warn!(worker, ?spent, "a turn of a worker was slow; the machine may be overloaded");
+        }
+        *self.state.stats.slow_turns.entry(callback).or_default() += 1;
+    }
+}
+
 fn set_stuck(observed: &Observed, is_stuck: bool) {
     if observed.is_stuck() != is_stuck {
         observed.is_stuck.store(is_stuck, Ordering::Relaxed);
@@ -183,7 +186,6 @@ impl Seen {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Watchdog;
     use super::*;
 
     /// A worker that is awake, and a function that checks it `count` times. That returns the findings without repetitions.

@@ -5,20 +5,17 @@
 //! checks 50 times a second what each worker is doing, and sleeps while all workers do.
 
 mod activity;
-mod checks;
+pub(crate) mod checks;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::thread::Thread;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
 pub(crate) use activity::Activity;
 use activity::{Doing, HandlerNames};
-use checks::WatchdogThread;
-
-use crate::worker::inbox::Workers;
-use crate::worker::turn::Turn;
 
 /// If a batch or a task takes longer than this, the worker logs a warning.
 pub(crate) const SLOW: Duration = Duration::from_millis(100);
@@ -74,14 +71,6 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Starts the thread, and returns an end for each of the `workers`. If the thread cannot start, the code that blocks
-    /// a worker is not found.
-    pub(crate) fn start(workers: &Workers) -> Vec<Self> {
-        let thread = WatchdogThread::start(workers.clone());
-        let end = |id| Self { observed: workers.inbox(id).observed().clone(), thread: thread.clone(), batch: 0 };
-        workers.ids().map(end).collect()
-    }
-
     /// Makes the worker's runtime report when it sleeps and wakes. Tasks run outside of batches, so the thread could not
     /// otherwise tell a blocked task from an idle worker.
     pub(crate) fn observe(&self, runtime: &mut tokio::runtime::Builder) {
@@ -136,17 +125,19 @@ impl Drop for Watchdog {
     }
 }
 
-impl Turn {
-    /// Logs and counts that `suspect` has kept the worker from its other work.
-    #[cold]
-    pub(crate) fn note_slow(&mut self, suspect: Option<Suspect>, spent: Duration) {
-        let worker = self.worker().index();
-        let callback = suspect.map_or_else(|| "unknown".to_owned(), |it| self.watchdog.observed.describe(it.doing));
-        if suspect.is_some_and(|it| it.blocks && it.doing.activity != Activity::Other) {
-            tracing::warn!(worker, ?spent, callback, "a callback blocks its worker");
-        } else {
-            tracing::warn!(worker, ?spent, "a turn of a worker was slow; the machine may be overloaded");
+/// The thread, as the workers see it.
+#[derive(Debug, Default)]
+struct WatchdogThread {
+    sleeps: AtomicBool,
+    thread: OnceLock<Thread>,
+}
+
+impl WatchdogThread {
+    fn wake_if_asleep(&self) {
+        if self.sleeps.load(Ordering::SeqCst)
+            && let Some(thread) = self.thread.get()
+        {
+            thread.unpark();
         }
-        *self.state.stats.slow_turns.entry(callback).or_default() += 1;
     }
 }
