@@ -49,7 +49,6 @@ pub fn redaction(endpoint: &EndpointHandle) -> &Redaction {
 }
 
 /// Log lines have the address and the socket id of the channel's client until the result is dropped.
-#[must_use]
 pub fn name_in_log<C: Channel>(cx: &Context<C>) -> tracing::span::EnteredSpan {
     cx.client.name_in_log()
 }
