@@ -513,7 +513,7 @@ async fn ch_a28_a_client_that_breaks_the_protocol_counts_as_disconnected() {
 
 #[tokio::test(start_paused = true)]
 async fn ch_a21_a28_a_panic_while_reading_an_event_counts_as_an_exception() {
-    let (log, _listening) = Log::listen(Level::ERROR);
+    let (log, _listening) = Log::listen(Level::WARN);
     let endpoint = TestEndpoint::start(endpoint());
     let socket = connect(&endpoint).await;
     let (_, desk) = socket.join("desk", json!({})).await.expect("admitted");

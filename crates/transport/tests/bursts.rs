@@ -270,6 +270,7 @@ fn the_copies_of_long_polling_count_towards_the_budget() {
         let (server, _clock) = start(config().with_output_budget_bytes(4 * MIB));
         let polled = open(&server, options());
         server.running().workers().count_memory_of(&polled.client, |_| ());
+        polled.client.set_polling(true);
         broadcast(&server, &[&polled], 1, copied_bytes);
         // The copy counts until the session says that it is acknowledged.
         polled.expect(0..1, copied_bytes);
