@@ -1,4 +1,4 @@
-//! What happens when the send buffer is full.
+//! Tests the client with a full send buffer.
 
 use std::time::Duration;
 

@@ -55,7 +55,7 @@ struct Ledger {
     stalls_checked_at: Option<Instant>,
 }
 
-/// What the ledger knows of a holder.
+/// The entry of a holder in the ledger.
 #[derive(Debug)]
 struct Account {
     holder: Weak<Holder>,

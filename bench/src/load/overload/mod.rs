@@ -36,7 +36,7 @@ const STAY: Duration = Duration::from_secs(3);
 /// The bit of a compressed frame (RFC 7692 §6).
 const RSV1: u8 = 0x40;
 
-/// What the clients do. None of them reads.
+/// The behaviour of the clients. None of them reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Overload {
     /// All send a large message at the same time, except for its last byte.

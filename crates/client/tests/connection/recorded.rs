@@ -25,7 +25,7 @@ enum Body {
 #[derive(Clone, Copy, Debug)]
 struct Case {
     method: &'static str,
-    /// What the server does; see `recording-server.js`.
+    /// The behaviour of the server; see `recording-server.js`.
     behaviour: &'static str,
     headers: &'static [(&'static str, &'static str)],
     body: Body,

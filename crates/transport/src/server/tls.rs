@@ -229,7 +229,7 @@ pub enum TlsError {
     OutOfDate {
         /// The path of the file.
         path: PathBuf,
-        /// What is wrong, with the date.
+        /// The fault of the certificate, with the date.
         fault: String,
     },
 }
