@@ -221,7 +221,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
     &["handle"],
     &["channel", "socket"],
     &["api", "multiplexer", "typescript"],
-    &["config.rs", "error.rs", "mount"],
+    &["config", "error.rs", "mount"],
     &["endpoint"],
     &["hooks.rs", "testing"],
     &["simulation"],

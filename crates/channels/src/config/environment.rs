@@ -1,0 +1,227 @@
+//! Reads the configuration from environment variables. `names.rs` must list a new variable.
+
+use std::ffi::OsString;
+use std::str::FromStr;
+
+use super::names::check_name;
+use super::{Config, ConfigError};
+use crate::limits::{Rate, RateError, RateLimits};
+
+impl Config {
+    /// Reads the configuration from environment variables. A variable that is unset or empty leaves the default.
+    ///
+    /// | variable | value |
+    /// |---|---|
+    /// | `WINGBEAT_LISTEN` | the address to listen on, such as `0.0.0.0:4000` |
+    /// | `PORT` | the port to listen on at `127.0.0.1`; `WINGBEAT_LISTEN` overrides it |
+    /// | `WINGBEAT_THREADS` | the number of workers |
+    /// | `WINGBEAT_MEMORY` | the [memory](wingbeat_transport::Config::memory_bytes) that the process may use, such as `512MiB` |
+    /// | `WINGBEAT_SECRET` | the secret that signs tokens |
+    /// | `WINGBEAT_MAX_CONNECTIONS`, `WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS` | a number |
+    /// | `WINGBEAT_CONNECT_RATE`, `WINGBEAT_JOIN_RATE` | a [`Rate`] such as `20/s:100`, or `off` |
+    /// | `WINGBEAT_MESSAGE_RATE`, `WINGBEAT_REFUSAL_RATE`, `WINGBEAT_API_RATE` | a rate, or `off` |
+    /// | `WINGBEAT_RATE_LIMITS` | `on`, `dry_run`, or `off`, which leaves only the limits of routes |
+    ///
+    /// [`ApiOptions::from_env`](crate::ApiOptions::from_env) reads `WINGBEAT_API_KEY`.
+    ///
+    /// ```no_run
+    /// # use wingbeat_channels::*;
+    /// let config = Config::from_env()?.with_threads(2); // overrides WINGBEAT_THREADS
+    /// # Ok::<_, Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// A variable has an invalid value, or an unknown name that begins with `WINGBEAT_`. So you notice a misspelt
+    /// setting. The error names the variable.
+    ///
+    /// Two kinds of unknown variables are ignored: those that Kubernetes or Docker set for a service such as
+    /// `wingbeat-redis`, and the broker settings of `wingbeat serve`, such as `WINGBEAT_NATS`.
+    pub fn from_env() -> Result<Self, ConfigError> {
+        let mut variables = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
+        variables.try_for_each(|(name, value)| check_name(&name, &value.to_string_lossy()))?;
+        Self::from_variables(std::env::var_os)
+    }
+
+    fn from_variables(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<Self, ConfigError> {
+        let mut config = Self::new();
+        if let Some(port) = read(&variable, "PORT")? {
+            config.transport.listen.set_port(port);
+        }
+        if let Some(listen) = read(&variable, "WINGBEAT_LISTEN")? {
+            config.transport.listen = listen;
+        }
+        if let Some(threads) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_THREADS")? {
+            config.transport.threads = threads.get();
+        }
+        if let Some(Memory(bytes)) = read(&variable, "WINGBEAT_MEMORY")? {
+            config.transport.memory_bytes = bytes;
+        }
+        if let Some(most) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_MAX_CONNECTIONS")? {
+            config.transport.max_connections = most.get();
+        }
+        if let Some(most) = read::<std::num::NonZeroUsize>(&variable, "WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS")? {
+            config = config.with_max_connections_per_address(Some(most.get()));
+        }
+        config.rate_limits = rate_limits(&variable)?;
+        config.secret_key_base = text(&variable, "WINGBEAT_SECRET")?;
+        Ok(config)
+    }
+}
+
+fn rate_limits(variable: impl Fn(&'static str) -> Option<OsString>) -> Result<RateLimits, ConfigError> {
+    let name = "WINGBEAT_RATE_LIMITS";
+    let value = text(&variable, name)?;
+    let mut limits = match value.as_deref().map(str::trim) {
+        None | Some("on") => RateLimits::default(),
+        Some("off") => RateLimits::none(),
+        Some("dry_run") => RateLimits::default().with_dry_run(true),
+        Some(_) => return Err(ConfigError::Value { name, value: value.unwrap_or_default() }),
+    };
+    for (name, rate) in [
+        ("WINGBEAT_CONNECT_RATE", &mut limits.connects),
+        ("WINGBEAT_JOIN_RATE", &mut limits.joins),
+        ("WINGBEAT_MESSAGE_RATE", &mut limits.messages),
+        ("WINGBEAT_REFUSAL_RATE", &mut limits.refusals),
+        ("WINGBEAT_API_RATE", &mut limits.api_calls),
+    ] {
+        if let Some(RateOrOff(read)) = read(&variable, name)? {
+            *rate = read;
+        }
+    }
+    Ok(limits)
+}
+
+/// A size in bytes, or with a binary unit as Kubernetes writes it.
+struct Memory(usize);
+
+impl FromStr for Memory {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let (number, unit) = text.split_at(text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len()));
+        let factor: usize = match unit.trim_start() {
+            "" => 1,
+            "Mi" | "MiB" => 1 << 20,
+            "Gi" | "GiB" => 1 << 30,
+            _ => return Err(()),
+        };
+        // A smaller number most likely lacks its unit.
+        let bytes = number.parse().ok().and_then(|number| factor.checked_mul(number));
+        bytes.filter(|bytes| *bytes >= 16 << 20).map(Self).ok_or(())
+    }
+}
+
+struct RateOrOff(Option<Rate>);
+
+impl FromStr for RateOrOff {
+    type Err = RateError;
+
+    fn from_str(text: &str) -> Result<Self, RateError> {
+        if text == "off" { Ok(Self(None)) } else { text.parse().map(|rate| Self(Some(rate))) }
+    }
+}
+
+fn text(
+    variable: impl Fn(&'static str) -> Option<OsString>,
+    name: &'static str,
+) -> Result<Option<String>, ConfigError> {
+    let value = variable(name).filter(|value| !value.is_empty()).map(OsString::into_string);
+    value.transpose().map_err(|_| ConfigError::NotUnicode { name })
+}
+
+fn read<T: FromStr>(
+    variable: impl Fn(&'static str) -> Option<OsString>,
+    name: &'static str,
+) -> Result<Option<T>, ConfigError> {
+    let Some(value) = text(variable, name)? else { return Ok(None) };
+    let parsed = value.trim().parse().map_err(|_| ConfigError::Value { name, value });
+    parsed.map(Some)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_environment() {
+        let read = |variables: &'static [(&str, &str)]| {
+            let find = move |name| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| value.into());
+            Config::from_variables(find).map(|config| (config.transport.listen.to_string(), config.secret_key_base))
+        };
+        assert_eq!(read(&[]).unwrap(), ("127.0.0.1:4000".into(), None));
+        assert_eq!(read(&[("PORT", "80")]).unwrap().0, "127.0.0.1:80");
+        assert_eq!(read(&[("PORT", "80"), ("WINGBEAT_LISTEN", "[::1]:0")]).unwrap().0, "[::1]:0");
+        assert_eq!(read(&[("WINGBEAT_SECRET", "s")]).unwrap().1.as_deref(), Some("s"));
+        for variables in [&[("PORT", "x")][..], &[("WINGBEAT_LISTEN", "4000")], &[("WINGBEAT_THREADS", "0")]] {
+            let error = Config::from_variables(|name| {
+                variables.iter().find(|(key, _)| *key == name).map(|(_, value)| value.into())
+            });
+            assert!(error.unwrap_err().to_string().starts_with(variables[0].0));
+        }
+    }
+
+    #[test]
+    fn the_memory_is_a_size_with_a_binary_unit() {
+        let read = |value: &str| {
+            let config = Config::from_variables(|name| (name == "WINGBEAT_MEMORY").then(|| value.into()));
+            config.map(|config| config.transport.memory_bytes >> 20)
+        };
+        for (value, mib) in [("512MiB", 512), ("512Mi", 512), ("2 GiB", 2048), ("536870912", 512)] {
+            assert_eq!(read(value), Ok(mib), "{value}");
+        }
+        for value in ["512", "512M", "1.5GiB", "GiB", "-1", "0GiB", "99999999999999GiB"] {
+            assert!(read(value).unwrap_err().to_string().contains("expected a size of at least 16MiB"), "{value}");
+        }
+    }
+
+    #[test]
+    fn limits_are_read_from_the_environment() {
+        let read = |variables: &'static [(&str, &str)]| {
+            Config::from_variables(|name| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| value.into()))
+        };
+        let limits = |variables| read(variables).map(|config| config.rate_limits);
+        assert_eq!(limits(&[]), Ok(RateLimits::default()));
+        assert_eq!(limits(&[("WINGBEAT_RATE_LIMITS", "off")]), Ok(RateLimits::none()));
+        let dry = &[("WINGBEAT_RATE_LIMITS", "dry_run"), ("WINGBEAT_JOIN_RATE", "5/min")];
+        assert_eq!(limits(dry), Ok(RateLimits::default().with_dry_run(true).with_joins(Rate::per_minute(5))));
+        let all = &[
+            ("WINGBEAT_CONNECT_RATE", "off"),
+            ("WINGBEAT_MESSAGE_RATE", " 20/s:100 "),
+            ("WINGBEAT_REFUSAL_RATE", "off"),
+            ("WINGBEAT_API_RATE", "7/s"),
+        ];
+        let expected = RateLimits::default()
+            .with_connects(None)
+            .with_messages(Rate::per_second(20).with_burst(100))
+            .with_refusals(None)
+            .with_api_calls(Rate::per_second(7));
+        assert_eq!(limits(all), Ok(expected));
+        let per_address = |variables| {
+            let transport = read(variables).unwrap().transport;
+            (transport.max_connections, transport.max_connections_per_address, transport.exempts_private_addresses)
+        };
+        assert_eq!(per_address(&[]), (1_000_000, Some(10_000), true));
+        let caps = &[("WINGBEAT_MAX_CONNECTIONS", "9"), ("WINGBEAT_MAX_CONNECTIONS_PER_ADDRESS", "5")];
+        assert_eq!(per_address(caps), (9, Some(5), false));
+        for wrong in [("WINGBEAT_JOIN_RATE", "20"), ("WINGBEAT_RATE_LIMITS", "no"), ("WINGBEAT_MAX_CONNECTIONS", "0")] {
+            let error = Config::from_variables(|name| (name == wrong.0).then(|| wrong.1.into())).unwrap_err();
+            assert!(error.to_string().starts_with(&format!("{} is {:?}, expected ", wrong.0, wrong.1)), "{error}");
+        }
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn a_variable_that_is_not_utf8_is_an_error() {
+        use std::os::unix::ffi::OsStringExt as _;
+        for name in ["PORT"].into_iter().chain(NAMES) {
+            let read = Config::from_variables(|other| (other == name).then(|| OsString::from_vec(vec![0xFF])));
+            assert_eq!(read.unwrap_err(), ConfigError::NotUnicode { name });
+        }
+    }
+
+    #[test]
+    fn empty_variables_are_ignored() {
+        let config = Config::from_variables(|_| Some(OsString::new())).unwrap();
+        assert_eq!((config.transport.listen.port(), config.secret_key_base), (4000, None));
+    }
+}

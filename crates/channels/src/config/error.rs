@@ -1,0 +1,42 @@
+//! The error for an invalid environment variable.
+
+/// An environment variable is invalid.
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ConfigError {
+    /// A variable has an invalid value.
+    #[error("{name} is {value:?}, expected {}", expected(name))]
+    Value {
+        /// The variable.
+        name: &'static str,
+        /// The invalid value.
+        value: String,
+    },
+    /// A variable is not UTF-8. Its value is not shown, because it may be the secret.
+    #[error("{name} is not UTF-8")]
+    NotUnicode {
+        /// The variable.
+        name: &'static str,
+    },
+    /// The name of a variable begins with `WINGBEAT_`, but there is no such setting.
+    #[error("{name} is not a setting, did you mean {nearest}?")]
+    Unknown {
+        /// The variable.
+        name: String,
+        /// The setting with the most similar name.
+        nearest: &'static str,
+    },
+}
+
+wingbeat_base::debug_as_sentence!(ConfigError);
+
+fn expected(name: &str) -> &'static str {
+    match name {
+        "PORT" => "a port such as 4000",
+        "WINGBEAT_LISTEN" => "an address such as 127.0.0.1:4000",
+        "WINGBEAT_MEMORY" => "a size of at least 16MiB, such as 512MiB, 2GiB or a number of bytes",
+        "WINGBEAT_RATE_LIMITS" => "on, off or dry_run",
+        name if name.ends_with("_RATE") => "a rate such as 20/s, 20/s:100 or 30/min, or off",
+        _ => "a number above 0",
+    }
+}

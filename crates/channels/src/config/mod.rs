@@ -1,0 +1,138 @@
+//! The configuration of an endpoint, from code or from environment variables.
+
+mod environment;
+mod error;
+mod names;
+
+use std::net::SocketAddr;
+
+use wingbeat_transport as transport;
+
+pub use self::error::ConfigError;
+use crate::limits::RateLimits;
+
+/// The configuration of an endpoint: addresses, threads, limits and the secret.
+///
+/// ```
+/// # use wingbeat_channels::*;
+/// let config = Config::new().with_listen("0.0.0.0:8080".parse()?).with_threads(2);
+/// assert_eq!(config.transport.listen.port(), 8080);
+///
+/// let endpoint = Endpoint::new(config);
+/// # Ok::<_, Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Config {
+    /// Addresses, threads and the limits of the transport. The defaults are those of the transport, except that
+    /// [`max_connections_per_address`](transport::Config::max_connections_per_address) is 10,000, one hundredth of all
+    /// connections. This default exempts private addresses, because they usually belong to a proxy that is not
+    /// configured as trusted. A limit that you [set](Self::with_max_connections_per_address) applies to them, too.
+    pub transport: transport::Config,
+    /// How often clients may connect, join and push, unless a mount has its own limits. Default:
+    /// [`RateLimits::default`].
+    pub rate_limits: RateLimits,
+    /// The secret that signs tokens; at least 20 bytes. Default: random, so tokens are no longer valid after a restart.
+    pub secret_key_base: Option<String>,
+    /// Whether the endpoint warns if it has no secret.
+    pub(crate) needs_secret: bool,
+}
+
+/// The default limit of connections from one address.
+const DEFAULT_MAX_CONNECTIONS_PER_ADDRESS: usize = 10_000;
+
+impl Default for Config {
+    fn default() -> Self {
+        let transport = transport::Config::default()
+            .with_max_connections_per_address(Some(DEFAULT_MAX_CONNECTIONS_PER_ADDRESS))
+            .with_private_addresses_exempt(true);
+        Self { transport, rate_limits: RateLimits::default(), secret_key_base: None, needs_secret: true }
+    }
+}
+
+impl Config {
+    /// Defaults: `127.0.0.1:4000`, a worker per core, a random secret.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Sets where to listen.
+    #[must_use]
+    pub fn with_listen(mut self, listen: SocketAddr) -> Self {
+        self.transport.listen = listen;
+        self
+    }
+
+    /// Adds an address, Unix socket or TLS port to listen on; the address of [`with_listen`](Self::with_listen) is then
+    /// ignored.
+    ///
+    /// ```no_run
+    /// # use wingbeat_channels::*;
+    /// use wingbeat_transport::{Listener, TlsConfig};
+    ///
+    /// let tls = TlsConfig::from_pem_files("chain.pem", "key.pem")?;
+    /// let config = Config::new().with_listener(Listener::tcp("0.0.0.0:443".parse()?).with_tls(tls));
+    /// # Ok::<_, Box<dyn std::error::Error>>(())
+    /// ```
+    #[must_use]
+    pub fn with_listener(mut self, listener: transport::Listener) -> Self {
+        self.transport = self.transport.with_listener(listener);
+        self
+    }
+
+    /// Sets the number of workers.
+    #[must_use]
+    pub fn with_threads(mut self, threads: usize) -> Self {
+        self.transport = self.transport.with_threads(threads);
+        self
+    }
+
+    /// Sets how many connections one address may have, private addresses included; `None` for no limit.
+    #[must_use]
+    pub fn with_max_connections_per_address(mut self, max_connections_per_address: Option<usize>) -> Self {
+        self.transport = self
+            .transport
+            .with_max_connections_per_address(max_connections_per_address)
+            .with_private_addresses_exempt(false);
+        self
+    }
+
+    /// Sets how often clients may connect, join and push, unless a mount has its own limits.
+    ///
+    /// ```
+    /// # use wingbeat_channels::*;
+    /// let limits = RateLimits::new().with_messages(Rate::per_second(100).with_burst(1_000));
+    /// let config = Config::new().with_rate_limits(limits);
+    /// ```
+    #[must_use]
+    pub fn with_rate_limits(self, rate_limits: RateLimits) -> Self {
+        Self { rate_limits, ..self }
+    }
+
+    /// Sets the secret that signs tokens.
+    ///
+    /// ```no_run
+    /// # use wingbeat_channels::*;
+    /// let config = Config::new().with_secret_key_base(std::env::var("SECRET_KEY_BASE")?);
+    /// # Ok::<_, Box<dyn std::error::Error>>(())
+    /// ```
+    #[must_use]
+    pub fn with_secret_key_base(self, secret_key_base: impl Into<String>) -> Self {
+        Self { secret_key_base: Some(secret_key_base.into()), ..self }
+    }
+
+    /// Turns off the warning that no secret is configured. Use this if the application signs no
+    /// [tokens](crate::token), for example because its clients log in with a JWT.
+    #[must_use]
+    pub fn without_secret_warning(self) -> Self {
+        Self { needs_secret: false, ..self }
+    }
+}
+
+/// Leaves out the secret.
+impl std::fmt::Debug for Config {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Config").field("transport", &self.transport).finish_non_exhaustive()
+    }
+}
