@@ -46,4 +46,5 @@ mod spin;
 mod stats;
 mod streaming;
 mod trust;
+mod uploads;
 mod websocket_loop;

@@ -98,6 +98,10 @@ pub(crate) struct Connection {
     pub(crate) receives_large: bool,
     /// How often the size of a read has doubled; see `read_shared`.
     pub(crate) read_doublings: u8,
+    /// The peer sends much at once, so its input waits until the worker has served the others; see `note_read`.
+    pub(crate) sends_bulk: bool,
+    /// The connection is in one of the worker's `ReadQueues`.
+    pub(crate) is_queued: bool,
     /// The connection is in the worker's queue of postponed writes. Its output may have been written meanwhile.
     pub(crate) is_postponed: bool,
     /// The request method is HEAD.
@@ -197,6 +201,8 @@ impl Connection {
             takes_parts: false,
             receives_large: false,
             read_doublings: 0,
+            sends_bulk: false,
+            is_queued: false,
             closing: None,
             asks_for_head: false,
             readable: false,

@@ -15,6 +15,9 @@ const FIRST_READ_BYTES: usize = 72 << 10;
 /// paused. So the input that a connection has to keep during a pause is hardly more than it has handled before.
 const SMALL_READ_BYTES: usize = 16 << 10;
 
+/// A peer sends bulk from a read of this size on, until a smaller read finds its socket empty.
+const BULK_READ_BYTES: usize = 64 << 10;
+
 impl ConnectionMut<'_> {
     /// If a large message is arriving, reads its rest directly into its own memory.
     pub(crate) fn read_payload(&mut self) -> Option<io::Result<Input>> {
@@ -48,6 +51,7 @@ impl ConnectionMut<'_> {
         self.turn.stats.bytes_received += input.count as u64;
         let connection = &mut *self.connection;
         connection.readable = !input.is_drained || connection.hung_up;
+        connection.sends_bulk = input.count >= BULK_READ_BYTES || connection.sends_bulk && !input.is_drained;
         if connection.phase == Phase::Open {
             connection.note_heard(self.turn.deadlines.now);
         }

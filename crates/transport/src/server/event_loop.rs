@@ -4,7 +4,7 @@
 //! output. Output that a handler has sent to other connections is written at the end of the batch. It is written for at
 //! most [`WRITES_PER_BATCH`] connections, and for the others in the next batches, so that ready sockets need not wait
 //! for all of them. A batch that has written a few MiB also postpones large writes, and makes the small ones first.
-//! New connections are read after the open ones, as far as the [`HandshakeQueue`] allows.
+//! New connections and uploads are read after the other connections, as far as the [`ReadQueues`] allow.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -24,9 +24,9 @@ use crate::connection::turn_state::TurnState;
 use crate::id::WorkerId;
 use crate::server::accepting::{Acceptors, is_listener};
 use crate::server::handshake::{self, Handshakes};
-use crate::server::handshake_queue::HandshakeQueue;
 use crate::server::pauses::Pauses;
 use crate::server::publisher::Publisher;
+use crate::server::read_queues::{Costly, ReadQueues};
 use crate::server::shutdown::{Order, Shutdown};
 use crate::server::spin::Spin;
 use crate::server::tls::TlsConfig;
@@ -50,7 +50,7 @@ const POLLS_PER_YIELD: usize = 16;
 pub(crate) struct EventLoop {
     turn: Turn,
     handshakes: Handshakes,
-    waiting: HandshakeQueue,
+    waiting: ReadQueues,
     acceptors: Acceptors,
     /// The read buffer that all connections share.
     buffer: Vec<u8>,
@@ -93,7 +93,7 @@ impl EventLoop {
             acceptors: Acceptors::new(acceptors, turn.poller.registry())?,
             turn,
             handshakes,
-            waiting: HandshakeQueue::default(),
+            waiting: ReadQueues::default(),
             publisher: Publisher::default(),
             pauses: Some(Pauses::new(clock::now())),
         })
@@ -212,9 +212,8 @@ impl EventLoop {
         }
         self.handle_readiness(events)?;
         for index in std::mem::take(&mut self.turn.state.unread) {
-            match self.turn.connection(index).is_some_and(|connection| HandshakeQueue::is_for(&connection)) {
-                true => self.waiting.push(index),
-                false => self.take_turn(index),
+            if !self.turn.connection(index).is_some_and(|mut connection| self.waiting.defer(index, &mut connection)) {
+                self.take_turn(index);
             }
         }
         if !self.waiting.is_empty() {
@@ -259,20 +258,27 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Reads new connections, until their share of the batch that began at `begun` is over.
+    /// Reads the connections of each queue, until its share of the batch that began at `begun` is over.
     fn serve_waiting(&mut self, begun: Instant) {
-        let until = HandshakeQueue::serve_until(begun, clock::now());
-        while let Some(index) = self.waiting.pop() {
-            self.turn.watchdog.note(Activity::Other, 0);
-            self.take_turn(index);
-            if clock::now() >= until {
-                break;
+        let mut now = clock::now();
+        let share = ReadQueues::share(begun, now);
+        for kind in Costly::ALL {
+            let until = now + share;
+            while now < until
+                && let Some(index) = self.waiting.pop(kind)
+            {
+                if let Some(mut connection) = self.turn.connection(index) {
+                    connection.is_queued = false;
+                }
+                self.turn.watchdog.note(Activity::Other, 0);
+                self.take_turn(index);
+                now = clock::now();
             }
         }
     }
 
     fn accept(&mut self) {
-        if self.waiting.is_full() {
+        if !self.waiting.has_space_for_handshakes() {
             self.acceptors.retry_at.get_or_insert_with(clock::now);
             return;
         }
@@ -282,19 +288,13 @@ impl EventLoop {
     fn handle_event(&mut self, event: Event) {
         let index = event.token as u32;
         let Some(mut connection) = self.turn.connection(index) else { return };
-        let was_readable = connection.readable;
         connection.hung_up |= event.has_ended;
         connection.readable |= event.is_readable || connection.hung_up;
         if event.is_writable {
             connection.handle_writable();
         }
-        if event.is_readable || event.has_ended {
-            if !HandshakeQueue::is_for(&connection) {
-                self.take_turn(index);
-            } else if !was_readable {
-                // A connection that was readable before waits already.
-                self.waiting.push(index);
-            }
+        if (event.is_readable || event.has_ended) && !self.waiting.defer(index, &mut connection) {
+            self.take_turn(index);
         }
     }
 
@@ -424,7 +424,7 @@ impl EventLoop {
         if let Some(mut connection) = self.turn.connection(index)
             && connection.is_timing_out(tick)
             && connection.may_read()
-            && !(connection.readable && HandshakeQueue::is_for(&connection))
+            && !(connection.readable && Costly::of(&connection) == Some(Costly::Handshake))
         {
             connection.readable = true;
             self.take_turn(index);

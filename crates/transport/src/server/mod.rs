@@ -7,7 +7,6 @@ pub(crate) mod distributor;
 pub(crate) mod event_loop;
 mod failure;
 pub(crate) mod handshake;
-mod handshake_queue;
 mod last_task;
 pub(crate) mod listener;
 #[cfg(feature = "testing")]
@@ -15,6 +14,7 @@ pub(crate) mod local;
 pub(crate) mod opening;
 pub(crate) mod pauses;
 pub(crate) mod publisher;
+mod read_queues;
 pub(crate) mod reports;
 pub(crate) mod running;
 pub(crate) mod shutdown;

@@ -1,0 +1,69 @@
+//! The connections whose input takes long to handle, and waits until their worker has time for it. A handshake can cost
+//! as much as hundreds of messages, because of the signature of TLS. So can one read of an upload. A batch therefore serves
+//! the other connections first, and limits its time for these two kinds.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use crate::connection::{Connection, Phase};
+
+/// The time for each queue in a batch that has little else to do.
+const MIN_SHARE: Duration = Duration::from_millis(2);
+/// With this many waiting handshakes, the worker accepts no more connections. They wait in the listener's backlog instead,
+/// where their handshake timeout has not begun.
+const MAX_HANDSHAKES: usize = 256;
+
+/// The reason why the input of a connection waits. Each has its own queue, so that uploads do not delay handshakes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Costly {
+    Handshake,
+    Bulk,
+}
+
+impl Costly {
+    pub(crate) const ALL: [Self; 2] = [Self::Handshake, Self::Bulk];
+
+    /// Returns `None` if the worker reads `connection` at once.
+    #[inline]
+    pub(crate) fn of(connection: &Connection) -> Option<Self> {
+        match connection.phase {
+            Phase::Preamble | Phase::Head => Some(Self::Handshake),
+            _ => connection.sends_bulk.then_some(Self::Bulk),
+        }
+    }
+}
+
+/// Indices of connections, oldest first. As in the lists of `TurnState`, a connection may be gone when its turn comes.
+#[derive(Default)]
+pub(crate) struct ReadQueues([VecDeque<u32>; 2]);
+
+impl ReadQueues {
+    /// The time for each queue in a batch. A busy worker gives a queue as long as the batch has taken so far, so that
+    /// new clients still get in, and uploads still proceed.
+    pub(crate) fn share(begun: Instant, now: Instant) -> Duration {
+        now.saturating_duration_since(begun).max(MIN_SHARE)
+    }
+
+    /// Queues the connection if its input is costly, unless it waits already. Returns `false` if the caller must read it.
+    #[inline]
+    pub(crate) fn defer(&mut self, index: u32, connection: &mut Connection) -> bool {
+        let Some(kind) = Costly::of(connection) else { return false };
+        if !std::mem::replace(&mut connection.is_queued, true) {
+            self.0[kind as usize].push_back(index);
+        }
+        true
+    }
+
+    /// The caller must clear the connection's `is_queued`.
+    pub(crate) fn pop(&mut self, kind: Costly) -> Option<u32> {
+        self.0[kind as usize].pop_front()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.iter().all(VecDeque::is_empty)
+    }
+
+    pub(crate) fn has_space_for_handshakes(&self) -> bool {
+        self.0[Costly::Handshake as usize].len() < MAX_HANDSHAKES
+    }
+}
