@@ -213,7 +213,7 @@ mod tests {
     #[test]
     fn a_variable_that_is_not_utf8_is_an_error() {
         use std::os::unix::ffi::OsStringExt as _;
-        for name in ["PORT"].into_iter().chain(NAMES) {
+        for name in ["PORT"].into_iter().chain(crate::config::names::NAMES) {
             let read = Config::from_variables(|other| (other == name).then(|| OsString::from_vec(vec![0xFF])));
             assert_eq!(read.unwrap_err(), ConfigError::NotUnicode { name });
         }

@@ -4,7 +4,7 @@ use super::error::ConfigError;
 use crate::api::KEY_VARIABLE;
 
 /// All settings whose names begin with `WINGBEAT_`.
-const NAMES: [&str; 12] = [
+pub(super) const NAMES: [&str; 12] = [
     "WINGBEAT_LISTEN",
     "WINGBEAT_THREADS",
     "WINGBEAT_MEMORY",
