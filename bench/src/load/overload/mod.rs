@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use flate2::{Compress, Compression, FlushCompress};
 use serde::Serialize;
 use serde_json::{Value, json};
+use socket2::SockRef;
 
 use super::frame::{Opcode, client_frame, read_server_frame, server_header_len};
 use super::phoenix::{join_frame, own_topic, push_frame};
@@ -31,6 +32,9 @@ const HANDSHAKES: usize = 5000;
 const PATH: &str = "/socket/websocket?vsn=2.0.0";
 /// The size of a write, and of a push to a stuck channel.
 const PIECE_BYTES: usize = 100_000;
+/// The kernel's send buffer for each client. Real clients have theirs on other machines. Here, buffers of the default size
+/// would exceed `net.ipv4.tcp_mem`, and the kernel would drop the packets of the bystanders, too.
+const SEND_BUFFER_BYTES: usize = 2 * PIECE_BYTES;
 /// How long the clients stay after the server has last taken something from them.
 const STAY: Duration = Duration::from_secs(3);
 /// The bit of a compressed frame (RFC 7692 §6).
@@ -131,7 +135,10 @@ fn receive_ok(stream: &mut TcpStream) -> io::Result<Value> {
 /// Sends `bytes` on each stream, piece by piece and in turns, until the server takes no more. The streams begin one
 /// after another, within `spread`.
 fn send_all(streams: &[TcpStream], bytes: &[u8], spread: Duration) -> io::Result<()> {
-    streams.iter().try_for_each(|stream| stream.set_nonblocking(true))?;
+    for stream in streams {
+        stream.set_nonblocking(true)?;
+        SockRef::from(stream).set_send_buffer_size(SEND_BUFFER_BYTES)?;
+    }
     let (mut rests, begun) = (vec![bytes; streams.len()], Instant::now());
     let mut sent_at = begun;
     while sent_at.elapsed() < STAY {
