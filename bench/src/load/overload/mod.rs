@@ -33,7 +33,7 @@ const PATH: &str = "/socket/websocket?vsn=2.0.0";
 /// The size of a write, and of a push to a stuck channel.
 const PIECE_BYTES: usize = 100_000;
 /// The kernel's send buffer for each client. Real clients have theirs on other machines. Here, buffers of the default size
-/// would exceed `net.ipv4.tcp_mem`, and the kernel would drop the packets of the bystanders, too.
+/// would exceed `net.ipv4.tcp_mem`, which limits the TCP sockets of the bystanders, too.
 const SEND_BUFFER_BYTES: usize = 2 * PIECE_BYTES;
 /// How long the clients stay after the server has last taken something from them.
 const STAY: Duration = Duration::from_secs(3);

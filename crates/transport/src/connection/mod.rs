@@ -58,6 +58,17 @@ pub(crate) enum Phase {
     Lingering,
 }
 
+/// How much input a connection has had lately.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Volume {
+    /// The last read has emptied the socket, and was not large.
+    Small,
+    /// The last read has left input in the socket.
+    Medium,
+    /// A read was large, and no smaller one has emptied the socket since.
+    Bulk,
+}
+
 /// Notifies a sender that waits until the output has space.
 pub(crate) type SpaceNotifier = oneshot::Sender<Result<(), SendError>>;
 
@@ -98,8 +109,8 @@ pub(crate) struct Connection {
     pub(crate) receives_large: bool,
     /// How often the size of a read has doubled; see `read_shared`.
     pub(crate) read_doublings: u8,
-    /// The peer sends much at once, so its input waits until the worker has served the others; see `note_read`.
-    pub(crate) sends_bulk: bool,
+    /// How much the peer sends at once. The worker serves the peers that send little first.
+    pub(crate) volume: Volume,
     /// The connection is in one of the worker's `ReadQueues`.
     pub(crate) is_queued: bool,
     /// The connection is in the worker's queue of postponed writes. Its output may have been written meanwhile.
@@ -201,7 +212,7 @@ impl Connection {
             takes_parts: false,
             receives_large: false,
             read_doublings: 0,
-            sends_bulk: false,
+            volume: Volume::Small,
             is_queued: false,
             closing: None,
             asks_for_head: false,

@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::connection::timers::End;
-use crate::connection::{ConnectionMut, Phase};
+use crate::connection::{ConnectionMut, Phase, Volume};
 use crate::system::Input;
 
 /// The size of the first read after a large message, because another one may follow. It is enough for the protocol to
@@ -15,7 +15,7 @@ const FIRST_READ_BYTES: usize = 72 << 10;
 /// paused. So the input that a connection has to keep during a pause is hardly more than it has handled before.
 const SMALL_READ_BYTES: usize = 16 << 10;
 
-/// A peer sends bulk from a read of this size on, until a smaller read finds its socket empty.
+/// The size from which a read counts as [`Volume::Bulk`].
 const BULK_READ_BYTES: usize = 64 << 10;
 
 impl ConnectionMut<'_> {
@@ -51,7 +51,11 @@ impl ConnectionMut<'_> {
         self.turn.stats.bytes_received += input.count as u64;
         let connection = &mut *self.connection;
         connection.readable = !input.is_drained || connection.hung_up;
-        connection.sends_bulk = input.count >= BULK_READ_BYTES || connection.sends_bulk && !input.is_drained;
+        connection.volume = match input {
+            Input { count: BULK_READ_BYTES.., .. } => Volume::Bulk,
+            Input { is_drained: true, .. } => Volume::Small,
+            _ => connection.volume.max(Volume::Medium),
+        };
         if connection.phase == Phase::Open {
             connection.note_heard(self.turn.deadlines.now);
         }

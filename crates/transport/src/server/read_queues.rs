@@ -1,11 +1,11 @@
 //! The connections whose input takes long to handle, and waits until their worker has time for it. A handshake can cost
 //! as much as hundreds of messages, because of the signature of TLS. So can one read of an upload. A batch therefore serves
-//! the other connections first, and limits its time for these two kinds.
+//! the connections with little input first, and limits its time for the others.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use crate::connection::{Connection, Phase};
+use crate::connection::{Connection, Phase, Volume};
 
 /// The time for each queue in a batch that has little else to do.
 const MIN_SHARE: Duration = Duration::from_millis(2);
@@ -13,29 +13,33 @@ const MIN_SHARE: Duration = Duration::from_millis(2);
 /// where their handshake timeout has not begun.
 const MAX_HANDSHAKES: usize = 256;
 
-/// The reason why the input of a connection waits. Each has its own queue, so that uploads do not delay handshakes.
+/// The reason why the input of a connection waits. Each has its own queue, so that uploads delay neither
+/// handshakes nor messages of medium size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Costly {
     Handshake,
+    Medium,
     Bulk,
 }
 
 impl Costly {
-    pub(crate) const ALL: [Self; 2] = [Self::Handshake, Self::Bulk];
+    pub(crate) const ALL: [Self; 3] = [Self::Handshake, Self::Medium, Self::Bulk];
 
     /// Returns `None` if the worker reads `connection` at once.
     #[inline]
     pub(crate) fn of(connection: &Connection) -> Option<Self> {
-        match connection.phase {
-            Phase::Preamble | Phase::Head => Some(Self::Handshake),
-            _ => connection.sends_bulk.then_some(Self::Bulk),
+        match (connection.phase, connection.volume) {
+            (Phase::Preamble | Phase::Head, _) => Some(Self::Handshake),
+            (_, Volume::Small) => None,
+            (_, Volume::Medium) => Some(Self::Medium),
+            (_, Volume::Bulk) => Some(Self::Bulk),
         }
     }
 }
 
 /// Indices of connections, oldest first. As in the lists of `TurnState`, a connection may be gone when its turn comes.
 #[derive(Default)]
-pub(crate) struct ReadQueues([VecDeque<u32>; 2]);
+pub(crate) struct ReadQueues([VecDeque<u32>; Costly::ALL.len()]);
 
 impl ReadQueues {
     /// The time for each queue in a batch. A busy worker gives a queue as long as the batch has taken so far, so that
