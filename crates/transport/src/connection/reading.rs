@@ -40,6 +40,8 @@ impl ConnectionMut<'_> {
         rest.copy_from_slice(&connection.rest);
         let allowed = SMALL_READ_BYTES << connection.read_doublings;
         let most = if std::mem::take(&mut connection.receives_large) { FIRST_READ_BYTES } else { allowed };
+        // The worker reads a connection with little input before all others, so that read must be short.
+        let most = if connection.volume == Volume::Small { most.min(FIRST_READ_BYTES) } else { most };
         let most = most.min(space.len());
         let input = connection.stream.read(&mut space[..most])?;
         connection.read_doublings += u8::from(input.count == allowed);

@@ -293,7 +293,9 @@ impl EventLoop {
         if event.is_writable {
             connection.handle_writable();
         }
-        if (event.is_readable || event.has_ended) && !self.waiting.defer(index, &mut connection) {
+        // After a hangup, a write may fail and end the connection. Its last messages must not wait in a queue until then.
+        let is_last_input = event.has_ended && Costly::of(&connection) != Some(Costly::Handshake);
+        if is_last_input || (event.is_readable || event.has_ended) && !self.waiting.defer(index, &mut connection) {
             self.take_turn(index);
         }
     }
