@@ -59,6 +59,10 @@ impl<S: AppSocket> Channel for Room<S> {
             "silent" => {}
             "later" => reply_later(payload, cx),
             "push_me" => cx.push("pushed", payload),
+            "ask" => {
+                let answer = cx.ask::<serde_json::Value>("question", payload).await;
+                return answer.map_or_else(Outcome::reason, |answer| Outcome::ok(json!({ "answer": answer })));
+            }
             "crash" => panic!("this channel crashes on purpose"),
             "stop" => return Outcome::stop(Reason::Normal),
             "stop_shutdown" => return Outcome::stop(Reason::Shutdown),

@@ -7,6 +7,8 @@ mod support;
 mod after_reply;
 #[cfg(feature = "axum")]
 mod api;
+#[cfg(feature = "testing")]
+mod asking;
 mod assigns;
 mod awaiting;
 mod backpressure;

@@ -37,6 +37,10 @@ pub mod events {
     /// From the server: the client's position in the history of the topic. An extension of Wingbeat, sent only to
     /// clients that ask for it.
     pub const HISTORY: &str = "phx_history";
+    /// From the server: a question, which the client should answer with [`ANSWER`]. An extension of Wingbeat.
+    pub const ASK: &str = "phx_ask";
+    /// From the client: the answer to an [`ASK`]. An extension of Wingbeat.
+    pub const ANSWER: &str = "phx_answer";
     /// The topic of heartbeats.
     pub const PHOENIX: &str = "phoenix";
 

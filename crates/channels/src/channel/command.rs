@@ -7,6 +7,7 @@ use wingbeat_phoenix::RefBuf;
 
 use super::alarm::FiredAlarm;
 use super::info::Info;
+use super::question::Question;
 use super::task::Finished;
 use crate::refusal::Refusal;
 
@@ -22,6 +23,10 @@ pub(crate) enum ChannelCommand {
     Finish(Box<Finished>),
     /// Returns the result of a task that has checked new credentials of the socket.
     Checked(Box<Checked>),
+    /// Sends a question to the client.
+    Ask(Box<Question>),
+    /// Frees the questions for whose answers nobody waits any more.
+    ForgetQuestions,
 }
 
 /// The answer to the `reauth` with this ref.

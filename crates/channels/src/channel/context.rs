@@ -51,6 +51,7 @@ use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 /// |---|---|---|---|
 /// | one client | [`push`], [`try_push`], [`push_event`] | `push`, `push_event` | broadcast to a topic that only this client joins, or let its channel push: [`ChannelHandle::info`] |
 /// | one client, as a reply | return an [`Outcome`], or keep the [`socket_ref`] | return an [`Outcome`] | [`SocketRef::reply`] |
+/// | one client, and wait for its answer | [`ask`](Self::ask) | through the member's channel | [`ChannelHandle::ask`] |
 /// | all members | [`broadcast`], [`try_broadcast`], [`broadcast_event`] | `broadcast`, `broadcast_event` | [`broadcast`](EndpointHandle::broadcast), [`broadcast_event`](EndpointHandle::broadcast_event) |
 /// | all but the sender | [`broadcast_from`], [`try_broadcast_from`], [`broadcast_event_from`] | `broadcast_from`, `broadcast_event_from` | [`broadcast_from`](EndpointHandle::broadcast_from) |
 /// | all members, and wait until the [history](crate::Endpoint::with_history) has it | [`broadcast_confirmed`] | no history keeps a room's messages | [`broadcast_confirmed`](EndpointHandle::broadcast_confirmed) |

@@ -286,6 +286,10 @@ impl<C: Channel> JoinedChannel<C> {
     /// Handles an event that cannot be read: replies with an error, or ends the channel.
     #[cold]
     fn refuse(self: Box<Self>, name: &Name<'_>, error: PayloadError) -> Result<Activation, Box<dyn Actor>> {
+        // After a reconnect, a late answer can reach a node that has not asked yet, and so takes it for a push.
+        if name.as_str() == Some(events::ANSWER) {
+            return Ok(Box::pin(std::future::ready(Done::Handled(self, Reply::status("ok").into()))));
+        }
         let (channel, topic, event) = (std::any::type_name::<C>(), &self.cx.topic, name.as_str().map(shorten));
         let admitted = self.cx.client.telemetry().wrong_payloads.admit();
         if !self.cx.client.mounted.options.tells_payload_errors {

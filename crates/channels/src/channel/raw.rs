@@ -20,7 +20,8 @@ use crate::socket::{Client, Socket, TypedClient};
 ///
 /// The callbacks are synchronous and run on the thread of the connection's worker, so they must not block. Start a task
 /// for work that waits, and send its result back through [`RawContext::handle`]. The client gets broadcasts to the
-/// topic as the client of a channel does. If a callback panics, the raw channel ends with `phx_error`.
+/// topic as the client of a channel does. If a callback panics, the raw channel ends with `phx_error`. The answer to an
+/// open [question](ChannelHandle::ask) goes to the task that has asked, and not to the raw channel.
 pub trait RawChannel: Sized + Send + 'static {
     /// The socket whose clients join.
     type Socket: Socket;

@@ -64,11 +64,15 @@ impl OpenSocket<'_> {
                 if is_expiry {
                     self.hide_if_dismissed(&self.slots[index].topic, instance, &Reason::Expired);
                 }
+                let is_end = matches!(notification, Notification::End(_)) && busy.activity.join_ref().is_some();
                 busy.mailbox.push_notification(instance, notification, &self.slots[index].topic, Some(self.client));
                 if !busy.mailbox.may_wait_for_output() {
                     busy.task.wait = None;
                 }
                 self.slots[index].stage = Stage::Busy(busy);
+                if is_end {
+                    self.expect_end(index);
+                }
             }
             Stage::Raw(join, raw) => match notification {
                 Notification::Info(info) => self.inform_raw(index, join, raw, info, cx),

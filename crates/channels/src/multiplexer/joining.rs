@@ -112,8 +112,9 @@ impl OpenSocket<'_> {
         {
             return self.revoke_join(&topic, joining, done, reason, cx);
         }
-        let replaces = joining.replaces.take();
+        let (instance, replaces) = (joining.instance, joining.replaces.take());
         let Some((actor, deaf_to)) = self.answer_join(&topic, &joining, done, cx) else {
+            self.end_questions(instance);
             return self.close_replaced(&topic, replaces, cx);
         };
         let join = self.enter_topic(&topic, joining, actor.intercepts(), deaf_to, cx);
@@ -126,6 +127,7 @@ impl OpenSocket<'_> {
             }
             Err(actor) => self.slots.push(topic, Stage::Idle(join, actor)),
         }
+        self.ask_after_join(instance, cx);
     }
 
     /// Refuses a join that the application has accepted, because the client has lost its right meanwhile. The client

@@ -26,7 +26,7 @@ impl OpenSocket<'_> {
             return self.kick(&topic, cx);
         }
         let max_kicks = self.client.mounted.options.max_channels_per_transport;
-        let LateKicks(kicks) = &mut **self.rare().late_kicks.get_or_insert_default();
+        let LateKicks(kicks) = &mut self.seldom().late_kicks;
         kicks.retain(|(other, at)| *other != topic && at.elapsed() < KEPT_FOR);
         if kicks.len() >= max_kicks {
             kicks.pop_front();
@@ -36,7 +36,7 @@ impl OpenSocket<'_> {
 
     /// The reason to refuse a join of `topic`, if a kick waits for it. The client may join again afterwards.
     pub(super) fn take_late_kick(&mut self, topic: &Topic) -> Option<&'static Reason> {
-        let LateKicks(kicks) = &mut **self.rare.as_mut()?.late_kicks.as_mut()?;
+        let LateKicks(kicks) = &mut self.rare.as_mut()?.seldom.as_mut()?.late_kicks;
         let (_, at) = kicks.remove(kicks.iter().position(|(other, _)| other == topic)?)?;
         (at.elapsed() < KEPT_FOR).then_some(&Reason::Kicked)
     }

@@ -74,6 +74,8 @@ pub(super) struct Mailbox {
     dropped: u64,
     /// The log has a line about the first of them.
     is_logged: bool,
+    /// One of the items will end the channel: a leave of its client, or a [`Notification::End`].
+    has_end: bool,
 }
 
 impl Mailbox {
@@ -95,6 +97,15 @@ impl Mailbox {
     /// Whether the client has left less than `grace` ago, and other messages still wait.
     pub(super) fn is_leaving_within(&self, grace: Duration) -> bool {
         self.leaves > 0 && self.messages > self.leaves && self.left_at.is_some_and(|at| at.elapsed() < grace)
+    }
+
+    /// Notes that the last item will end the channel.
+    pub(super) fn note_end(&mut self) {
+        self.has_end = true;
+    }
+
+    pub(super) fn has_end(&self) -> bool {
+        self.has_end
     }
 
     /// Adds a notification if there is space for it; there always is for an alarm, a failure or a renewal. The first
@@ -213,9 +224,11 @@ impl Mailbox {
                 // The channel makes progress, so the next leave gets its own time.
                 if leaves > 0 {
                     self.left_at = (self.leaves > 0).then(Instant::now);
+                    self.has_end &= self.leaves > 0;
                 }
             }
-            MailboxItem::Notification(_, Notification::Alarm(_) | Notification::End(_) | Notification::Renewal) => {}
+            MailboxItem::Notification(_, Notification::End(_)) => self.has_end &= self.leaves > 0,
+            MailboxItem::Notification(_, Notification::Alarm(_) | Notification::Renewal) => {}
             MailboxItem::Notification(_, notification) => {
                 self.infos -= 1;
                 self.broadcast_bytes -= notification.broadcast_bytes();
@@ -237,6 +250,7 @@ impl Mailbox {
         earlier.broadcast_bytes += self.broadcast_bytes;
         earlier.dropped += self.dropped;
         earlier.is_logged |= self.is_logged;
+        earlier.has_end |= self.has_end;
         *self = earlier;
     }
 

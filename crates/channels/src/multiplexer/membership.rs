@@ -38,7 +38,9 @@ impl OpenSocket<'_> {
         ActiveJoin { join_ref, instance, member_index: Some(index) }
     }
 
-    pub(super) fn unsubscribe(&self, index: usize, join: &ActiveJoin, cx: &mut transport::Context<'_>) {
+    /// Call this when a channel ends while its connection stays. The client gets no more broadcasts and questions.
+    pub(super) fn unsubscribe(&mut self, index: usize, join: &ActiveJoin, cx: &mut transport::Context<'_>) {
+        self.end_questions(join.instance);
         self.leave_topic(&self.slots[index].topic, join, cx);
     }
 

@@ -31,7 +31,9 @@ mod late_kicks;
 pub(crate) mod listing;
 mod mailbox;
 mod membership;
+mod open_questions;
 mod open_socket;
+mod questions;
 mod raw;
 mod recovery;
 mod rejoining;
@@ -208,6 +210,9 @@ impl OpenSocket<'_> {
                 (None, transport::Message::Text(text)) => self.client.serializer().decode_text(text, scratch)?,
                 (None, transport::Message::Binary(bytes)) => self.client.serializer().decode_binary(bytes, scratch)?,
             };
+            if self.take_answer(&message, cx) {
+                return Ok(Admission::Admitted);
+            }
             let admission = self.admit(&message, cx);
             if admission == Admission::Admitted {
                 self.handle(&message, cx);
@@ -255,6 +260,8 @@ impl OpenSocket<'_> {
                     ChannelCommand::HandleAlarm(alarm) => self.notify(alarm.instance, Notification::Alarm(alarm), cx),
                     ChannelCommand::Finish(finished) => self.handle_finished(finished, cx),
                     ChannelCommand::Checked(checked) => self.handle_checked(*checked, cx),
+                    ChannelCommand::Ask(question) => self.ask(*question, cx),
+                    ChannelCommand::ForgetQuestions => self.forget_questions(),
                 };
             }
             Err(info) => info,

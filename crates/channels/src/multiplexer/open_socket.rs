@@ -18,6 +18,7 @@ use super::expiry::Expiry;
 use super::joining::{TOO_LONG, is_too_long};
 use super::late_kicks::LateKicks;
 use super::mailbox::{Mailbox, MailboxItem};
+use super::open_questions::OpenQuestions;
 use super::slots::{Activity, Slots, Stage};
 use crate::delivery::{Lane, Member, MemberId, MemberIndex, SOCKET};
 use crate::limits::{Buckets, CountedConnection};
@@ -73,7 +74,15 @@ pub(super) struct RareState {
     pub(super) _online: Option<OnlineSocket>,
     pub(super) expiry: Option<Box<Expiry>>,
     pub(super) backpressure: Option<Box<Backpressure>>,
-    pub(super) late_kicks: Option<Box<LateKicks>>,
+    pub(super) seldom: Option<Box<SeldomState>>,
+}
+
+/// State that only an action of the application creates. It shares one box, because every client with an expiry or a
+/// rate limit has a [`RareState`].
+#[derive(Default)]
+pub(super) struct SeldomState {
+    pub(super) late_kicks: LateKicks,
+    pub(super) questions: OpenQuestions,
 }
 
 /// There may be millions of idle clients, so the size matters.
@@ -131,6 +140,10 @@ impl OpenSocket<'_> {
         self.rare.get_or_insert_default()
     }
 
+    pub(super) fn seldom(&mut self) -> &mut SeldomState {
+        self.rare().seldom.get_or_insert_default()
+    }
+
     pub(super) fn buckets(&mut self) -> &mut Buckets {
         self.rare().buckets.get_or_insert_default()
     }
@@ -165,6 +178,9 @@ impl OpenSocket<'_> {
                 _ => self.refuse(&Ref::NULL, message, "unmatched topic", cx),
             };
         };
+        if event == Some(events::ANSWER) && self.ignore_answer(index, message, cx) {
+            return;
+        }
         // Check this first: a valid join would end the present channel.
         let is_raw = matches!(self.slots[index].stage, Stage::Raw(..));
         if event == Some(events::JOIN) && !is_raw && is_too_long(message) {
@@ -203,12 +219,26 @@ impl OpenSocket<'_> {
         let grace = if busy.task.wait.is_some() { Duration::MAX } else { options.shutdown_grace };
         let may_wait = !is_rejoin || busy.mailbox.is_leaving_within(grace);
         if may_wait && has_space && busy.mailbox.push_message(message, options) {
+            if message.event.as_str() == Some(events::LEAVE)
+                && busy.activity.join_ref().is_none_or(|join_ref| join_ref.accepts(&message.join_ref))
+            {
+                self.expect_end(index);
+            }
             self.regulate(cx);
         } else if is_rejoin {
             self.rejoin_busy(index, message, cx);
         } else {
             self.refuse_as_busy(message, cx);
         }
+    }
+
+    /// Call this when the end of a channel has entered its mailbox. The client will answer no more questions, so the
+    /// callback must not wait for one.
+    pub(super) fn expect_end(&mut self, index: usize) {
+        let Stage::Busy(busy) = &mut self.slots[index].stage else { return };
+        busy.mailbox.note_end();
+        let instance = busy.instance;
+        self.end_questions(instance);
     }
 
     /// Refuses a message beyond a limit that the application has set for waiting messages.

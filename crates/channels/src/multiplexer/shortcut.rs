@@ -20,7 +20,8 @@ impl OpenSocket<'_> {
     #[inline]
     pub(super) fn take_shortcut(&mut self, message: &UncheckedMessage<'_>, cx: &mut transport::Context<'_>) -> bool {
         let (Some(topic), Some(event)) = (message.topic.as_str(), message.event.as_str()) else { return false };
-        let is_of_protocol = topic == events::PHOENIX || matches!(event, events::JOIN | events::LEAVE | events::REAUTH);
+        let is_of_protocol =
+            topic == events::PHOENIX || matches!(event, events::JOIN | events::LEAVE | events::REAUTH | events::ANSWER);
         if is_of_protocol || !self.admits_every_push() {
             return false;
         }

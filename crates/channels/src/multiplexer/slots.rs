@@ -127,12 +127,8 @@ impl Busy {
 
     /// Empties the mailbox, and returns the events and infos for this channel.
     pub(super) fn take_work(&mut self) -> VecDeque<QueuedWork> {
-        match &self.activity {
-            Activity::Joining(Joining { join_ref, .. }) | Activity::Handling(ActiveJoin { join_ref, .. }, _) => {
-                self.mailbox.take_work(self.instance, |given| join_ref.accepts(given))
-            }
-            Activity::Subscribing(_) | Activity::Ending(_) | Activity::Replacing { .. } => VecDeque::new(),
-        }
+        let Some(join_ref) = self.activity.join_ref() else { return VecDeque::new() };
+        self.mailbox.take_work(self.instance, |given| join_ref.accepts(given))
     }
 }
 
@@ -151,6 +147,14 @@ pub(super) enum Activity {
 }
 
 impl Activity {
+    /// The ref of the channel's join, if `join` has been called and the channel is not ending.
+    pub(super) fn join_ref(&self) -> Option<&JoinRef> {
+        match self {
+            Self::Joining(Joining { join_ref, .. }) | Self::Handling(ActiveJoin { join_ref, .. }, _) => Some(join_ref),
+            Self::Subscribing(_) | Self::Ending(_) | Self::Replacing { .. } => None,
+        }
+    }
+
     /// The size of a join that waits for the broker or for the end of the old channel, in bytes.
     fn bytes(&self) -> usize {
         match self {

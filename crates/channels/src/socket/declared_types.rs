@@ -35,6 +35,15 @@ pub struct ChannelTypes {
     pub(crate) error: Option<RustType>,
     pub(crate) events: Option<RustType>,
     pub(crate) meta: Option<RustType>,
+    pub(crate) questions: Vec<QuestionTypes>,
+}
+
+/// The types of one question to the client.
+#[derive(Clone, Debug)]
+pub(crate) struct QuestionTypes {
+    pub(crate) event: String,
+    pub(crate) payload: RustType,
+    pub(crate) answer: RustType,
 }
 
 impl ChannelTypes {
@@ -74,6 +83,14 @@ impl ChannelTypes {
     /// The enum of the events that the server pushes and broadcasts. Default: any event with any payload.
     pub fn with_events<T: JsonSchema>(self) -> Self {
         Self { events: Some(RustType::of::<T>()), ..self }
+    }
+
+    /// The payload `Q` of the [question](crate::Context::ask) `event`, and its answer `A`. Default: any question with
+    /// any payload and answer.
+    pub fn with_question<Q: JsonSchema, A: JsonSchema>(mut self, event: &str) -> Self {
+        let (payload, answer) = (RustType::of::<Q>(), RustType::of::<A>());
+        self.questions.push(QuestionTypes { event: event.to_owned(), payload, answer });
+        self
     }
 
     /// The metas of the topic's presences. Default: any object.

@@ -4,6 +4,7 @@
 use std::any::{Any, type_name};
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use wingbeat_phoenix::{Message, TopicPattern};
 
@@ -50,6 +51,8 @@ pub(crate) struct Route {
     /// How its broadcasts are dropped for slow clients; `None` if they never are.
     pub(crate) slow: Option<Arc<SlowPolicy>>,
     pub(crate) histograms: RouteHistograms,
+    /// Whether one of its channels has asked a client. Until then, `phx_answer` is an event like any other.
+    pub(crate) has_asked: AtomicBool,
 }
 
 /// The options of one route. [`Routes::channel`] returns them, so that you can change them.
@@ -237,7 +240,8 @@ impl RouteTable {
     ) -> &mut RouteOptions {
         let (options, histograms) = (RouteOptions::default(), RouteHistograms::new(self.socket_name, pattern));
         let pattern = TopicPattern::parse(pattern).unwrap_or_else(|error| panic!("{error}"));
-        self.routes.push(Route { pattern, entry, intercepts, assigns, options, slow: None, histograms });
+        let has_asked = AtomicBool::new(false);
+        self.routes.push(Route { pattern, entry, intercepts, assigns, options, slow: None, histograms, has_asked });
         &mut self.routes.last_mut().expect("it was just added").options
     }
 

@@ -2,10 +2,36 @@
 
 use std::fmt;
 use std::rc::Rc;
+use std::time::Duration;
 
-use wingbeat_phoenix::{IntoPayload, Payload, Topic, events};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use tokio::time::timeout;
+use wingbeat_phoenix::{IntoPayload, Payload, PayloadRef, Topic, events};
 
+use super::frame::Frame;
 use super::socket::{Client, TestSocket};
+use crate::channel::Reply;
+
+/// How long [`TestChannel::answer`] waits for the question.
+const QUESTION: Duration = Duration::from_secs(5);
+
+/// The payload of `phx_ask`.
+#[derive(Deserialize)]
+struct Question<'a> {
+    id: u64,
+    event: String,
+    #[serde(borrow)]
+    payload: &'a RawValue,
+}
+
+/// The payload of `phx_answer`.
+#[derive(Serialize)]
+struct Answer<'a> {
+    id: u64,
+    status: &'a str,
+    response: &'a RawValue,
+}
 
 /// Identifies a message that the client has sent. The reply to it has the same ref.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -61,6 +87,46 @@ impl TestChannel {
         self.client.send(Some(&self.join_ref), &self.topic, event, payload)
     }
 
+    /// Waits for the [question](crate::Context::ask) `event`, and answers it with the status and the payload of `reply`.
+    /// Returns the payload of the question. A question that the test does not answer times out.
+    ///
+    /// ```
+    /// # use serde_json::json;
+    /// # use wingbeat_channels::testing::*;
+    /// # use wingbeat_channels::*;
+    /// # async fn example(channel: TestChannel) {
+    /// let delete = channel.push("delete", json!({}));
+    /// let asked = channel.answer("confirm", Reply::ok(true)).await;
+    /// assert_eq!(asked.as_json(), Some(r#"{"text":"Delete?"}"#));
+    /// assert_reply!(channel, delete, "ok");
+    /// # }
+    /// ```
+    ///
+    /// # Panics
+    /// If no such question comes within 5 s, or the payload of `reply` is bytes.
+    pub async fn answer(&self, event: &str, reply: Reply) -> Payload {
+        let Payload::Json(response) = &reply.payload.unwrap_or_else(Payload::empty) else {
+            panic!("expected JSON as the answer to {event:?}, got bytes")
+        };
+        let is_wanted = |frame: &Frame| {
+            self.gets(frame, events::ASK) && frame.payload.parse().is_ok_and(|it: Question<'_>| it.event == event)
+        };
+        let Ok(Some(frame)) = timeout(QUESTION, self.client.take(is_wanted)).await else {
+            let came: String =
+                self.client.unexpected().iter().map(|frame| format!("\ncame instead: {frame}")).collect();
+            panic!(
+                "no question {event:?} came on {} within {QUESTION:?}; {}{came}",
+                self.topic,
+                self.client.describe_end()
+            )
+        };
+        let Question { id, payload, .. } = frame.payload.parse().expect("the question was read before");
+        let answer = self.push(events::ANSWER, Answer { id, status: &reply.status, response });
+        // The reply would otherwise count as an unexpected message. A channel that is ending sends none.
+        let _ = timeout(QUESTION, self.client.take(|frame| frame.answers(&self.topic, &answer))).await;
+        PayloadRef::Json(payload).to_payload()
+    }
+
     /// Leaves the topic. Check the reply with [`assert_reply!`](crate::assert_reply), and the end of the channel with
     /// `assert_push!(channel, "phx_close")`.
     ///
@@ -85,5 +151,11 @@ impl TestChannel {
         if let Err(error) = sent {
             panic!("{event:?} cannot be broadcast: {error}");
         }
+    }
+
+    /// Whether `frame` is the push or broadcast `event` for this join.
+    pub(super) fn gets(&self, frame: &Frame, event: &str) -> bool {
+        let is_ours = frame.join_ref == "null" || frame.join_ref == format!("{:?}", self.join_ref.0);
+        !frame.is_reply && is_ours && frame.topic == self.topic.as_str() && frame.event == event
     }
 }

@@ -85,11 +85,7 @@ impl Wanted<'_> {
     /// Whether `frame` is the expected message, with any payload.
     fn is_named(&self, channel: &TestChannel, frame: &Frame) -> bool {
         match self {
-            Self::Push(event) => {
-                let join_ref = format!("{:?}", channel.join_ref.0);
-                let is_ours = frame.join_ref == "null" || frame.join_ref == join_ref;
-                !frame.is_reply && is_ours && frame.topic == channel.topic.as_str() && frame.event == *event
-            }
+            Self::Push(event) => channel.gets(frame, event),
             Self::Reply(message_ref, status) => {
                 frame.answers(&channel.topic, message_ref) && status.is_none_or(|status| frame.event == status)
             }

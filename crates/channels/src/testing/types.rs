@@ -75,11 +75,21 @@ impl TypeCheck {
             (PRESENCE_DIFF, _) => ["joins", "leaves"].into_iter().try_for_each(|part| {
                 self.check_metas(route, payload.get_mut(part).map(Value::take).unwrap_or_default())
             }),
+            (events::ASK, _) => self.check_question(route, &payload),
             (PRESENCE_COUNT | DROPPED | events::CLOSE | events::ERROR | events::HISTORY, _) | (_, None) => Ok(()),
             (_, Some(events)) => match events.get(event) {
                 Some(declared) => self.check(&payload, &declared.shape, "with_events"),
                 None => Err(format!("with_events has no event {event:?}")),
             },
+        }
+    }
+
+    fn check_question(&self, route: &RouteShapes, question: &Value) -> Result<(), String> {
+        let event = question["event"].as_str().unwrap_or_default();
+        match route.questions.get(event) {
+            Some(declared) => self.check(&question["payload"], &declared.payload, &format!("with_question({event:?})")),
+            None if route.questions.is_empty() => Ok(()),
+            None => Err(format!("with_question has no event {event:?}")),
         }
     }
 

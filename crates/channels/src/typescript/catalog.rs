@@ -8,7 +8,7 @@ use wingbeat_phoenix::TopicPattern;
 use super::error::{Fault, TypesError};
 use super::schema::Schemas;
 use super::shape::{Definition, Definitions, Field, Fields, Shape};
-use crate::socket::declared_types::{ChannelTypes, RustType};
+use crate::socket::declared_types::{ChannelTypes, QuestionTypes, RustType};
 
 /// The key of the definition of errors with a `reason`. No Rust type has this name.
 pub(super) const REFUSAL: &str = " Refusal";
@@ -34,8 +34,16 @@ pub(crate) struct RouteShapes {
     pub(crate) error: Shape,
     pub(crate) events: Option<Fields>,
     pub(crate) meta: Option<Shape>,
+    pub(crate) questions: BTreeMap<String, QuestionShapes>,
     /// Whether anything is declared.
     pub(crate) is_typed: bool,
+}
+
+/// The shapes of one question to the client.
+#[derive(Debug)]
+pub(crate) struct QuestionShapes {
+    pub(crate) payload: Shape,
+    pub(super) answer: Shape,
 }
 
 impl Catalog {
@@ -58,7 +66,7 @@ impl RouteShapes {
         input: &mut Schemas,
         output: &mut Schemas,
     ) -> Result<Self, Fault> {
-        let ChannelTypes { join_payload, join_reply, pushes, replies, error, events, meta } = types;
+        let ChannelTypes { join_payload, join_reply, pushes, replies, error, events, meta, questions } = types;
         let route = pattern.to_string();
         let shapes = Self {
             pattern: pattern.clone(),
@@ -69,13 +77,21 @@ impl RouteShapes {
             error: Shape::union(error.map(|of| output.shape(of)).into_iter().chain([Shape::Named(REFUSAL.into())])),
             events: events.map(|of| sent_payloads(output, of, &route)).transpose()?,
             meta: meta.map(|of| output.shape(of)),
-            is_typed: [join_payload, join_reply, pushes, error, events, meta].iter().any(|part| part.is_some()),
+            questions: questions.iter().map(|of| (of.event.clone(), QuestionShapes::new(of, input, output))).collect(),
+            is_typed: [join_payload, join_reply, pushes, error, events, meta].iter().any(|part| part.is_some())
+                || !questions.is_empty(),
         };
         let known: Vec<_> = shapes.pushes.iter().flat_map(Fields::keys).cloned().collect();
         match shapes.replies.keys().find(|event| !known.contains(event)) {
             Some(event) => Err(Fault::NoPush { route, event: event.clone(), known }),
             None => Ok(shapes),
         }
+    }
+}
+
+impl QuestionShapes {
+    fn new(types: &QuestionTypes, input: &mut Schemas, output: &mut Schemas) -> Self {
+        Self { payload: output.shape(types.payload), answer: input.shape(types.answer) }
     }
 }
 

@@ -62,12 +62,15 @@ impl Taken {
 }
 
 fn input_shapes(route: &RouteShapes) -> impl Iterator<Item = &Shape> {
-    payloads(route.pushes.as_ref()).chain([&route.join_payload])
+    payloads(route.pushes.as_ref())
+        .chain(route.questions.values().map(|question| &question.answer))
+        .chain([&route.join_payload])
 }
 
 fn output_shapes(route: &RouteShapes) -> impl Iterator<Item = &Shape> {
     payloads(route.events.as_ref())
         .chain(route.replies.values())
+        .chain(route.questions.values().map(|question| &question.payload))
         .chain(&route.meta)
         .chain([&route.join_reply, &route.error])
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use wingbeat_phoenix::events;
 
-use super::catalog::{Catalog, RouteShapes};
+use super::catalog::{Catalog, QuestionShapes, RouteShapes};
 use super::names::{NameTable, Names, ROUTES};
 use super::shape::{Field, Fields, Shape};
 
@@ -73,7 +73,13 @@ fn topic(route: &RouteShapes, names: &Names) -> String {
         format!("push: {};", route.pushes.as_ref().map_or("any".into(), pushes)),
         format!("on: {};", route.events.as_ref().map_or("any".into(), events)),
     ];
-    block(members.into_iter().chain(route.meta.iter().map(|meta| format!("meta: {};", shape(meta, &names.output)))))
+    let question = |(event, QuestionShapes { payload, answer }): (&String, &QuestionShapes)| {
+        let (payload, answer) = (shape(payload, &names.output), shape(answer, &names.input));
+        format!("{}: {};", key(event), block([format!("payload: {payload};"), format!("ok: {answer};")]))
+    };
+    let ask = (!route.questions.is_empty()).then(|| format!("ask: {};", block(route.questions.iter().map(question))));
+    let meta = route.meta.as_ref().map(|meta| format!("meta: {};", shape(meta, &names.output)));
+    block(members.into_iter().chain(ask).chain(meta))
 }
 
 fn shape(of: &Shape, names: &NameTable) -> String {

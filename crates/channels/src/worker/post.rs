@@ -232,9 +232,9 @@ pub(crate) fn info(connection: &ConnectionHandle, command: impl Any + Send) -> R
     connection.info(command)
 }
 
-/// Tells the handler of a connection that a task or a timer of its own has finished, that a channel has lost a push, or
-/// that the node has fallen behind. A full inbox accepts the report, because each of these is reported once. A worker
-/// that has ended drops it.
+/// Tells the handler of a connection that a task or a timer of its own has finished, that a channel has lost a push, that
+/// a question was given up, or that the node has fallen behind. A full inbox accepts the report, because each of these is
+/// reported once. A worker that has ended drops it.
 pub(crate) fn report(connection: &ConnectionHandle, command: impl Any + Send) {
     let _ = connection.info_always(command);
 }

@@ -160,6 +160,7 @@ impl Socket for Typed {
         routes.channel::<Puppet>("board:lobby").with_types(ChannelTypes::new().with_join_reply::<Vec<String>>());
         let types = ChannelTypes::new().with_join_payload::<Person>().with_join_reply::<Page<Card>>();
         let types = types.with_pushes::<Edit>().with_reply::<Id>("add").with_error::<Full>();
+        let types = types.with_question::<Full, Person>("who leaves");
         routes.channel::<Puppet>("board:*").with_types(types.with_events::<Heard>().with_meta::<Person>());
         routes.channel::<Puppet>("`${odd}\\:*");
     }
@@ -185,6 +186,7 @@ impl Channel for Puppet {
         match what.as_str() {
             "ok" | "error" => return Reply::with(what, value).into(),
             "track" => drop(cx.track("ada", value).unwrap()),
+            "who leaves" | "who stays" => drop(cx.ask::<Value>(&what, value).await),
             event => cx.push(event, value),
         }
         Outcome::error(json!({ "reason": "done" }))

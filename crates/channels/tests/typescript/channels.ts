@@ -227,6 +227,12 @@ export interface BoardTopic {
     };
     typing: { [key: string]: never };
   };
+  ask: {
+    "who leaves": {
+      payload: Full;
+      ok: Person;
+    };
+  };
   meta: Person;
 }
 

@@ -94,10 +94,11 @@ fn the_kit_names_the_field_of_an_event_that_does_not_fit() {
 }
 
 #[test]
-fn the_kit_checks_replies_and_metas() {
+fn the_kit_checks_replies_questions_and_metas() {
     for (what, right, wrong, expected) in [
         ("ok", json!("id"), json!(true), "with_reply(\"add\")"),
         ("error", json!({ "limit": 1 }), json!({ "code": 1 }), "with_error"),
+        ("who leaves", json!({ "limit": 1 }), json!({ "limit": "1" }), "with_question(\"who leaves\")"),
         (
             "track",
             json!({ "name": "Ada" }),
@@ -109,6 +110,8 @@ fn the_kit_checks_replies_and_metas() {
         let said = kit_says(empty(), what, &wrong).unwrap_or_default();
         assert!(said.contains(expected), "{what}: {said:?}");
     }
+    let said = kit_says(empty(), "who stays", &json!({})).unwrap_or_default();
+    assert!(said.contains("with_question has no event \"who stays\""), "{said:?}");
     let said = kit_says(json!({}), "ok", &json!(1)).unwrap_or_default();
     assert!(said.contains("payload.items: it is missing; see with_join_reply"), "{said:?}");
 }

@@ -1,0 +1,114 @@
+//! The side of a question that waits for the answer, in any task. `multiplexer/questions.rs` sends the question, and
+//! reads the answer.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
+use tokio::sync::oneshot;
+use wingbeat_phoenix::{EncodeError, IntoPayload, Payload, PayloadError};
+use wingbeat_transport::{ConnectionHandle, timeout};
+
+use super::command::ChannelCommand;
+use super::question::{AskError, Question};
+use crate::worker::post;
+
+/// How long a question waits for its answer by default.
+const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A question to a client, whose answer has the type `T`. [`Context::ask`](crate::Context::ask) and
+/// [`ChannelHandle::ask`](crate::ChannelHandle::ask) create it. Await it to send the question and get the answer.
+///
+/// If you drop the future, the question no longer counts as open, and its answer is ignored. The client is not told.
+#[must_use = "a question is sent only when you await it"]
+pub struct Ask<T> {
+    unsent: Unsent,
+    answer: PhantomData<fn() -> T>,
+}
+
+/// The part of a question that does not depend on the type of its answer.
+struct Unsent {
+    connection: ConnectionHandle,
+    instance: u32,
+    event: Box<str>,
+    /// An error if the question must not be sent.
+    payload: Result<Box<RawValue>, AskError>,
+    limit: Duration,
+}
+
+impl<T> Ask<T> {
+    /// Sets how long to wait for the answer. Default: 5 s.
+    pub fn within(mut self, limit: Duration) -> Self {
+        self.unsent.limit = limit;
+        self
+    }
+
+    pub(super) fn new(connection: ConnectionHandle, instance: u32, event: &str, payload: impl IntoPayload) -> Self {
+        let payload = json_of(payload.into_payload()).map_err(|error| EncodeError::from(error).into());
+        Self {
+            unsent: Unsent { connection, instance, event: event.into(), payload, limit: ASK_TIMEOUT },
+            answer: PhantomData,
+        }
+    }
+
+    /// Makes the question fail with `error`, without being sent.
+    pub(super) fn failing(mut self, error: AskError) -> Self {
+        self.unsent.payload = Err(error);
+        self
+    }
+}
+
+impl<T: DeserializeOwned + 'static> IntoFuture for Ask<T> {
+    type Output = Result<T, AskError>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move { self.unsent.send().await?.parse().map_err(AskError::WrongType) })
+    }
+}
+
+impl<T> fmt::Debug for Ask<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Unsent { event, limit, .. } = &self.unsent;
+        f.debug_struct("Ask").field("event", event).field("limit", limit).finish_non_exhaustive()
+    }
+}
+
+impl Unsent {
+    /// Sends the question, and returns the response of the client.
+    async fn send(self) -> Result<Payload, AskError> {
+        let Self { connection, instance, event, payload, limit } = self;
+        let (asker, answer) = oneshot::channel();
+        let question = Box::new(Question { instance, event, payload: payload?, asker });
+        post::info(&connection, ChannelCommand::Ask(question)).map_err(AskError::of_post)?;
+        let mut waiting = Waiting { connection, answer };
+        let answer = timeout(limit, &mut waiting.answer).await.map_err(|_| AskError::TimedOut(limit))?;
+        answer.unwrap_or(Err(AskError::Ended))
+    }
+}
+
+/// A question that the worker has accepted. Dropping it before its result frees its entry in the multiplexer.
+struct Waiting {
+    connection: ConnectionHandle,
+    answer: oneshot::Receiver<Result<Payload, AskError>>,
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        if !self.answer.is_terminated() {
+            self.answer.close();
+            post::report(&self.connection, ChannelCommand::ForgetQuestions);
+        }
+    }
+}
+
+/// The payload of a question is a field of a JSON object, so it cannot be bytes.
+fn json_of(payload: Result<Payload, PayloadError>) -> Result<Box<RawValue>, PayloadError> {
+    match payload? {
+        Payload::Json(json) => Ok(json),
+        Payload::Binary(bytes) => Err(PayloadError::Binary(bytes.len())),
+    }
+}

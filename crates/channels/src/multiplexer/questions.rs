@@ -1,0 +1,154 @@
+//! Sends the application's questions to the client, and passes the answers back (protocol-extensions.md, "Questions").
+//!
+//! An answer never enters a mailbox, because the callback that blocks the mailbox may be waiting for it. For the same
+//! reason, the questions of a channel fail as soon as its end is in the mailbox.
+
+use std::borrow::Cow;
+use std::sync::atomic::Ordering;
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use wingbeat_phoenix::{EncodeError, Message, Outgoing, Payload, PayloadRef, events};
+use wingbeat_transport as transport;
+
+use super::open_questions::OpenQuestions;
+use super::open_socket::OpenSocket;
+use super::slots::{Activity, Stage};
+use crate::channel::{AskError, Question};
+
+/// The reason in the reply to an answer that cannot be read.
+const MALFORMED: &str = "malformed answer: expected an object with the id of a question and a status";
+
+/// The payload of `phx_ask`.
+#[derive(Serialize)]
+struct AskPayload<'a> {
+    id: u64,
+    event: &'a str,
+    payload: &'a RawValue,
+}
+
+/// The payload of `phx_answer`.
+#[derive(Deserialize)]
+struct Answer<'a> {
+    id: u64,
+    #[serde(borrow)]
+    status: Cow<'a, str>,
+    #[serde(borrow)]
+    response: Option<&'a RawValue>,
+}
+
+impl OpenSocket<'_> {
+    /// Sends a question, or keeps it until its channel has joined. A question that this drops fails with
+    /// [`AskError::Ended`].
+    #[cold]
+    pub(super) fn ask(&mut self, question: Question, cx: &mut transport::Context<'_>) {
+        // The report that an earlier question was given up may still be in the inbox.
+        self.forget_questions();
+        let Some(index) = self.slots.find_instance(question.instance) else { return };
+        let slot = &self.slots[index];
+        let (is_joining, is_ending) = match &slot.stage {
+            Stage::Busy(busy) => (matches!(busy.activity, Activity::Joining(_)), busy.mailbox.has_end()),
+            _ => (false, false),
+        };
+        let is_member = is_joining || slot.join().is_some();
+        if !is_member || is_ending || self.lost_right(Some(&slot.topic)).is_some() || question.asker.is_closed() {
+            return;
+        }
+        let questions = &mut self.seldom().questions;
+        if questions.is_full() {
+            return drop(question.asker.send(Err(AskError::TooMany)));
+        }
+        if is_joining {
+            return questions.add_early(question);
+        }
+        let id = questions.new_id();
+        match self.send_question(index, id, &question, cx) {
+            Err(error) => drop(question.asker.send(Err(error.into()))),
+            // The server has sent its Close, for example because the client's output is full.
+            Ok(()) if !cx.is_open() => {}
+            Ok(()) => self.seldom().questions.add_sent(id, question),
+        }
+    }
+
+    /// Call this when the join of the channel `instance` has its `ok` reply.
+    pub(super) fn ask_after_join(&mut self, instance: u32, cx: &mut transport::Context<'_>) {
+        let Some(questions) = self.questions() else { return };
+        for question in questions.take_early(instance) {
+            self.ask(question, cx);
+        }
+    }
+
+    /// Passes `message` to its asker if it answers an open question, and returns whether it does. No limit of the
+    /// application counts or refuses such a message: the application has asked for each of them.
+    #[inline]
+    pub(super) fn take_answer(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) -> bool {
+        message.event.as_str() == Some(events::ANSWER) && self.settle_question(message, cx).is_some()
+    }
+
+    /// Replies to a `phx_answer` that answers no open question, and returns `true`. Returns `false` if the channel must
+    /// get it: raw channels get every message, and a route that never asks may use the event for something else.
+    #[cold]
+    pub(super) fn ignore_answer(&self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) -> bool {
+        let slot = &self.slots[index];
+        let route = self.client.mounted.routes.find(self.socket.unscope(&slot.topic));
+        if matches!(slot.stage, Stage::Raw(..)) || !route.is_some_and(|route| route.has_asked.load(Ordering::Relaxed)) {
+            return false;
+        }
+        if let Some(join) = slot.join().filter(|join| join.join_ref.accepts(&message.join_ref)) {
+            let join_ref = join.join_ref.stamp().as_ref();
+            match message.payload.parse::<Answer<'_>>() {
+                Ok(_) => self.reply(&join_ref, message, "ok", None, cx),
+                Err(_) => self.refuse(&join_ref, message, MALFORMED, cx),
+            }
+        }
+        true
+    }
+
+    /// Fails the open questions of the channel `instance`.
+    pub(super) fn end_questions(&mut self, instance: u32) {
+        self.questions().into_iter().for_each(|questions| questions.retain(|other, _| other != instance));
+    }
+
+    /// Frees the questions for whose answers nobody waits any more.
+    pub(super) fn forget_questions(&mut self) {
+        self.questions().into_iter().for_each(|questions| questions.retain(|_, asker| !asker.is_closed()));
+    }
+
+    fn questions(&mut self) -> Option<&mut OpenQuestions> {
+        Some(&mut self.rare.as_mut()?.seldom.as_mut()?.questions)
+    }
+
+    /// Like a reply, a question is never dropped for a slow client.
+    fn send_question(
+        &self,
+        index: usize,
+        id: u64,
+        Question { event, payload, .. }: &Question,
+        cx: &mut transport::Context<'_>,
+    ) -> Result<(), EncodeError> {
+        let slot = &self.slots[index];
+        let Some(join) = slot.join() else { return Ok(()) };
+        // All workers read the route, so they write to it only once.
+        let route = self.client.mounted.routes.find(self.socket.unscope(&slot.topic));
+        if let Some(route) = route.filter(|route| !route.has_asked.load(Ordering::Relaxed)) {
+            route.has_asked.store(true, Ordering::Relaxed);
+        }
+        let (join_ref, payload) = (join.join_ref.stamp().as_ref(), &Payload::json(&AskPayload { id, event, payload })?);
+        self.try_send(&Outgoing::Push { join_ref, topic: &slot.topic, event: events::ASK, payload }, cx)
+    }
+
+    /// Returns `None` if the message answers no open question of its own join.
+    #[cold]
+    fn settle_question(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) -> Option<()> {
+        let slot = &self.slots[self.find_slot(message.topic.as_str()?)?];
+        let may_answer = self.lost_right(Some(&slot.topic)).is_none();
+        let join = slot.join().filter(|join| may_answer && join.join_ref.accepts(&message.join_ref))?;
+        let (instance, join_ref) = (join.instance, join.join_ref.stamp().clone());
+        let Answer { id, status, response } = message.payload.parse().ok()?;
+        let asker = self.questions()?.take_sent(id, instance)?;
+        self.reply(&join_ref.as_ref(), message, "ok", None, cx);
+        let response = PayloadRef::Json(response.unwrap_or(RawValue::NULL)).to_payload();
+        let _ = asker.send(if status == "ok" { Ok(response) } else { Err(AskError::Refused { response }) });
+        Some(())
+    }
+}
