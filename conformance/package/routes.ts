@@ -16,6 +16,9 @@ export async function talk(id: number, kind: "board:1" | "board:2") {
   board.push("reauth", { token: "fresh" });
   board.push("typing").receive("error", (error) => ("limit" in error ? error.limit.toFixed() : error.reason.trim()));
   const added: number | string = await board.push("add", { cardId: 1, at: [0, 0] }).answer();
+  board.answer("who leaves", async ({ limit }) => ({ name: limit.toFixed() }));
+  board.answer("who leaves");
+  socket.channel("board:lobby").answer("undeclared", ({ anything }) => anything);
   const presence = new Presence(board);
   presence.onJoin((_key, _before, { metas }) => metas.map(({ name, phx_ref, phx_ref_prev }) => name + phx_ref + phx_ref_prev));
   socket.channel(`\`\${odd}\\:1`).push("anything", 1);
@@ -41,6 +44,12 @@ export function mistakes(topic: string) {
   board.on("add", ({ owner }) => owner.trim());
   // @ts-expect-error: the reply is not declared
   board.push("typing").receive("ok", (reply) => reply.id);
+  // @ts-expect-error: the question is not declared
+  board.answer("who stays", () => ({ name: "Ada" }));
+  // @ts-expect-error: the answer needs a name
+  board.answer("who leaves", async () => ({}));
+  // @ts-expect-error: the question has a limit, but no text
+  board.answer("who leaves", ({ text }) => ({ name: text }));
   // @ts-expect-error: a meta has a name, but no status
   new Presence(board).list((_key, { metas }) => metas[0]?.status);
 }

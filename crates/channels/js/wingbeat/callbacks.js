@@ -23,6 +23,11 @@ export class Callbacks {
     this._entries = this._entries.filter((entry) => !test(entry));
   }
 
+  /** The entries of one event, in the order in which they were added. @param {string} event */
+  of(event) {
+    return this._entries.filter((entry) => entry.event === event);
+  }
+
   /**
    * Calls the callbacks of one event, in the order in which they were added. An error in one does not stop the others.
    * A callback that is added meanwhile waits for the next event.
@@ -30,7 +35,7 @@ export class Callbacks {
    * @param {...any} args
    */
   call(event, ...args) {
-    for (const { callback } of this._entries.filter((entry) => entry.event === event)) callSafely(callback, ...args);
+    for (const { callback } of this.of(event)) callSafely(callback, ...args);
   }
 }
 

@@ -20,6 +20,8 @@ import { Timer } from "./timer.js";
  *   status
  * @property {any} [push] the same for each event of the client: `{say: {payload: {text: string}, ok: {id: number}}}`
  * @property {any} [on] the payload of each event from the server: `{said: {text: string}}`
+ * @property {any} [ask] the payload and the answer of each question from the server:
+ *   `{confirm: {payload: {text: string}, ok: boolean}}`
  * @property {any} [meta] the metas of its presences
  */
 
@@ -83,6 +85,12 @@ import { Timer } from "./timer.js";
  */
 
 /**
+ * The questions of a topic. A topic that declares none may get any.
+ * @template {Topic} T
+ * @typedef {unknown extends T["ask"] ? any : T["ask"]} Questions
+ */
+
+/**
  * The arguments of `push` after the event: a payload, which may be optional, and how many milliseconds to wait for the
  * reply.
  * @template P
@@ -102,6 +110,8 @@ export class Channel {
   /** Identifies the channel. A Proxy of an object, such as Vue makes, is not equal to the object. @internal */
   _id = Symbol();
   /** @internal */ _callbacks = new Callbacks();
+  /** @type {Map<string, ((payload: any) => unknown) | undefined>} the handlers of questions, by event @internal */
+  _answers = new Map();
   /** @type {Map<string | null, Push>} pushes that were sent and have no reply yet, by ref @internal */
   _pending = new Map();
   /** @type {Push[]} pushes that wait until the channel has joined, and a leave behind them @internal */
@@ -217,6 +227,18 @@ export class Channel {
   }
 
   /**
+   * Sets the handler for the server's question `event`, in place of an earlier one. The server gets what the handler
+   * returns, which may be any JSON or a promise of it. If the handler throws, or there is none, the server gets an error.
+   * @template {keyof Questions<T> & string} E
+   * @param {E} event
+   * @param {(payload: Questions<T>[E]["payload"]) => Questions<T>[E]["ok"] | PromiseLike<Questions<T>[E]["ok"]>} [handler]
+   *   without it, the earlier handler is removed
+   */
+  answer(event, handler) {
+    this._answers.set(event, handler);
+  }
+
+  /**
    * @param {(payload: any, ref?: string | null, joinRef?: string | null) => void} callback called after `leave`, or
    *   when the server closes the channel
    */
@@ -279,6 +301,7 @@ export class Channel {
     if (event === "phx_reply") this._pending.get(ref)?.settle(payload?.status, payload?.response);
     if (event === "phx_error") this._handleError();
     if (event === "phx_close") this._close();
+    if (event === "phx_ask" && payload?.id && this.isJoined()) this._handleQuestion(payload);
     this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
     // The reply to a leave cannot reach a closed channel, and the leave has had its effect.
     if (event === "phx_close") for (const leave of this._pushes()) leave.settle("ok", {});
@@ -409,6 +432,25 @@ export class Channel {
   _flush() {
     // The callback of a push that fails may send or end the later ones.
     for (const push of this._buffer) if (!push.ref && !push.received) push.resend(push.timeout);
+  }
+
+  /**
+   * @internal
+   * @param {{id: number, event: string, payload: unknown}} question
+   */
+  _handleQuestion({ id, event, payload }) {
+    const { socket, topic } = this;
+    const join_ref = this.joinRef();
+    const handler = this._answers.get(event);
+    const send = (/** @type {string} */ status, /** @type {unknown} */ response) => {
+      // The question has ended with its join.
+      if (!this.canPush() || join_ref !== this.joinRef()) return;
+      socket.push({ join_ref, ref: socket.makeRef(), topic, event: "phx_answer", payload: { id, status, response } }, this);
+    };
+    const fail = (/** @type {any} */ error) => send("error", { reason: String(error?.message ?? error) });
+    if (handler) whenGiven(() => handler(payload), (response) => send("ok", response), fail);
+    // Code for npm `phoenix` listens to the event, and pushes the answer itself.
+    else if (!this._callbacks.of("phx_ask").length) fail("no handler");
   }
 
   // Joining.

@@ -45,8 +45,11 @@ var Callbacks = class {
 	remove(test) {
 		this._entries = this._entries.filter((entry) => !test(entry));
 	}
+	of(event) {
+		return this._entries.filter((entry) => entry.event === event);
+	}
 	call(event, ...args) {
-		for (const { callback } of this._entries.filter((entry) => entry.event === event)) callSafely(callback, ...args);
+		for (const { callback } of this.of(event)) callSafely(callback, ...args);
 	}
 };
 function callSafely(callback, ...args) {
@@ -722,6 +725,7 @@ var Channel = class {
 	history;
 	_id = Symbol();
 	_callbacks = new Callbacks();
+	_answers = new Map();
 	_pending = new Map();
 	_buffer = [];
 	_isFull = false;
@@ -776,6 +780,9 @@ var Channel = class {
 	off(event, ref) {
 		this._callbacks.remove((entry) => entry.event === event && (ref === void 0 || entry.ref === ref));
 	}
+	answer(event, handler) {
+		this._answers.set(event, handler);
+	}
 	onClose(callback) {
 		return this._callbacks.add("phx_close", callback);
 	}
@@ -803,6 +810,7 @@ var Channel = class {
 		if (event === "phx_reply") this._pending.get(ref)?.settle(payload?.status, payload?.response);
 		if (event === "phx_error") this._handleError();
 		if (event === "phx_close") this._close();
+		if (event === "phx_ask" && payload?.id && this.isJoined()) this._handleQuestion(payload);
 		this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
 		if (event === "phx_close") for (const leave of this._pushes()) leave.settle("ok", {});
 	}
@@ -881,6 +889,28 @@ var Channel = class {
 	}
 	_flush() {
 		for (const push of this._buffer) if (!push.ref && !push.received) push.resend(push.timeout);
+	}
+	_handleQuestion({ id, event, payload }) {
+		const { socket, topic } = this;
+		const join_ref = this.joinRef();
+		const handler = this._answers.get(event);
+		const send = (status, response) => {
+			if (!this.canPush() || join_ref !== this.joinRef()) return;
+			socket.push({
+				join_ref,
+				ref: socket.makeRef(),
+				topic,
+				event: "phx_answer",
+				payload: {
+					id,
+					status,
+					response
+				}
+			}, this);
+		};
+		const fail = (error) => send("error", { reason: String(error?.message ?? error) });
+		if (handler) whenGiven(() => handler(payload), (response) => send("ok", response), fail);
+		else if (!this._callbacks.of("phx_ask").length) fail("no handler");
 	}
 	_rejoin() {
 		if (this.isLeaving()) return;

@@ -12,6 +12,12 @@ export declare class Callbacks {
         event: string;
         ref: number;
     }) => boolean): void;
+    /** The entries of one event, in the order in which they were added. @param {string} event */
+    of(event: string): {
+        event: string;
+        ref: number;
+        callback: Callback;
+    }[];
     /**
      * Calls the callbacks of one event, in the order in which they were added. An error in one does not stop the others.
      * A callback that is added meanwhile waits for the next event.

@@ -18,6 +18,11 @@ export type Topic = {
      */
     on?: any;
     /**
+     * the payload and the answer of each question from the server:
+     * `{confirm: {payload: {text: string}, ok: boolean}}`
+     */
+    ask?: any;
+    /**
      * the metas of its presences
      */
     meta?: any;
@@ -64,6 +69,7 @@ export type OwnEvents = HistoryEvents & {
     };
 };
 export type Events<T extends Topic> = T["on"] & Omit<OwnEvents, keyof T["on"]>;
+export type Questions<T extends Topic> = unknown extends T["ask"] ? any : T["ask"];
 export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [payload: P, timeout?: number];
 /** @import { Given } from "./params.js" */
 /** @typedef {"closed" | "joining" | "joined" | "errored" | "leaving"} State */
@@ -77,6 +83,8 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  *   status
  * @property {any} [push] the same for each event of the client: `{say: {payload: {text: string}, ok: {id: number}}}`
  * @property {any} [on] the payload of each event from the server: `{said: {text: string}}`
+ * @property {any} [ask] the payload and the answer of each question from the server:
+ *   `{confirm: {payload: {text: string}, ok: boolean}}`
  * @property {any} [meta] the metas of its presences
  */
 /** @typedef {[topics: string, messages: Topic]} Route as the server generates it for each of its channels */
@@ -128,6 +136,11 @@ export type Rest<P> = undefined extends P ? [payload?: P, timeout?: number] : [p
  * The payloads of all events of a topic. If the topic declares one of the server's own, its declaration counts.
  * @template {Topic} T
  * @typedef {T["on"] & Omit<OwnEvents, keyof T["on"]>} Events
+ */
+/**
+ * The questions of a topic. A topic that declares none may get any.
+ * @template {Topic} T
+ * @typedef {unknown extends T["ask"] ? any : T["ask"]} Questions
  */
 /**
  * The arguments of `push` after the event: a payload, which may be optional, and how many milliseconds to wait for the
@@ -193,6 +206,15 @@ export declare class Channel<T extends Topic = any> {
      * @param {number} [ref] as `on` returned it; without it, all callbacks of the event are removed
      */
     off(event: string, ref?: number): void;
+    /**
+     * Sets the handler for the server's question `event`, in place of an earlier one. The server gets what the handler
+     * returns, which may be any JSON or a promise of it. If the handler throws, or there is none, the server gets an error.
+     * @template {keyof Questions<T> & string} E
+     * @param {E} event
+     * @param {(payload: Questions<T>[E]["payload"]) => Questions<T>[E]["ok"] | PromiseLike<Questions<T>[E]["ok"]>} [handler]
+     *   without it, the earlier handler is removed
+     */
+    answer<E extends keyof Questions<T> & string>(event: E, handler?: (payload: Questions<T>[E]["payload"]) => Questions<T>[E]["ok"] | PromiseLike<Questions<T>[E]["ok"]>): void;
     /**
      * @param {(payload: any, ref?: string | null, joinRef?: string | null) => void} callback called after `leave`, or
      *   when the server closes the channel

@@ -1,0 +1,90 @@
+import assert from "node:assert/strict";
+import { beforeEach, mock, test } from "node:test";
+import { setImmediate as settled } from "node:timers/promises";
+import { connected, joined, latest } from "./fake.js";
+
+beforeEach(() => {
+  mock.timers.reset();
+  mock.timers.enable({ apis: ["setTimeout", "Date"] });
+});
+
+/** @param {string | null} joinRef @param {string} event @param {unknown} [payload] */
+const ask = (joinRef, event, payload = {}) => latest().say(joinRef, null, "room:1", "phx_ask", { id: 7, event, payload });
+
+/** The payloads of all answers on the latest connection. */
+const answers = () => latest().sent.flatMap(([, , , event, payload]) => (event === "phx_answer" ? [payload] : []));
+
+/** @param {string} reason */
+const error = (reason) => ({ id: 7, status: "error", response: { reason } });
+
+test("a question gets the result of its handler", async () => {
+  const channel = joined(connected());
+  channel.answer("double", () => "replaced");
+  channel.answer("double", async (n) => 2 * n);
+  ask("1", "double", 21);
+  await settled();
+  assert.deepEqual(latest().sent.at(-1), ["1", "2", "room:1", "phx_answer", { id: 7, status: "ok", response: 42 }]);
+  for (const response of [false, null, undefined]) {
+    channel.answer("plain", () => response);
+    ask("1", "plain");
+    assert.deepEqual([answers().at(-1).status, answers().at(-1).response], ["ok", response]);
+  }
+});
+
+test("a question gets an error if its handler fails or is missing", async () => {
+  const channel = joined(connected());
+  channel.answer("throws", () => assert.fail("thrown"));
+  channel.answer("rejects", () => Promise.reject("rejected"));
+  channel.answer("no JSON", async () => new Map());
+  channel.answer("removed", () => true);
+  channel.answer("removed");
+  for (const event of ["throws", "rejects", "no JSON", "removed", "constructor"]) {
+    ask("1", event);
+    await settled();
+  }
+  assert.deepEqual(answers(), ["thrown", "rejected", "expected a JSON value, found Map", "no handler", "no handler"].map(error));
+});
+
+for (const loss of ["join", "connection"]) {
+  test(`a slow handler does not answer the question of a later ${loss}`, async () => {
+    const channel = joined(connected());
+    /** @type {((response: string) => void)[]} */
+    const waiting = [];
+    channel.answer("slow", () => new Promise((resolve) => waiting.push(resolve)));
+    ask("1", "slow");
+    ask("1", "slow");
+    if (loss === "join") latest().say("1", "1", "room:1", "phx_error", {});
+    else latest().drop();
+    waiting[0]?.("while the channel is errored");
+    await settled();
+    mock.timers.tick(1000);
+    if (loss === "connection") latest().open();
+    latest().reply();
+    ask("1", "slow");
+    ask(channel.joinRef(), "slow");
+    assert.equal(waiting.length, 3);
+    waiting[1]?.("old");
+    waiting[2]?.("new");
+    await settled();
+    assert.deepEqual(answers(), [{ id: 7, status: "ok", response: "new" }]);
+  });
+}
+
+test("a channel that is leaving neither runs a handler nor answers", async () => {
+  const channel = joined(connected());
+  const handler = mock.fn(async () => true);
+  channel.answer("q", handler);
+  ask("1", "q");
+  channel.leave();
+  ask("1", "q");
+  await settled();
+  assert.deepEqual([handler.mock.callCount(), answers()], [1, []]);
+});
+
+test("a page can still handle the event by itself", () => {
+  const channel = joined(connected());
+  latest().say("1", null, "room:1", "phx_ask", { own: true });
+  channel.on("phx_ask", ({ id }) => channel.push("phx_answer", { id, status: "ok", response: "by hand" }));
+  ask("1", "q");
+  assert.deepEqual(answers(), [{ id: 7, status: "ok", response: "by hand" }]);
+});
