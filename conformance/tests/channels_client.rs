@@ -95,6 +95,24 @@ async fn a_room_from_join_to_leave() {
 }
 
 #[tokio::test]
+async fn questions_are_answered_while_pushes_wait() {
+    let app = App::start();
+    for (way, options) in ways() {
+        println!("{way}");
+        let socket = app.connect("/socket", options);
+        let room = joined(&socket, "room:asked").await;
+        let unanswered = room.push("ask", json!({})).await.unwrap_err();
+        assert_eq!(unanswered.reason().as_deref(), Some("the client answered the question with an error"));
+        room.answer("question", async |Echo { n }| Ok(2 * n));
+        let pushes = [1, 2, 3].map(|n| (n, room.push("ask", json!({ "n": n }))));
+        for (n, push) in pushes {
+            assert_eq!(push.parse::<Value>().await.unwrap(), json!({ "answer": 2 * n }));
+        }
+        socket.disconnect().await;
+    }
+}
+
+#[tokio::test]
 async fn bytes_go_both_ways() {
     let app = App::start();
     for (way, options) in ways() {

@@ -6,14 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::value::to_raw_value;
 use wingbeat_phoenix::{IntoPayload, Payload, RawEvent, RawPayload, Topic};
 
-use crate::error::{ChannelError, PushError};
+use crate::error::{BoxError, ChannelError, PushError};
 use crate::history::{HistoryOptions, HistoryState};
 use crate::inbox::{Command, Responder};
 use crate::listeners::{CallbackRef, ChannelListener};
 use crate::param_source::ParamSource;
 use crate::push::Push;
+use crate::questions::Handler;
 use crate::queue::ReceivedEvent;
 use crate::session::{ChannelId, PushMessage};
 use crate::socket_inner::SocketInner;
@@ -225,6 +228,41 @@ impl Channel {
     ) -> CallbackRef {
         let mut callback = Sendable::new(callback);
         self.add(|it| ChannelListener::Event(it, event.into(), Box::new(move |received| callback(received))))
+    }
+
+    /// Sets the handler for the server's question `event`, in place of an earlier one. The handler gets the payload of
+    /// the question, and the server gets its result. Only Wingbeat servers ask questions.
+    ///
+    /// ```no_run
+    /// # fn example(channel: wingbeat_channels_client::Channel) {
+    /// #[derive(serde::Deserialize)]
+    /// struct Read { sensor: u8 }
+    ///
+    /// channel.answer("read", async |Read { sensor }| match sensor {
+    ///     1 => Ok(21.5),
+    ///     _ => Err("no such sensor".into()),
+    /// });
+    /// # }
+    /// ```
+    ///
+    /// The server gets an error with a `reason` if the handler fails or panics, if the payload does not fit `Q`, or if
+    /// there is no handler. The reason is the text of the error. If the channel has left or joined again before the
+    /// handler returns, the result is dropped.
+    ///
+    /// Handlers run side by side on the socket's task, so they may wait, but must not block. While 256 handlers run, or
+    /// their questions have 16 MiB, a further question gets the error `busy`.
+    pub fn answer<Q, A, F>(&self, event: &str, handler: impl FnMut(Q) -> F + MaybeSend + 'static) -> CallbackRef
+    where
+        Q: DeserializeOwned,
+        A: Serialize,
+        F: Future<Output = Result<A, BoxError>> + MaybeSend + 'static,
+    {
+        let mut handler = Sendable::new(handler);
+        let handler: Handler = Box::new(move |payload| {
+            let running = payload.parse().map(&mut *handler);
+            Box::pin(async move { Ok(to_raw_value(&running?.await?)?) })
+        });
+        self.add(|it| ChannelListener::Question(it, event.into(), handler))
     }
 
     /// Removes a callback of this channel, of any kind.

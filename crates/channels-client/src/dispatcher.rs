@@ -9,13 +9,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
-use wingbeat_phoenix::{ClientSerializer, Incoming, Payload, RawPayload};
+use wingbeat_phoenix::{ClientSerializer, Incoming, Payload, RawPayload, events};
 use wingbeat_websocket::Received;
 
 use crate::error::SocketError;
 use crate::inbox::Responder;
 use crate::listeners::{ChannelListeners, SocketListeners};
 use crate::param_source::ParamSource;
+use crate::questions::{Answer, Question, RunningHandlers};
 use crate::queue::{Queue, ReceivedEvent};
 use crate::session::{Action, ChannelId, Session};
 use crate::state::StateCell;
@@ -34,6 +35,7 @@ pub(crate) struct Dispatcher {
     pub(crate) has_hooks: bool,
     /// Queues of events that the latest message has filled. The driver takes them, and waits for their readers.
     pub(crate) full_queues: Vec<Arc<Queue>>,
+    pub(crate) handlers: RunningHandlers,
     scratch: Vec<u8>,
 }
 
@@ -81,6 +83,7 @@ impl Dispatcher {
             listeners: SocketListeners::default(),
             has_hooks: false,
             full_queues: Vec::new(),
+            handlers: RunningHandlers::default(),
             scratch: Vec::new(),
         }
     }
@@ -125,6 +128,7 @@ impl Dispatcher {
                 if let (Some(channel), Received::Text(text)) = (channel, received)
                     && self.serializer.has_heads()
                     && incoming.message_ref.is_none()
+                    && incoming.event != events::ASK
                     && !self.listeners.want_messages()
                     && !self.session.is_joining(channel)
                 {
@@ -156,6 +160,8 @@ impl Dispatcher {
     /// Returns the channel whose listeners got the message.
     fn handle_message(&mut self, incoming: &Incoming<'_>, now: Instant) -> Option<ChannelId> {
         let channel = self.session.handle_message(incoming, now);
+        let channel =
+            channel.filter(|channel| incoming.event != events::ASK || !self.take_question(*channel, incoming));
         if let Some(channel) = channel
             && let Some(entry) = self.channels.get_mut(&channel)
         {
@@ -170,6 +176,30 @@ impl Dispatcher {
         }
         self.listeners.handle_message(incoming);
         channel
+    }
+
+    /// Passes a question to its handler, and returns whether there is one. Otherwise the question is an event like any
+    /// other. It gets an error, unless a callback for `phx_ask` shows that the application answers by itself.
+    #[cold]
+    fn take_question(&mut self, channel: ChannelId, incoming: &Incoming<'_>) -> bool {
+        let (Some(question), Some(join_ref), Some(entry)) =
+            (Question::read(incoming.payload), self.session.accepted_join(channel), self.channels.get_mut(&channel))
+        else {
+            return false;
+        };
+        let has_callback = entry.listeners.has_callback(events::ASK);
+        let handler = entry.listeners.handler(&question.event);
+        let has_handler = handler.is_some();
+        if (has_handler || !has_callback)
+            && let Some(answer) = self.handlers.start(channel, join_ref, &question, handler)
+        {
+            self.send_answer(answer);
+        }
+        has_handler
+    }
+
+    pub(crate) fn send_answer(&mut self, answer: Answer) {
+        self.session.answer(answer.channel, answer.join_ref, answer.into_payload());
     }
 
     /// Carries out an action that only the application notices. The driver carries out the others.

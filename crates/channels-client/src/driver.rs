@@ -161,6 +161,7 @@ impl Driver {
                     self.dispatcher.session.handle_join_payload(channel, join, payload, now());
                 },
                 Some(payload) = self.renewing.next() => self.handle_renewal(payload),
+                Some(answer) = self.dispatcher.handlers.next() => self.dispatcher.send_answer(answer),
                 Some(()) = self.released.next() => {}
                 () = hints.next() => {
                     self.report_connection();

@@ -57,6 +57,7 @@ mod options;
 mod param_source;
 mod presence;
 mod push;
+mod questions;
 mod queue;
 mod refusal;
 mod retry_after;

@@ -7,6 +7,7 @@ use wingbeat_phoenix::{Incoming, Payload, RawPayload};
 use crate::callback::call;
 use crate::error::{ChannelError, PushError, SocketError};
 use crate::history::HistoryState;
+use crate::questions::Handler;
 use crate::queue::{Queue, QueueWriter, ReceivedEvent};
 use crate::state::ConnectionEnd;
 
@@ -22,6 +23,7 @@ type Hook = Box<dyn FnMut(&str, RawPayload<'_>) -> Option<Payload> + Send>;
 /// One callback or event queue of a channel.
 pub(crate) enum ChannelListener {
     Event(CallbackRef, Box<str>, OnEvent),
+    Question(CallbackRef, Box<str>, Handler),
     Queue(QueueWriter),
     Join(CallbackRef, OnJoin),
     Error(CallbackRef, Box<dyn FnMut(&ChannelError) + Send>),
@@ -49,6 +51,11 @@ impl ChannelListeners {
     pub(crate) fn add(&mut self, listener: ChannelListener) {
         match listener {
             ChannelListener::Hook(hook) => self.hook = Some(hook),
+            ChannelListener::Question(it, event, handler) => {
+                self.listeners
+                    .retain(|other| !matches!(other, ChannelListener::Question(_, name, _) if *name == event));
+                self.listeners.push(ChannelListener::Question(it, event, handler));
+            }
             listener => self.listeners.push(listener),
         }
     }
@@ -57,12 +64,25 @@ impl ChannelListeners {
     pub(crate) fn forget(&mut self, callback: Option<u64>, event: Option<&str>) {
         self.listeners.retain(|listener| match listener {
             ChannelListener::Event(CallbackRef(it), name, _) => callback != Some(*it) && event != Some(&**name),
-            ChannelListener::Join(CallbackRef(it), _)
+            ChannelListener::Question(CallbackRef(it), ..)
+            | ChannelListener::Join(CallbackRef(it), _)
             | ChannelListener::Error(CallbackRef(it), _)
             | ChannelListener::History(CallbackRef(it), _)
             | ChannelListener::Close(CallbackRef(it), _) => callback != Some(*it),
             ChannelListener::Queue(_) | ChannelListener::Hook(_) => true,
         });
+    }
+
+    /// The handler of the question `event`.
+    pub(crate) fn handler(&mut self, event: &str) -> Option<&mut Handler> {
+        self.listeners.iter_mut().find_map(|listener| match listener {
+            ChannelListener::Question(_, name, handler) if **name == *event => Some(handler),
+            _ => None,
+        })
+    }
+
+    pub(crate) fn has_callback(&self, event: &str) -> bool {
+        self.listeners.iter().any(|listener| matches!(listener, ChannelListener::Event(_, name, _) if **name == *event))
     }
 
     pub(crate) const fn has_hook(&self) -> bool {

@@ -8,6 +8,7 @@ mod order;
 mod overflow;
 mod patience;
 mod probes;
+mod questions;
 mod reconnecting;
 mod renewal;
 mod rows;

@@ -375,6 +375,11 @@ impl<A> Session<A> {
         self.channels.get(&channel)?.join_ref
     }
 
+    /// Returns the ref of the channel's current join, if the channel is joined.
+    pub(crate) fn accepted_join(&self, channel: ChannelId) -> Option<u64> {
+        self.channels.get(&channel).filter(|record| record.state == ChannelState::Joined)?.join_ref
+    }
+
     /// Whether the channel waits for the reply to its join.
     pub(crate) fn is_joining(&self, channel: ChannelId) -> bool {
         self.channels.get(&channel).is_some_and(|record| record.state == ChannelState::Joining)

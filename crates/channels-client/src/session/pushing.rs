@@ -2,7 +2,7 @@
 //! heartbeats and joins included: with the reply, after the timeout, or when the connection or channel is lost. A push
 //! that was sent is never sent again, because the server may have handled it.
 
-use wingbeat_phoenix::{Incoming, Payload};
+use wingbeat_phoenix::{Incoming, Payload, events};
 
 use super::{Action, ChannelId, Deadline, OutgoingMessage, PendingMessage, Purpose, PushMessage, Session, parse_ref};
 use crate::error::PushError;
@@ -41,6 +41,16 @@ impl<A> Session<A> {
         if is_sent_now {
             self.send_push(message_ref);
         }
+    }
+
+    /// Sends the answer to a question of the join `join_ref`, unless that join has ended. The server's reply is ignored.
+    pub(crate) fn answer(&mut self, channel: ChannelId, join_ref: u64, payload: Payload) {
+        let is_current = self.is_open() && self.accepted_join(channel) == Some(join_ref);
+        let Some(topic) = self.channels.get(&channel).filter(|_| is_current).map(|record| record.topic.clone()) else {
+            return;
+        };
+        let (join_ref, message_ref, event) = (Some(join_ref), self.next_ref(), events::ANSWER.into());
+        self.actions.push_back(Action::Send(OutgoingMessage { join_ref, message_ref, topic, event, payload }));
     }
 
     /// Sends the pushes that have waited for the join.

@@ -1,0 +1,109 @@
+//! The questions of the server, and the handlers that work on their answers (protocol-extensions.md, "Questions").
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use wingbeat_phoenix::{Payload, PayloadRef, RawPayload};
+
+use crate::callback::{call, call_async};
+use crate::error::BoxError;
+use crate::session::ChannelId;
+use crate::system::BoxFuture;
+
+/// How many handlers may run at once, and the size of their questions in bytes. A further question gets an error, but a
+/// single one may have any size. A server has at most 64 open questions, but a handler can outlast its question.
+const MAX_RUNNING: usize = 256;
+const MAX_RUNNING_BYTES: usize = 16 << 20;
+
+/// Starts the application's handler with the payload of a question.
+pub(crate) type Handler = Box<dyn FnMut(PayloadRef<'_>) -> BoxFuture<'static, Result<Box<RawValue>, BoxError>> + Send>;
+
+/// The payload of `phx_ask`.
+#[derive(Deserialize)]
+pub(crate) struct Question<'a> {
+    id: u64,
+    pub(crate) event: String,
+    #[serde(borrow)]
+    payload: &'a RawValue,
+}
+
+impl<'a> Question<'a> {
+    /// `None` if the server uses the event for something else.
+    pub(crate) fn read(payload: RawPayload<'a>) -> Option<Self> {
+        payload.parse().ok()
+    }
+}
+
+/// The answer to a question of the join `join_ref`.
+pub(crate) struct Answer {
+    pub(crate) channel: ChannelId,
+    pub(crate) join_ref: u64,
+    id: u64,
+    response: Result<Box<RawValue>, BoxError>,
+}
+
+/// The payload of `phx_answer`.
+#[derive(Serialize)]
+struct AnswerPayload<R> {
+    id: u64,
+    status: &'static str,
+    response: R,
+}
+
+#[derive(Serialize)]
+struct Failure {
+    reason: String,
+}
+
+impl Answer {
+    pub(crate) fn into_payload(self) -> Payload {
+        let id = self.id;
+        let payload = match self.response {
+            Ok(response) => Payload::json(&AnswerPayload { id, status: "ok", response }),
+            Err(error) => {
+                Payload::json(&AnswerPayload { id, status: "error", response: Failure { reason: error.to_string() } })
+            }
+        };
+        payload.expect("numbers, text and JSON can be serialized")
+    }
+}
+
+/// The handlers that have not returned yet. They run side by side, because one may wait for a user.
+#[derive(Default)]
+pub(crate) struct RunningHandlers {
+    /// Each returns its answer, and the size of its question in bytes.
+    handlers: FuturesUnordered<BoxFuture<'static, (Answer, usize)>>,
+    bytes: usize,
+}
+
+impl RunningHandlers {
+    /// Starts `handler` for a question of the join `join_ref`. Returns the answer if that is not possible.
+    pub(crate) fn start(
+        &mut self,
+        channel: ChannelId,
+        join_ref: u64,
+        question: &Question<'_>,
+        handler: Option<&mut Handler>,
+    ) -> Option<Answer> {
+        let (id, bytes) = (question.id, question.payload.get().len());
+        let answer = move |response| Answer { channel, join_ref, id, response };
+        let Some(handler) = handler else { return Some(answer(Err("no handler".into()))) };
+        if self.handlers.len() >= MAX_RUNNING || self.bytes > 0 && self.bytes + bytes > MAX_RUNNING_BYTES {
+            return Some(answer(Err("busy".into())));
+        }
+        let mut running = None;
+        call(|| running = Some(handler(PayloadRef::Json(question.payload))));
+        let Some(running) = running else { return Some(answer(Err("the function panicked".into()))) };
+        self.bytes += bytes;
+        self.handlers.push(Box::pin(async move { (answer(call_async(|| running).await), bytes) }));
+        None
+    }
+
+    /// Waits for the next answer; `None` if no handler runs. Cancel-safe.
+    pub(crate) async fn next(&mut self) -> Option<Answer> {
+        let (answer, bytes) = self.handlers.next().await?;
+        self.bytes -= bytes;
+        Some(answer)
+    }
+}
