@@ -8,6 +8,7 @@ import { WebSocket } from "ws";
 import { answer, join, next, socketMaker } from "../kit/channel.js";
 import { startReferenceApp } from "../kit/program.js";
 import { limit } from "../kit/wait.js";
+import { asking } from "./asking.js";
 import { presence } from "./presence.js";
 
 /** The tests of one client over one transport. */
@@ -26,7 +27,7 @@ export function suite({ name, misses, Socket, LongPoll, Presence }, over) {
       run.server = await startReferenceApp();
     });
     after(() => run.server.stop());
-    for (const part of [joining, pushing, hearing, ending, connecting, binary, presence, recovering]) part(run);
+    for (const part of [joining, pushing, asking, hearing, ending, connecting, binary, presence, recovering]) part(run);
   });
 }
 

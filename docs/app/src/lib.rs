@@ -15,6 +15,8 @@ pub use user_socket::UserSocket;
 mod pages {
     #[doc = include_str!("../../../crates/transport/README.md")]
     struct TransportReadme;
+    #[doc = include_str!("../../guide/asking.md")]
+    struct Asking;
     #[doc = include_str!("../../guide/beside-phoenix.md")]
     struct BesidePhoenix;
     #[doc = include_str!("../../guide/channels-client.md")]
