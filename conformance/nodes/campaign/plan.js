@@ -1,5 +1,7 @@
 // Chooses the rounds of a campaign. They depend only on the seed and on the kinds of faults that the set-up has.
 
+import { randomNumbers } from "../../kit/random.js";
+
 /**
  * @typedef {object} Fault
  * @property {string} kind
@@ -55,15 +57,4 @@ export function describe({ broker, nodes, clientsBack, traffic }) {
   const faults = [...broker, ...nodes].map(({ kind, target, after, lasts }) => `${kind} (${target}, +${after}, ${lasts} ms)`);
   if (clientsBack !== undefined) faults.push(`clients away (+${clientsBack})`);
   return [traffic, ...faults].join("; ");
-}
-
-/** Returns a function that returns whole numbers below its argument (SplitMix32). @param {number} seed */
-function randomNumbers(seed) {
-  let state = seed;
-  return (/** @type {number} */ limit) => {
-    state = (state + 0x9e3779b9) | 0;
-    let bits = Math.imul(state ^ (state >>> 16), 0x21f0aaad);
-    bits = Math.imul(bits ^ (bits >>> 15), 0x735a2d97);
-    return ((bits ^ (bits >>> 15)) >>> 0) % limit;
-  };
 }
