@@ -6,6 +6,7 @@ use std::io::{Read, Write};
 use std::process::Command;
 use std::time::Duration;
 
+use wingbeat_bench::load::channels::{ChannelFanoutLoad, SHARED_HISTORY_TOPIC, SHARED_TOPIC, SOCKET_PATH};
 use wingbeat_bench::load::echo::EchoLoad;
 use wingbeat_bench::load::fanout::FanoutLoad;
 use wingbeat_bench::load::flood::{Flood, FloodLoad};
@@ -13,6 +14,7 @@ use wingbeat_bench::load::idle::{IdleLoad, Lane};
 use wingbeat_bench::load::notifications::{Calls, Protocol, Users};
 use wingbeat_bench::load::payload::Payload;
 use wingbeat_bench::load::slow::SlowLoad;
+use wingbeat_bench::load::sse;
 use wingbeat_bench::load::storm::StormLoad;
 use wingbeat_bench::load::target::Target;
 use wingbeat_bench::load::tls::HandshakeLoad;
@@ -211,6 +213,18 @@ fn members_of_small_topics_refuse_a_broadcast_that_they_did_not_expect() {
     let _second = Members::join(&target, TopicKind::Plain, 1).expect("two more broadcast in the same topic");
     let error = first.broadcast(Some(1.0), DURATION).expect_err("the numbers differ");
     assert!(error.to_string().starts_with("expected broadcast 2 on room:000000, got "), "{error}");
+}
+
+#[test]
+fn streams_of_events_count_each_broadcast() {
+    let app = reference_app::start(([127, 0, 0, 1], 0).into(), Some(1)).expect("the app starts");
+    let target = Target { address: app.local_addr(), pid: None };
+    for (topic, window) in [(SHARED_TOPIC, 1), (SHARED_HISTORY_TOPIC, 16)] {
+        let path = SOCKET_PATH.into();
+        let load = ChannelFanoutLoad { path, topic, size: 64, members: 70, window, duration: DURATION };
+        let report = sse::fanout(&load, &target).unwrap_or_else(|error| panic!("{load:?}: {error}"));
+        assert!(report.messages > 0 && report.messages.is_multiple_of(70 * window as u64), "{load:?}: {report}");
+    }
 }
 
 #[test]

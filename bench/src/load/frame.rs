@@ -16,6 +16,8 @@ pub enum Opcode {
     Text = 1,
     /// A complete binary message.
     Binary = 2,
+    /// A Close.
+    Close = 8,
     /// A Ping.
     Ping = 9,
     /// A Pong.

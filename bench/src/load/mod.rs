@@ -19,6 +19,7 @@ pub mod report;
 #[cfg(feature = "rooms")]
 pub mod rooms;
 pub mod slow;
+pub mod sse;
 pub mod storm;
 pub mod target;
 pub mod tls;

@@ -9,7 +9,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 use super::frame::accept_key;
 
 /// The number of connections that are opened in parallel. It must fit into a short backlog.
-const BATCH: usize = 64;
+pub(super) const BATCH: usize = 64;
 /// The number of connections per source address. There are about 28,000 ephemeral ports.
 const CONNECTIONS_PER_SOURCE: usize = 20_000;
 /// The timeout for single reads and writes.

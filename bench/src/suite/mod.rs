@@ -23,6 +23,7 @@ mod raw;
 pub mod rooms;
 mod server;
 mod slow;
+mod sse;
 mod table;
 mod tls;
 mod topics;
@@ -64,6 +65,8 @@ pub enum Name {
     Channels,
     /// Topics with history, compared with topics without: CPU time, memory, and clients that rejoin.
     History,
+    /// Server-sent events, compared with WebSockets: memory, CPU time per delivery, and the time of a drain.
+    Sse,
     /// Logins with a JWT, and notifications through the HTTP API, compared with the floor and Socket.IO on Node.
     Notifications,
     /// Many clients that join one topic with presence, compared with `--baseline` and the servers of `--other`.
@@ -79,7 +82,7 @@ pub enum Name {
 }
 
 impl Name {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::Echo,
         Self::Fanout,
         Self::Tls,
@@ -89,6 +92,7 @@ impl Name {
         Self::Overload,
         Self::Channels,
         Self::History,
+        Self::Sse,
         Self::Notifications,
         Self::Presence,
         Self::Topics,
@@ -183,6 +187,9 @@ impl Suite {
             if name == Name::History {
                 history::run(self, placement)?;
             }
+            if name == Name::Sse {
+                sse::run(self, placement)?;
+            }
             if name == Name::Notifications {
                 notifications::run(self, placement.with_one_thread())?;
             }
@@ -228,6 +235,7 @@ impl Suite {
             | Name::Flood
             | Name::Overload
             | Name::History
+            | Name::Sse
             | Name::Notifications
             | Name::Presence
             | Name::Topics
