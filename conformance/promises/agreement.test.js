@@ -146,7 +146,7 @@ describe("what a client reports is what the server got", { concurrency: 4 }, () 
   for (let seed = 1; seed <= SEEDS; seed++) {
     // Only a browser counts each message in `bufferedAmount`, so only there does a small burst fill the buffer.
     for (const [client, start] of Object.entries({ Rust: inRust, Chromium: inPage() })) {
-      for (const [index, { name: transport }] of TRANSPORTS.entries()) {
+      for (const [index, { name: transport }] of TRANSPORTS.filter(({ canPush }) => canPush).entries()) {
         test(`${client} by ${transport}, seed ${seed}`, limit, async (t) => {
           const run = new Run(`${client}-${index}-${seed}`, seed);
           const link = await FaultyProxy.start(app.address, t);

@@ -2,6 +2,7 @@
 
 import { ALL_BROKERS } from "../kit/brokers.js";
 import { client } from "../kit/clients.js";
+import { withEventSource } from "./drivers/event-source.js";
 import { inNode } from "./drivers/node.js";
 import { inPage } from "./drivers/page.js";
 import { inRust } from "./drivers/rust.js";
@@ -13,7 +14,7 @@ import { inRust } from "./drivers/rust.js";
  * @typedef {object} Transport
  * @property {string} name the drivers know it by this name
  * @property {boolean} canPush a client that cannot push only receives
- * @property {number} tooSlowCode the close code that a client reports after it was too slow
+ * @property {number} [tooSlowCode] the close code that a client reports after it was too slow; a stream ends without one
  * @property {string[]} misses the defects of clients that matter with this transport
  */
 
@@ -21,16 +22,20 @@ import { inRust } from "./drivers/rust.js";
  * @typedef {object} ClientType
  * @property {string} name
  * @property {(options: Options) => Promise<Driver>} start
- * @property {Record<string, string>} [misses] the known defects of a foreign client, each with its reason
+ * @property {string[]} [transports] their names; by default, those that can push
+ * @property {Record<string, string>} [misses] the known defects or limits of a foreign client, each with its reason
  * @property {boolean} [isInBrowser] a page is costly, so it takes part only if the scenario asks for it
  */
 
 /** @typedef {{ transport: Transport, type: ClientType }} Path */
 
+const STREAM = "server-sent events";
+
 /** @type {Transport[]} */
 export const TRANSPORTS = [
   { name: "WebSocket", canPush: true, tooSlowCode: 1013, misses: [] },
   { name: "long poll", canPush: true, tooSlowCode: 3410, misses: ["lostSessions", "repeatedPolls", "slowRequests"] },
+  { name: STREAM, canPush: false, misses: ["sharedStream", "separateStreams"] },
 ];
 
 const slowRequests = "it aborts each request after 20 s, even if bytes still flow";
@@ -48,13 +53,30 @@ export const CLIENTS = [
   { name: "Rust", start: inRust },
   { name: "wingbeat in Chromium", start: inPage(), isInBrowser: true },
   { name: "phoenix in Chromium", start: inPage("phoenix"), isInBrowser: true, misses: { repeatedPolls, slowRequests } },
+  {
+    name: "EventSource",
+    start: withEventSource({ isShared: true }),
+    transports: [STREAM],
+    misses: { sharedStream: "its topics share a stream, which ends with the room" },
+  },
+  {
+    name: "EventSource for each topic",
+    start: withEventSource({ isShared: false }),
+    transports: [STREAM],
+    misses: { separateStreams: "a flood ends only the stream of its own topic" },
+  },
 ];
 
 /** The brokers of the kit. With `none`, there is a single node. */
 export const BROKERS = [{ name: "none", skip: false }, ...ALL_BROKERS];
 
 /** @type {Path[]} */
-export const PATHS = TRANSPORTS.flatMap((transport) => CLIENTS.map((type) => ({ transport, type })));
+export const PATHS = TRANSPORTS.flatMap((transport) =>
+  CLIENTS.filter(({ transports }) => transports?.includes(transport.name) ?? transport.canPush).map((type) => ({
+    transport,
+    type,
+  })),
+);
 
 /** The paths of a crowd, which must be cheap: JavaScript clients in Node, over WebSockets. Ours is the first. */
 export const CHEAP_PATHS = PATHS.slice(0, 3);

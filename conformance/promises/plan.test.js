@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 
-import { BROKERS, CLIENTS, TRANSPORTS } from "./paths.js";
+import { BROKERS, CLIENTS, PATHS, TRANSPORTS } from "./paths.js";
 import { plan } from "./plan.js";
 
 const guide = await readFile(new URL("../../docs/guide/guarantees.md", import.meta.url), "utf8");
@@ -27,17 +27,12 @@ test("the selection has a scenario for each row of the guide, and for no other",
 
 test("the selection has each pair of a transport, a client and a broker", () => {
   const runs = plan().flatMap(({ broker, paths }) => paths.map(({ transport, type }) => [transport, type, broker]));
-  for (const [firsts, seconds] of [
-    [TRANSPORTS, CLIENTS],
-    [TRANSPORTS, BROKERS],
-    [CLIENTS, BROKERS],
-  ]) {
-    for (const pair of firsts.flatMap((first) => seconds.map((second) => [first, second]))) {
-      assert.ok(
-        runs.some((run) => pair.every((value) => run.includes(value))),
-        `no run has ${pair[0].name} with ${pair[1].name}`,
-      );
-    }
+  const withBrokers = [...TRANSPORTS, ...CLIENTS].flatMap((first) => BROKERS.map((broker) => [first, broker]));
+  for (const pair of [...PATHS.map(({ transport, type }) => [transport, type]), ...withBrokers]) {
+    assert.ok(
+      runs.some((run) => pair.every((value) => run.includes(value))),
+      `no run has ${pair[0].name} with ${pair[1].name}`,
+    );
   }
 });
 

@@ -16,14 +16,20 @@ export const closeBrowser = async () => (await context)?.browser()?.close();
 const moduleOf = (code) => `data:text/javascript,${encodeURIComponent(code)}`;
 
 /** @param {string} path */
-const moduleFrom = async (path) => moduleOf(await readFile(new URL(path, import.meta.url), "utf8"));
+export const moduleFrom = async (path) => moduleOf(await readFile(new URL(path, import.meta.url), "utf8"));
+
+/** Opens a page whose origin is this node. @param {string} address */
+export async function newPage(address) {
+  context ??= launchChromium().then((browser) => browser.newContext());
+  const page = await (await context).newPage();
+  await page.goto(`http://${address}/health`);
+  return page;
+}
 
 /** @param {string} [npmPackage] by default, the page loads our client from the node */
 export function inPage(npmPackage) {
   return async (/** @type {import("./script.js").Options} */ { report, ...options }) => {
-    context ??= launchChromium().then((browser) => browser.newContext());
-    const page = await (await context).newPage();
-    await page.goto(`http://${options.address}/health`);
+    const page = await newPage(options.address);
     await page.exposeFunction("report", report);
     const modules = [
       await moduleFrom("./script.js"),

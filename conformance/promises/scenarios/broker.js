@@ -27,6 +27,9 @@ const TIMES = {
 
 const UNREACHABLE = /** @type {const} */ ({ row: "The broker is unreachable", needs: "a broker" });
 
+/** A room may stop in each outage that `beginOutage` causes, and the plain topic must go on without it. */
+const exposes = ["sharedStream"];
+
 const largeCrowds = [{ room: 6 }];
 
 /** @type {import("../plan.js").Scenario[]} */
@@ -35,6 +38,7 @@ export const BROKER_FAULTS = [
     ...UNREACHABLE,
     name: "for 3 s",
     play: cutBriefly,
+    exposes,
     seconds: 12,
     few: ["nats", "redis"],
     brokerLinks: 2,
@@ -44,6 +48,7 @@ export const BROKER_FAULTS = [
     ...UNREACHABLE,
     name: "for longer than a lease",
     play: cutBeyondLease,
+    exposes,
     seconds: 20,
     few: ["redis", "pgbouncer"],
     brokerLinks: 2,
@@ -53,6 +58,7 @@ export const BROKER_FAULTS = [
     ...UNREACHABLE,
     name: "for longer than a message waits",
     play: cutBeyondQueue,
+    exposes,
     seconds: 55,
     few: ["nats"],
     brokerLinks: 2,
@@ -69,6 +75,7 @@ export const BROKER_FAULTS = [
     ...UNREACHABLE,
     name: "it crashes, and keeps its files",
     play: crashWithFiles,
+    exposes,
     seconds: 8,
     needs: "a broker with files",
     few: ["nats", "pgbouncer"],
@@ -78,6 +85,7 @@ export const BROKER_FAULTS = [
     row: "The broker loses its data",
     name: "it crashes, and comes back empty",
     play: crashAndErase,
+    exposes,
     seconds: 20,
     needs: "a broker",
     few: ["nats", "redis", "pgbouncer"],
