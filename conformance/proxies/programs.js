@@ -52,25 +52,42 @@ export async function startAll(t) {
   return { app: program.child, lanes, authorities };
 }
 
+/** Starts nginx with its defaults. `directives` returns those of the block `http`, for the address to listen on. */
+async function startNginx(t, directives, options) {
+  const [folder, address] = [await makeFolder(), await holdAddress()];
+  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path ${name};`);
+  const http = `http { ${temporary.join(" ")} ${directives(address)} }`;
+  await writeFile(join(folder, "nginx.conf"), `daemon off; pid pid; error_log stderr; events {} ${http}`);
+  const nginx = start(t, "nginx", ["-p", folder, "-c", "nginx.conf", "-e", "stderr"], options);
+  t.after(() => rm(folder, { recursive: true, force: true }));
+  await nginx.untilAccepts(portOf(address));
+  return { nginx, folder, address };
+}
+
 /**
  * Starts nginx with its defaults. It answers each request with its path. `stop` ends it, and returns the paths of all
  * requests that it has read.
  */
 export async function startPlainNginx(t, { http2 }) {
-  const [folder, address] = [await makeFolder(), await holdAddress()];
-  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path ${name};`);
-  const server = `server { listen ${address} ${http2 ? "http2" : ""}; return 200 $uri; }`;
-  const http = `http { ${temporary.join(" ")} log_format path $uri; access_log paths path; ${server} }`;
-  await writeFile(join(folder, "nginx.conf"), `daemon off; pid pid; error_log stderr; events {} ${http}`);
-  const args = ["-p", folder, "-c", "nginx.conf", "-e", "stderr"];
-  const nginx = start(t, "nginx", args);
-  t.after(() => rm(folder, { recursive: true, force: true }));
-  await nginx.untilAccepts(portOf(address));
+  const server = (address) => `server { listen ${address} ${http2 ? "http2" : ""}; return 200 $uri; }`;
+  const directives = (address) => `log_format path $uri; access_log paths path; ${server(address)}`;
+  const { nginx, folder, address } = await startNginx(t, directives);
   async function stop() {
     await nginx.stop("SIGQUIT");
     return (await readFile(join(folder, "paths"), "utf8")).split("\n").filter(Boolean);
   }
   return { address, reload: () => nginx.child.kill("SIGHUP"), stop };
+}
+
+/**
+ * Starts nginx in front of several nodes, and returns its address. It has its defaults, so it buffers responses. Only
+ * `max_fails=0` is from docs/guide/deploy-restart.md: otherwise nginx avoids a restarted node for 10 s.
+ */
+export async function startBalancingNginx(t, nodes) {
+  const upstream = `upstream nodes { ${nodes.map((node) => `server ${node} max_fails=0;`).join(" ")} }`;
+  const server = (address) => `server { listen ${address}; location / { proxy_pass http://nodes; } }`;
+  // nginx logs each node that it cannot reach.
+  return (await startNginx(t, (address) => `access_log off; ${upstream} ${server(address)}`, { isQuiet: true })).address;
 }
 
 /** Starts tinyproxy, a proxy for clients that supports CONNECT. Returns its address. */

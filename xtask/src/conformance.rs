@@ -47,6 +47,8 @@ pub(crate) enum Suite {
     },
     /// Tests our server behind nginx and haproxy, and our clients through tinyproxy and microsocks.
     Proxies,
+    /// Follows server-sent events through nginx, with cuts and a deploy: Chromium, curl and Python.
+    Sse,
     /// Crosses each of our clients with each of our servers, all with default options.
     Defaults,
     /// Tests the browser client, and its npm package.
@@ -91,6 +93,7 @@ impl Suite {
             Self::Peers => &["peers"],
             Self::Feed { .. } => &["feed"],
             Self::Proxies => &["proxies"],
+            Self::Sse => &["sse"],
             Self::Defaults => &["defaults"],
             Self::Client => &["client"],
             Self::Browser => &["chat", "browser"],
@@ -139,7 +142,7 @@ pub(crate) fn node_test(workspace: &Workspace, suite: &str) -> Command {
     let options: &[&str] = match suite {
         "nodes" | "promises" | "standalone" | "wasm" => &["--test-force-exit", "--test-concurrency=1"],
         "phoenix" | "supabase" => &["--test-force-exit", "--test-concurrency=2"],
-        "deploy" | "peers" | "proxies" => &["--test-force-exit"],
+        "deploy" | "peers" | "proxies" | "sse" => &["--test-force-exit"],
         _ => &[],
     };
     let mut node = workspace.command("node");
@@ -336,6 +339,13 @@ pub(crate) fn proxies(workspace: &Workspace) -> Result<Tally, Failure> {
     let mut node = node_test(workspace, "proxies");
     let output = workspace.run(node.env("WINGBEAT_PROXIED_APP", app).env("WINGBEAT_PEER_CLIENT", client))?;
     Ok(Tally::of(&output))
+}
+
+/// Follows server-sent events of `wingbeat serve` with Chromium, curl and Python.
+pub(crate) fn sse(workspace: &Workspace) -> Result<Tally, Failure> {
+    let mut node = node_test(workspace, "sse");
+    node.env("WINGBEAT_BINARY", workspace.build("wingbeat")?).envs(install::browser_for_pages());
+    Ok(Tally::of(&workspace.run(&mut node)?))
 }
 
 /// Tests our server and client with implementations in Node, Python and Chromium.

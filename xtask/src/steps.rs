@@ -81,10 +81,11 @@ const EDITOR: &[Tool] = &[Tool::Npm("examples/editor")];
 pub(crate) const SOCKET_IO: &[Tool] = &[Tool::Npm("bench/socket-io")];
 const CHROMIUM: &[Tool] = &[program("chromium")];
 const AUTOBAHN: &[Tool] = &[Tool::Python("conformance/autobahn")];
+const NGINX: Tool = Tool::System { package: "nginx-light", file: "nginx" };
 /// nginx and haproxy stand in front of servers, tinyproxy and microsocks in front of clients.
 const PROXIES: &[Tool] = &[
     program("curl"),
-    Tool::System { package: "nginx-light", file: "nginx" },
+    NGINX,
     Tool::System { package: "libnginx-mod-stream", file: "/usr/lib/nginx/modules/ngx_stream_module.so" },
     program("haproxy"),
     program("tinyproxy"),
@@ -189,6 +190,9 @@ pub(crate) const STEPS: &[Step] = &[
     Step::new("standalone", MeasuresTime, conformance::standalone,
         "the standalone server: options, tokens, rights and the webhook; a deploy and a crash with 1,000 users")
         .needs(&[BROKERS, POSTGRES, NPM]),
+    Step::new("sse", MeasuresTime, conformance::sse,
+        "server-sent events through nginx, with cuts and a deploy: Chromium, curl and a Python client resume")
+        .needs(&[PAGES, BROKERS, &[NGINX, program("curl"), Tool::Python("conformance/sse")]]),
     Step::new("supabase", MeasuresTime, conformance::supabase,
         "npm's realtime-js, the latest and one from two years ago, in Node.js and Chromium; PyPI's realtime")
         .needs(&[CHROMIUM, NPM, POSTGRES, &[Tool::Python("conformance/supabase")]]),

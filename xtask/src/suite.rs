@@ -28,7 +28,7 @@ const REST: &[Stage] = &[
         &["simulations", "book"],
         &["erlang", "client", "api", "backends", "deploy", "peers", "proxies", "inspector", "watched", "deflate"],
     ],
-    &[&["nodes", "feed"], &["phoenix", "supabase", "browser", "wasm"]],
+    &[&["nodes", "feed"], &["phoenix", "supabase", "browser", "wasm", "sse"]],
     // These keep the cores busy, and their clients have their default timeouts.
     &[&["defaults", "standalone"]],
     // These compile and then measure time, or are slow in an emulator, so each has the machine to itself.
