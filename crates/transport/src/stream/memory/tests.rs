@@ -1,9 +1,18 @@
 //! Both ends of an in-memory connection, without a worker: each test reads and writes the worker's end itself. It also
 //! checks that an idle connection keeps no buffer.
 
-use wingbeat_websocket::{Opcode, encode_server_frame};
+use std::io::{self, ErrorKind};
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use wingbeat_websocket::{
+    self as websocket, CloseCode, CloseFrame, Limits, Message, Opcode, OwnedMessage, Received, Role,
+    encode_server_frame,
+};
 
 use super::*;
+use crate::send_error::SendError;
 
 fn poll<T>(poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
     poll(&mut Context::from_waker(Waker::noop()))

@@ -1,0 +1,222 @@
+//! The client's end of an in-memory connection.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use wingbeat_websocket::{CloseCode, CloseFrame, Message, OwnedMessage};
+
+use super::charges::{Charges, EndSession};
+use super::state::{State, Transfer, Woken, change, wait_in};
+use crate::budget::{Budgets, Claim};
+use crate::clock;
+use crate::send_error::SendError;
+
+/// The client's end. It sends and receives complete messages, from any thread. Dropping it closes the connection
+/// without a Close.
+///
+/// Only one task at a time can wait for messages, and only one for space or a Pong. If another task waits, it replaces
+/// the first.
+#[derive(Debug)]
+pub struct MemoryClient(pub(super) Arc<Mutex<State>>);
+
+impl MemoryClient {
+    /// Sends a message.
+    ///
+    /// # Errors
+    /// [`SendError::NoRoom`] if too many bytes wait for the worker, see [`poll_ready`](Self::poll_ready);
+    /// [`SendError::Closed`] once the connection is closed.
+    pub fn send(&self, message: Message<'_>) -> Result<(), SendError> {
+        change(&self.0, |state, woken| {
+            if state.unread_bytes() >= state.limits.max_unread_bytes {
+                return Err(SendError::NoRoom);
+            }
+            state.send_frame(woken, |protocol, output| match message {
+                Message::Text(text) => protocol.send_text(text, output),
+                Message::Binary(bytes) => protocol.send_binary(bytes, output),
+            })?;
+            state.has_news = true;
+            Ok(())
+        })
+    }
+
+    /// Waits until there is space for another message.
+    ///
+    /// # Errors
+    /// [`SendError::Closed`] once the connection is closed.
+    pub fn poll_ready(&self, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
+        let has_space = |state: &State| state.unread_bytes() < state.limits.max_unread_bytes;
+        self.poll_until(|state| !state.is_closed() && !state.has_hung_up && has_space(state), cx)
+    }
+
+    /// Sends a Ping, and returns its number for [`poll_pong`](Self::poll_pong). When the Pong arrives, the worker has
+    /// handled everything that was sent before, and its answers to that are here.
+    ///
+    /// If an earlier Ping is unanswered and nothing was sent after it, this only returns the number of that one. So
+    /// Pings do not pile up while the worker does not read.
+    ///
+    /// # Errors
+    /// [`SendError::Closed`] once the connection is closed.
+    pub fn ping(&self) -> Result<u64, SendError> {
+        change(&self.0, |state, woken| {
+            if state.is_over || state.has_hung_up {
+                return Err(SendError::Closed);
+            }
+            if state.pings > state.pongs && !state.has_news {
+                return Ok(state.pings);
+            }
+            let ping = state.pings + 1;
+            let sent = state.send_frame(woken, |protocol, output| protocol.send_ping(&ping.to_be_bytes(), output));
+            (state.pings, state.has_news) = (ping, false);
+            sent.map(|()| ping)
+        })
+    }
+
+    /// Waits for the Pong to the Ping with this number.
+    ///
+    /// # Errors
+    /// [`SendError::Closed`] if the connection is closed and the Pong has not arrived.
+    pub fn poll_pong(&self, ping: u64, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
+        self.poll_until(|state| state.pongs >= ping, cx)
+    }
+
+    /// As [`poll_pong`](Self::poll_pong), but also returns when the worker has read everything and cannot answer,
+    /// because too many messages wait for the client. The worker reads only while little is queued in the connection's
+    /// output.
+    ///
+    /// # Errors
+    /// [`SendError::Closed`] if the connection is closed before that.
+    pub fn poll_taken(&self, ping: u64, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
+        let is_taken = |state: &State| state.is_blocked() && state.unread_bytes() == 0;
+        self.poll_until(|state| state.pongs >= ping || is_taken(state), cx)
+    }
+
+    fn poll_until(&self, is_so: impl Fn(&State) -> bool, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
+        change(&self.0, |state, woken| {
+            if is_so(state) {
+                return Poll::Ready(Ok(()));
+            }
+            if state.is_closed() || state.has_hung_up {
+                return Poll::Ready(Err(SendError::Closed));
+            }
+            woken.sender = wait_in(&mut state.sender, cx);
+            Poll::Pending
+        })
+    }
+
+    /// Waits for the next message. Returns `None` once the connection is closed and all messages were received.
+    pub fn poll_recv(&self, cx: &mut Context<'_>) -> Poll<Option<OwnedMessage>> {
+        change(&self.0, |state, woken| {
+            let message = state.take(woken);
+            if message.is_some() || state.is_closed() {
+                return Poll::Ready(message);
+            }
+            woken.receiver = wait_in(&mut state.receiver, cx);
+            // The worker asks the budget again, which ends the holders that keep this client waiting.
+            if state.waits_for_budget() {
+                woken.worker = state.worker.take();
+            }
+            Poll::Pending
+        })
+    }
+
+    /// As [`poll_recv`](Self::poll_recv). Cancel-safe.
+    pub async fn recv(&self) -> Option<OwnedMessage> {
+        std::future::poll_fn(|cx| self.poll_recv(cx)).await
+    }
+
+    /// Returns the next message if one has arrived.
+    #[must_use]
+    pub fn try_recv(&self) -> Option<OwnedMessage> {
+        change(&self.0, State::take)
+    }
+
+    /// Whether the connection is closed and no message waits.
+    #[must_use]
+    pub fn is_over(&self) -> bool {
+        let state = self.0.lock();
+        state.is_closed() && state.messages.is_empty()
+    }
+
+    /// Starts the closing handshake.
+    pub fn close(&self, code: CloseCode, reason: &str) {
+        let _ = change(&self.0, |state, woken| {
+            state.send_frame(woken, |protocol, output| {
+                protocol.close(Some(CloseFrame::new(code, reason)), output);
+                Ok(())
+            })
+        });
+    }
+
+    /// The server's Close, or its answer to the client's Close: 1005 if it had no code, 1006 if the server closed the
+    /// connection without a Close. `None` while the connection is open. Earlier messages may still wait to be received.
+    #[must_use]
+    pub fn closed(&self) -> Option<CloseFrame> {
+        let state = self.0.lock();
+        let lost = || state.is_over.then(|| CloseFrame::new(CloseCode::ABNORMAL, ""));
+        state.closed.clone().or_else(lost)
+    }
+}
+
+/// For long polling.
+#[doc(hidden)]
+impl MemoryClient {
+    pub(crate) fn set_budgets(&self, budgets: Budgets, end: EndSession) {
+        self.0.lock().charges = Some(Box::new(Charges::new(budgets, end)));
+    }
+
+    /// Received messages count in the budget until this says that only `bytes` of them are still kept.
+    pub fn set_kept_bytes(&self, bytes: usize) {
+        change(&self.0, |state, _| state.charges.iter_mut().for_each(|charges| charges.kept_bytes = bytes));
+    }
+
+    /// Says whether the client has a poll open. If the budget is tight, only such a client gets copies of messages.
+    pub fn set_polling(&self, is_polling: bool) {
+        change(&self.0, |state, _| state.charges.iter_mut().for_each(|charges| charges.is_polling = is_polling));
+    }
+
+    /// Ends the connection without a Close, and drops the messages of both directions.
+    pub fn abort(&self) {
+        change(&self.0, |state, woken| {
+            (state.has_hung_up, state.is_over, state.charges) = (true, true, None);
+            (state.messages, state.waiting_bytes, state.unread, state.read) = (VecDeque::new(), 0, Vec::new(), 0);
+            let State { receiver, sender, worker, .. } = state;
+            *woken = Woken { receiver: receiver.take(), sender: sender.take(), worker: worker.take() };
+        });
+    }
+
+    /// An empty claim for a further copy of received messages, if the client counts in a budget.
+    #[must_use]
+    pub fn claim_output(&self) -> Option<Claim> {
+        Some(self.0.lock().charges.as_mut()?.output().sibling())
+    }
+
+    /// The messages that were received last are on their way to a peer, which may take `time`. Meanwhile, the worker
+    /// treats the client like one that reads slowly: it is neither silent nor stuck. `None` ends the transfer.
+    pub fn set_transfer(&self, time: Option<Duration>) {
+        self.0.lock().transfer = time.map(|time| Transfer { until: clock::now() + time, has_urgent_input: false });
+    }
+
+    /// Until the current transfer ends, the worker reads the client's messages even if much output is queued.
+    pub fn read_during_transfer(&self) {
+        change(&self.0, |state, woken| {
+            if let Some(transfer) = &mut state.transfer {
+                transfer.has_urgent_input = true;
+                woken.worker = state.worker.take();
+            }
+        });
+    }
+}
+
+impl Drop for MemoryClient {
+    fn drop(&mut self) {
+        change(&self.0, |state, woken| {
+            state.has_hung_up = true;
+            woken.worker = state.worker.take();
+            (state.messages, state.waiting_bytes) = (VecDeque::new(), 0);
+            state.charges = None;
+        });
+    }
+}

@@ -1,0 +1,211 @@
+//! What the two ends of an in-memory connection share.
+
+use std::collections::VecDeque;
+use std::mem;
+use std::task::{Context, Waker};
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use wingbeat_websocket::{self as websocket, CloseCode, CloseFrame, Limits, OwnedMessage, Received, Role};
+
+use super::charges::Charges;
+use crate::send_error::SendError;
+use crate::stream::memory_limits::MemoryLimits;
+
+/// The client accepts messages of any size, because they come from this process.
+const LIMITS: Limits =
+    Limits::DEFAULT.with_max_frame_bytes(usize::MAX).with_max_message_bytes(usize::MAX).with_max_fragments(u32::MAX);
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) limits: MemoryLimits,
+    pub(super) protocol: websocket::Connection,
+    /// What the client has sent. The worker has already read the first `read` bytes.
+    pub(super) unread: Vec<u8>,
+    pub(super) read: usize,
+    /// The beginning of an incomplete frame from the worker.
+    pub(super) unfinished: Vec<u8>,
+    pub(super) messages: VecDeque<OwnedMessage>,
+    pub(super) waiting_bytes: usize,
+    pub(super) pings: u64,
+    pub(super) pongs: u64,
+    /// The client has sent a message after its last Ping.
+    pub(super) has_news: bool,
+    /// The server's Close.
+    pub(super) closed: Option<CloseFrame>,
+    /// The client sends nothing more.
+    pub(super) has_hung_up: bool,
+    /// The worker has dropped its end.
+    pub(super) is_over: bool,
+    pub(super) transfer: Option<Transfer>,
+    /// Set for long polling.
+    pub(super) charges: Option<Box<Charges>>,
+    pub(super) worker: Option<Waker>,
+    pub(super) receiver: Option<Waker>,
+    pub(super) sender: Option<Waker>,
+}
+
+/// The client passes on its messages over a link whose progress the server cannot see, as long polling does.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Transfer {
+    /// The time by which the peer must have received the messages.
+    pub(super) until: Instant,
+    /// The client's own messages cannot wait for the end of the transfer.
+    pub(crate) has_urgent_input: bool,
+}
+
+/// The tasks to wake after a change. They are woken when this is dropped.
+#[derive(Default)]
+pub(super) struct Woken {
+    pub(super) receiver: Option<Waker>,
+    pub(super) sender: Option<Waker>,
+    pub(super) worker: Option<Waker>,
+}
+
+impl Drop for Woken {
+    fn drop(&mut self) {
+        [self.receiver.take(), self.sender.take(), self.worker.take()].into_iter().flatten().for_each(Waker::wake);
+    }
+}
+
+/// Changes the state. Tasks are woken after the lock is released, because a waker may use the connection at once. For
+/// this, `woken` must be declared before the guard.
+pub(super) fn change<R>(shared: &Mutex<State>, change: impl FnOnce(&mut State, &mut Woken) -> R) -> R {
+    let mut woken = Woken::default();
+    let state = &mut *shared.lock();
+    let result = change(state, &mut woken);
+    if let Some(charges) = &mut state.charges {
+        charges.count(state.unread.capacity(), state.waiting_bytes);
+        if charges.is_held && charges.is_needed(state.waiting_bytes) {
+            woken.worker = woken.worker.take().or(state.worker.take());
+        }
+    }
+    result
+}
+
+/// Makes the current task wait in `place`. Returns the waker of the task that waited there before: it will not be woken
+/// from `place` any more.
+pub(super) fn wait_in(place: &mut Option<Waker>, cx: &Context<'_>) -> Option<Waker> {
+    place.replace(cx.waker().clone()).filter(|other| !other.will_wake(cx.waker()))
+}
+
+impl State {
+    pub(super) fn new(limits: MemoryLimits) -> Self {
+        Self {
+            limits,
+            protocol: websocket::Connection::new(Role::Client { mask_key: || [0; 4] }, LIMITS),
+            unread: Vec::new(),
+            read: 0,
+            unfinished: Vec::new(),
+            messages: VecDeque::new(),
+            waiting_bytes: 0,
+            pings: 0,
+            pongs: 0,
+            has_news: false,
+            closed: None,
+            has_hung_up: false,
+            is_over: false,
+            transfer: None,
+            charges: None,
+            worker: None,
+            receiver: None,
+            sender: None,
+        }
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.waiting_bytes >= self.limits.max_bytes || self.messages.len() >= self.limits.max_messages
+    }
+
+    /// Whether the next message for the client waits for memory in the server's budget.
+    pub(super) fn waits_for_budget(&self) -> bool {
+        self.charges.as_ref().is_some_and(|charges| charges.is_waiting)
+    }
+
+    /// Whether the worker can write nothing more until the client or the budget makes space.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.is_full() || self.charges.as_ref().is_some_and(|charges| charges.is_waiting || charges.is_held)
+    }
+
+    pub(super) fn unread_bytes(&self) -> usize {
+        self.unread.len() - self.read
+    }
+
+    /// Sends a frame to the worker.
+    pub(super) fn send_frame(
+        &mut self,
+        woken: &mut Woken,
+        frame: impl FnOnce(&mut websocket::Connection, &mut Vec<u8>) -> Result<(), websocket::SendError>,
+    ) -> Result<(), SendError> {
+        if self.is_over || self.has_hung_up {
+            return Err(SendError::Closed);
+        }
+        self.unread.drain(..mem::take(&mut self.read));
+        frame(&mut self.protocol, &mut self.unread).map_err(|error| match error {
+            websocket::SendError::ControlTooLong => SendError::ControlTooLong,
+            _ => SendError::Closed,
+        })?;
+        woken.worker = self.worker.take();
+        Ok(())
+    }
+
+    /// Decodes what the worker has written.
+    pub(super) fn handle_bytes(&mut self, bytes: &[u8]) {
+        let mut input = mem::take(&mut self.unfinished);
+        input.extend_from_slice(bytes);
+        let mut used = 0;
+        while used < input.len() {
+            let (count, received) = match self.protocol.handle_input(&mut input[used..], &mut self.unread) {
+                Ok((0, None)) => break,
+                Ok(taken) => taken,
+                Err(error) => {
+                    tracing::error!(%error, "a worker broke the protocol");
+                    self.has_hung_up = true;
+                    return;
+                }
+            };
+            used += count;
+            match received {
+                Some(Received::Text(text)) => self.keep(OwnedMessage::Text(text.into_owned())),
+                Some(Received::Binary(bytes)) => self.keep(OwnedMessage::Binary(bytes.into_owned())),
+                Some(Received::Pong(payload)) => {
+                    self.pongs = payload.as_ref().try_into().map_or(self.pongs, u64::from_be_bytes);
+                }
+                Some(Received::Close(frame)) => {
+                    self.closed = Some(frame.unwrap_or_else(|| CloseFrame::new(CloseCode::NO_STATUS, "")));
+                }
+                Some(Received::Ping(_)) | None => {}
+            }
+        }
+        input.drain(..used);
+        self.unfinished = input;
+        self.unfinished.shrink_to_fit();
+    }
+
+    fn keep(&mut self, message: OwnedMessage) {
+        self.waiting_bytes += message.as_message().as_bytes().len();
+        self.messages.push_back(message);
+        self.charges.iter_mut().for_each(|charges| charges.copying_bytes = 0);
+    }
+
+    /// The next message. Wakes the worker if it waits for space.
+    pub(super) fn take(&mut self, woken: &mut Woken) -> Option<OwnedMessage> {
+        let was_full = self.is_full();
+        let message = self.messages.pop_front()?;
+        let bytes = message.as_message().as_bytes().len();
+        self.waiting_bytes -= bytes;
+        self.charges.iter_mut().for_each(|charges| charges.kept_bytes += bytes);
+        if self.messages.is_empty() {
+            self.messages = VecDeque::new();
+        }
+        if was_full && !self.is_full() {
+            woken.worker = self.worker.take();
+        }
+        Some(message)
+    }
+
+    /// Nothing more will come from the server.
+    pub(super) fn is_closed(&self) -> bool {
+        self.is_over || self.closed.is_some()
+    }
+}

@@ -1,0 +1,103 @@
+//! The worker's end of an in-memory connection.
+
+use std::io::{self, ErrorKind};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::charges::Charges;
+use super::state::{State, Transfer, Woken, change};
+use crate::clock;
+
+/// The end that a worker reads and writes. If it is dropped, the client's connection is closed.
+#[derive(Debug)]
+pub struct MemoryStream(pub(super) Arc<Mutex<State>>);
+
+impl MemoryStream {
+    /// The client's transfer, while it may still be under way. A wait for the budget counts as one, because the client
+    /// is not to blame for it.
+    pub(crate) fn transfer(&self) -> Option<Transfer> {
+        let state = self.0.lock();
+        if state.waits_for_budget() {
+            return Some(Transfer { until: clock::now(), has_urgent_input: true });
+        }
+        state.transfer.filter(|transfer| clock::now() < transfer.until)
+    }
+}
+
+impl AsyncRead for MemoryStream {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        change(&self.0, |state, woken| {
+            let count = state.unread_bytes().min(buffer.remaining());
+            if count == 0 && !state.has_hung_up {
+                state.worker = Some(cx.waker().clone());
+                return Poll::Pending;
+            }
+            buffer.put_slice(&state.unread[state.read..state.read + count]);
+            state.read += count;
+            if state.read == state.unread.len() {
+                (state.unread, state.read) = (Vec::new(), 0);
+            }
+            woken.sender = state.sender.take();
+            Poll::Ready(Ok(()))
+        })
+    }
+}
+
+impl AsyncWrite for MemoryStream {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        change(&self.0, |state, woken| {
+            if state.has_hung_up {
+                return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
+            }
+            let (announced, waiting) = (state.protocol.announced_bytes(), state.waiting_bytes);
+            let must_wait = |charges: &mut Charges| {
+                charges.holds_back(announced.max(bytes.len()), waiting) || !charges.admits(announced, cx.waker())
+            };
+            if state.is_full() || state.charges.as_deref_mut().is_some_and(must_wait) {
+                state.worker = Some(cx.waker().clone());
+                woken.sender = state.sender.take();
+                return Poll::Pending;
+            }
+            let pongs = state.pongs;
+            state.handle_bytes(bytes);
+            if !state.messages.is_empty() || state.closed.is_some() {
+                woken.receiver = state.receiver.take();
+            }
+            if state.pongs > pongs || state.closed.is_some() {
+                woken.sender = state.sender.take();
+            }
+            // The worker has to read the client's answers.
+            if state.unread_bytes() > 0 {
+                woken.worker = state.worker.take();
+            }
+            Poll::Ready(Ok(bytes.len()))
+        })
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    /// The server closes the connection first (RFC 6455 §7.1.1), then the client.
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        change(&self.0, |state, woken| {
+            state.has_hung_up = true;
+            woken.worker = state.worker.take();
+        });
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl Drop for MemoryStream {
+    fn drop(&mut self) {
+        change(&self.0, |state, woken| {
+            state.is_over = true;
+            let State { receiver, sender, worker, .. } = state;
+            *woken = Woken { receiver: receiver.take(), sender: sender.take(), worker: worker.take() };
+        });
+    }
+}
