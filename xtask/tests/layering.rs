@@ -210,7 +210,7 @@ const CHANNELS_LAYERS: &[&[&str]] = &[
         "reason.rs",
         "serializers.rs",
     ],
-    &["etf", "long_poll", "refusal.rs", "telemetry", "token"],
+    &["etf", "long_poll", "over_http", "refusal.rs", "sse", "telemetry", "token"],
     &["delivery"],
     &["history"],
     &["worker"],

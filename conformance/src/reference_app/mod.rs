@@ -64,7 +64,7 @@ pub fn start_at(
     if let Some(threads) = threads {
         config = config.with_threads(threads);
     }
-    let polled = || MountOptions::new().with_longpoll(LongPollOptions::new());
+    let polled = || MountOptions::new().with_longpoll(LongPollOptions::new()).with_sse();
     let any = || polled().with_check_origin(CheckOrigin::Any);
     let origin = |check_origin| polled().with_check_origin(check_origin);
     let short = LongPollOptions::new().with_window(Duration::from_millis(500)).with_max_age(Duration::from_secs(2));

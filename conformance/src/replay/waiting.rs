@@ -4,6 +4,8 @@
 /// The name of a transcript, or its beginning or end with `*`, and why it is skipped.
 const WAITING: &[(&str, &str)] = &[
     ("longpoll_binary_down_*", "nothing: bytes go down as base64, where Phoenix garbles or loses them"),
+    // A mount without them responds with 404, as `connecting.rs` of the channels crate tests.
+    ("http_path_socket_unknown_transport*", "nothing: their unknown path, /socket/sse, serves server-sent events here"),
     // Phoenix closes the socket if an app replies to a join with a value that JSON cannot represent. In Wingbeat such a
     // reply does not compile. The part before it has its own test (`ch_m7_..` in `wire.rs`).
     ("binary_join_v2", "nothing: a join's reply cannot end the socket here"),

@@ -26,6 +26,8 @@ pub use crate::history::read_notes;
 use crate::payload::event_or_panic;
 use crate::pubsub::{BroadcastError, sendable};
 use crate::refusal::Refusal;
+#[cfg(feature = "testing")]
+pub use crate::sse::rewrite_event_id;
 pub use crate::telemetry::note_broker_delay;
 pub use crate::worker::Recipient;
 use crate::worker::deliver_change;

@@ -36,7 +36,8 @@
 //! worker                the order in which a worker delivers
 //! history               broadcasts for clients that were away
 //! delivery              the members of topics on this node
-//! long_poll, telemetry, limits, serializers, token
+//! long_poll, sse        the transports without a WebSocket; `over_http` has what they share
+//! telemetry, limits, serializers, token
 //! ```
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -64,6 +65,7 @@ mod long_poll;
 mod mount;
 mod multiplexer;
 pub mod online;
+mod over_http;
 mod params;
 mod payload;
 pub mod presence;
@@ -74,6 +76,7 @@ mod serializers;
 #[cfg(all(test, feature = "testing"))]
 mod simulation;
 mod socket;
+mod sse;
 mod telemetry;
 #[cfg(feature = "testing")]
 pub mod testing;

@@ -92,6 +92,15 @@ impl Params {
         Ok(params)
     }
 
+    /// Each value that `query` has for `name`, in order. [`parse`](Self::parse) keeps only the last.
+    pub(crate) fn repeated<'a>(
+        query: &'a str,
+        name: &'a str,
+    ) -> impl Iterator<Item = Result<String, ParamsError>> + 'a {
+        let pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+        pairs.filter(move |(key, _)| decode(key).is_ok_and(|key| key == name)).map(|(_, value)| decode(value))
+    }
+
     /// The text of the parameter `name`; `None` if it does not exist or is nested.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.param(name)?.as_str()

@@ -29,6 +29,7 @@ impl Client {
             .with_check_origin(origins)
             .with_auth_token(true)
             .with_longpoll(LongPollOptions::new())
+            .with_sse()
             // Above the limit of a push, so that one that is a little too large gets an error, and ends no connection.
             .with_max_frame_size(4 * MAX_PUSH_BYTES)
             .with_log(Some(Level::DEBUG))

@@ -76,6 +76,8 @@ pub use crate::error::Error;
 pub use crate::handle::ConnectionHandle;
 pub use crate::handler::{Handler, Info};
 pub use crate::http::config::Http2Config;
+#[doc(hidden)]
+pub use crate::http::endless::note_endless_wait;
 pub use crate::http::mounted::Mounted;
 pub use crate::http::{HttpService, NotFound, not_found};
 pub use crate::id::{ConnectionId, WorkerId};

@@ -11,6 +11,7 @@ use std::task::{Context, Poll, Waker};
 
 use parking_lot::{Mutex, RwLock};
 use wingbeat_phoenix::Topic;
+use wingbeat_transport::note_endless_wait;
 
 use super::broadcast::{Broadcast, SubscriberId};
 use super::broker_subscription::Broker;
@@ -29,6 +30,10 @@ pub(crate) type Metadata = Box<dyn Any + Send + Sync>;
 ///
 /// Its queue holds 1,024 broadcasts, and 16 MiB in total. If the queue is full, the oldest are dropped, and
 /// [`recv`](Self::recv) returns their number.
+///
+/// A subscription never ends, so a task gets the broadcasts of a drain, too. But if the body of an HTTP response waits for
+/// a subscription, Wingbeat's server ends that response once a drain has closed the connections. In another server, end it
+/// yourself at [`Workers::closed`](wingbeat_transport::Workers::closed).
 pub struct Subscription {
     subscribers: Arc<Subscribers>,
     topic: Topic,
@@ -68,6 +73,7 @@ impl Subscription {
             Some(next) => Poll::Ready(next),
             None => {
                 waiting.waker = Some(cx.waker().clone());
+                note_endless_wait();
                 Poll::Pending
             }
         })

@@ -184,8 +184,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         let path = path.trim_end_matches('/');
         let websocket = options.websocket.then(|| options.path.clone());
         let longpoll = options.longpoll.as_ref().map(|longpoll| longpoll.path.clone());
-        let mount = match SocketMount::<S>::new(options, self.shared.clone()) {
-            Ok(mount) => mount,
+        let mounts = SocketMount::<S>::new(options, self.shared.clone()).and_then(|mount| Ok((mount.sse()?, mount)));
+        let (sse, mount) = match mounts {
+            Ok(mounts) => mounts,
             Err(fault) => {
                 self.faults.push(fault);
                 return self;
@@ -202,6 +203,11 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         if let (Some(segment), Some(mount)) = (longpoll, mount.long_poll()) {
             for end in ["", "/"] {
                 self.server = self.server.http(&format!("{path}{segment}{end}"), mount.clone());
+            }
+        }
+        if let Some(mount) = sse {
+            for end in ["/sse", "/sse/"] {
+                self.server = self.server.http(&format!("{path}{end}"), mount.clone());
             }
         }
         self

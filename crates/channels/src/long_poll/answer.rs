@@ -4,16 +4,12 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
-    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS, CACHE_CONTROL,
-    CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER,
-};
-use http::{HeaderMap, HeaderValue, StatusCode};
+use http::StatusCode;
+use http::header::{ACCESS_CONTROL_EXPOSE_HEADERS, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use serde::{Serialize, Serializer};
 use wingbeat_transport::{Message, OwnedMessage, ResponseBody};
 
-pub(super) type Response = http::Response<ResponseBody>;
+use crate::over_http::cors::{JSON, Response, bare};
 
 /// The status in the body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,32 +120,9 @@ pub(super) fn not_base64() -> Response {
     response
 }
 
-/// Answers a CORS preflight. As in Phoenix, the origin has been checked before.
-pub(super) fn preflight(headers: &HeaderMap) -> Response {
-    let mut response = bare(StatusCode::OK, ResponseBody::default());
-    let asked: Vec<_> = headers.get_all(ACCESS_CONTROL_REQUEST_HEADERS).iter().map(HeaderValue::as_bytes).collect();
-    let asked = HeaderValue::from_bytes(&asked.join(&b", "[..])).unwrap_or(HeaderValue::from_static(""));
-    let headers = response.headers_mut();
-    headers.insert(ACCESS_CONTROL_ALLOW_HEADERS, asked);
-    headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("get, post, options"));
-    headers.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("3600"));
-    response
-}
-
-const JSON: HeaderValue = HeaderValue::from_static("application/json; charset=utf-8");
-
 fn json(body: &impl Serialize) -> Response {
     let body = serde_json::to_vec(body).expect("strings and numbers are JSON");
     let mut response = bare(StatusCode::OK, ResponseBody::new(body));
     response.headers_mut().insert(CONTENT_TYPE, JSON);
-    response
-}
-
-fn bare(status: StatusCode, body: ResponseBody) -> Response {
-    let mut response = http::Response::new(body);
-    *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }

@@ -13,9 +13,9 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use wingbeat_transport::{Closed, Context, Fragment, Handler, Info, Message};
 
-use super::opener::SocketHooks;
 use super::session::Session;
 use super::sessions::{SessionId, Sessions};
+use crate::over_http::SocketHooks;
 
 /// A complete message is both its first and its final part.
 const WHOLE: Part = Part { is_first: true, is_final: true };

@@ -14,9 +14,9 @@ mod answer;
 mod batch;
 mod handler;
 mod intake;
-mod opener;
 mod options;
 mod posts;
+mod raw;
 mod session;
 mod sessions;
 
@@ -27,18 +27,18 @@ use http::{HeaderMap, Method, StatusCode, Uri};
 use http_body::Body as _;
 use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
-use wingbeat_transport::{
-    BodyError, HttpAnswer, HttpMount, OpenError, Request, RequestBody, note_limit, refuse, timeout,
-};
+use wingbeat_transport::{BodyError, HttpAnswer, HttpMount, Request, RequestBody, note_limit, refuse};
 
-use self::answer::{Messages, Polled, Response, Status};
+use self::answer::{Messages, Polled, Status};
 use self::batch::FrameError;
 pub(crate) use self::handler::SessionHandler;
-pub(crate) use self::opener::{Opened, Opener, Opening, RawOpener, SocketHooks};
 pub use self::options::LongPollOptions;
 use self::posts::{Post, PostId};
+pub(crate) use self::raw::RawOpener;
 use self::session::{PostPermit, Session};
 use self::sessions::{SessionId, Sessions};
+use crate::over_http::cors::{Response, preflight};
+use crate::over_http::{Opener, accept, not_opened};
 use crate::params::{Params, ParamsError};
 use crate::telemetry::{Peer, client_span};
 use crate::token::Tokens;
@@ -98,7 +98,7 @@ impl Polling {
             return answer::refused(refuse(StatusCode::FORBIDDEN, ""));
         }
         match request.head.method {
-            Method::OPTIONS => answer::preflight(&request.head.headers),
+            Method::OPTIONS => preflight(&request.head.headers),
             Method::GET => self.poll(request, params).await,
             Method::POST => self.publish(&request, &params, body).await,
             _ => answer::failed(StatusCode::BAD_REQUEST),
@@ -164,13 +164,8 @@ impl Polling {
             .respond()
     }
 
-    /// As for a WebSocket, the limits of connections come first: the application is not asked about a client beyond
-    /// them.
     async fn accept(&self, request: &Request, params: Params) -> Result<SessionId, http::Response<Bytes>> {
-        request.workers.check_limits(request).map_err(not_opened)?;
-        let opening = timeout(self.options.window, self.opener.open(request, params));
-        let too_slow = |_| refuse(StatusCode::SERVICE_UNAVAILABLE, "the request was not decided in time");
-        let opened = opening.await.map_err(too_slow)??;
+        let opened = accept(&*self.opener, request, params, self.options.window).await?;
         self.sessions.open(request, opened, self.options.position_interval()).map_err(not_opened)
     }
 
@@ -230,14 +225,6 @@ impl Polling {
             status => status,
         })
     }
-}
-
-fn not_opened(error: OpenError) -> http::Response<Bytes> {
-    let is_too_many = error == OpenError::TooMany;
-    refuse(
-        if is_too_many { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::SERVICE_UNAVAILABLE },
-        &error.to_string(),
-    )
 }
 
 /// Removes the token of an ended session from the query, so that the application does not get it. The application may

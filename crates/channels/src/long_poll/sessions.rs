@@ -2,7 +2,6 @@
 //! all requests of a client must reach the same one.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -13,8 +12,8 @@ use wingbeat_base::random_bytes;
 use wingbeat_transport::{MemoryLimits, OpenError, Request, Upgrade, memory, note_limit};
 
 use super::handler::{PolledSocket, SessionHandler};
-use super::opener::Opened;
 use super::session::{ClientName, Session};
+use crate::over_http::{Opened, WorkerRotation};
 use crate::telemetry::{Peer, client_span};
 use crate::token::{MaxAge, SignOptions, Tokens, VerifyOptions};
 
@@ -32,7 +31,7 @@ pub(super) struct Sessions {
     /// A random name for this table. Tokens contain it, so they show where a session is.
     node: String,
     shards: [Mutex<HashMap<SessionId, Arc<Session>>>; SHARDS],
-    opened: AtomicUsize,
+    workers: WorkerRotation,
     /// How long the last messages of an ended session can still be polled.
     max_wait: Duration,
 }
@@ -43,7 +42,7 @@ type TokenContent = (String, String);
 impl Sessions {
     pub(super) fn new(max_wait: Duration) -> Self {
         let node = format!("{:032x}", random());
-        Self { node, shards: std::array::from_fn(|_| Mutex::default()), opened: AtomicUsize::new(0), max_wait }
+        Self { node, shards: std::array::from_fn(|_| Mutex::default()), workers: WorkerRotation::default(), max_wait }
     }
 
     fn shard(&self, id: SessionId) -> MutexGuard<'_, HashMap<SessionId, Arc<Session>>> {
@@ -99,9 +98,7 @@ impl Sessions {
         let handler =
             Box::new(SessionHandler { handler, sessions, session, id, runtime, is_open, is_in_message, socket });
         let upgrade = Upgrade::without_handshake(handler, options).with_client_of(request);
-        let count = self.opened.fetch_add(1, Ordering::Relaxed);
-        let worker = request.workers.ids().nth(count % request.workers.len()).expect("there is at least one worker");
-        request.workers.open(worker, upgrade, stream)?;
+        request.workers.open(self.workers.next(request), upgrade, stream)?;
         Ok(id)
     }
 

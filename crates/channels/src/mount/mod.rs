@@ -2,6 +2,7 @@
 //! the application's `connect`, and only then the upgrade (protocol.md, "Connecting").
 
 pub(crate) mod handshake;
+mod openers;
 pub(crate) mod refused;
 pub(crate) mod subprotocols;
 
@@ -16,13 +17,12 @@ use http::request::Parts;
 use http::{Method, StatusCode, Version as HttpVersion};
 use wingbeat_base::LogThrottle;
 use wingbeat_phoenix::{Serializer, TopicPattern, Version};
-use wingbeat_transport::{Answer, CheckOrigin, Handler, Handshake, Mount, Request, SocketOptions, Upgrade};
+use wingbeat_transport::{Answer, Handler, Handshake, Mount, Request, SocketOptions, Upgrade};
 
 use crate::callback::{catch, poll_once};
 use crate::error::Error;
 use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::{CountedConnection, Limit, Limits, RateLimits};
-use crate::long_poll::{LongPollMount, Opened, Opener, Opening, SocketHooks};
 use crate::multiplexer::listing::list;
 use crate::multiplexer::{AcceptedClient, Multiplexer};
 use crate::params::{Param, Params};
@@ -32,11 +32,12 @@ use crate::socket::{
     ConnectInfo, KeptRequest, LoginTime, MountOptions, Mounted, RouteTable, Routes, SessionHook, Socket, Transport,
     expiry_of,
 };
+use crate::sse;
 use crate::telemetry::{Connecting, Histogram, ObservedLimit, Peer, Verdict, logged_id, note_request};
 use refused::Refused;
 #[cfg(feature = "testing")]
 pub(crate) use subprotocols::offer_token;
-use subprotocols::{Agreed, agree, forget_tokens, take_header_token};
+use subprotocols::{Agreed, agree, forget_tokens};
 
 /// A socket that is mounted at a path.
 pub(crate) struct SocketMount<S: Socket>(Arc<Mounted>, PhantomData<fn(S)>);
@@ -48,12 +49,6 @@ impl<S: Socket> Clone for SocketMount<S> {
 }
 
 impl<S: Socket> SocketMount<S> {
-    /// The same socket for long polling, if the options enable it.
-    pub(crate) fn long_poll(&self) -> Option<LongPollMount> {
-        let options = self.0.options.longpoll.clone()?;
-        Some(LongPollMount::new(Box::new(self.clone()), options, self.0.endpoint.tokens().clone()))
-    }
-
     /// The patterns whose channels intercept broadcasts.
     pub(crate) fn intercepting(&self) -> impl Iterator<Item = &TopicPattern> {
         self.0.routes.intercepting()
@@ -117,7 +112,7 @@ impl Mounted {
 
 impl<S: Socket> Mount for SocketMount<S> {
     fn handle_request(&self, mut request: Request) -> Answer {
-        self.note(&request);
+        self.0.note(&request);
         let Checked { params, agreed, serializer } = match self.0.check(&mut request) {
             Ok(checked) => checked,
             Err(status) => return respond(status, ""),
@@ -152,40 +147,6 @@ struct Checked {
     serializer: SerializerId,
 }
 
-/// Accepts long-poll sessions in the same way as WebSockets, but without an upgrade.
-impl<S: Socket> Opener for SocketMount<S> {
-    fn note(&self, request: &Request) {
-        self.0.endpoint.pubsub().start(&request.workers);
-        note_request(self.0.options.transport_log, request, &self.0.telemetry.redaction);
-    }
-
-    fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool {
-        check_origin.unwrap_or(&self.0.options.check_origin).allows(request)
-    }
-
-    fn open<'a>(&'a self, request: &'a Request, params: Params) -> Opening<'a> {
-        Box::pin(async move {
-            let mounted = self.0.clone();
-            let serializer = mounted.choose(params.param("vsn")).ok_or_else(|| empty(StatusCode::FORBIDDEN))?;
-            mounted.admit(request).map_err(|refusal| plain_response(&refusal))?;
-            let (request, auth_token) = mounted.split_token(request);
-            let info = mounted.connect_info(request, &params, auth_token);
-            match mounted.connect::<S>(Transport::LongPoll, &params, serializer, &info).await {
-                Some(Ok(multiplexer)) => {
-                    let options = mounted.polled_options.clone();
-                    let handler = Box::new(multiplexer);
-                    let (send_positions, has_ended) = (Multiplexer::<S>::send_positions, Multiplexer::<S>::has_ended);
-                    let serializer = Some(mounted.serializers.get(serializer).clone());
-                    Ok(Opened { handler, options, hooks: Some(SocketHooks { send_positions, has_ended }), serializer })
-                }
-                // As in Phoenix, the error handler is only for WebSockets.
-                Some(Err(refusal)) => Err(plain_response(&refusal)),
-                None => Err(empty(StatusCode::INTERNAL_SERVER_ERROR)),
-            }
-        })
-    }
-}
-
 impl Mounted {
     /// Calls the application's `connect`; `None` if it panicked.
     async fn connect<S: Socket>(
@@ -215,8 +176,20 @@ impl Mounted {
         }
         let serializer = &**self.serializers.get(serializer);
         let socket_id = connected.as_ref().and_then(|connected| connected.as_ref().ok()?.socket_id());
-        connecting.end(transport.name(), params, serializer, socket_id, Verdict::of(connected.as_ref()));
+        connecting.end(
+            if info.is_sse() { sse::NAME } else { transport.name() },
+            params,
+            serializer,
+            socket_id,
+            Verdict::of(connected.as_ref()),
+        );
         connected
+    }
+
+    /// Call this for every request, before any check.
+    fn note(&self, request: &Request) {
+        self.endpoint.pubsub().start(&request.workers);
+        note_request(self.options.transport_log, request, &self.telemetry.redaction);
     }
 
     /// Checks the rate limit for connections, before the application's `connect` runs.
@@ -262,13 +235,6 @@ impl Mounted {
         let agreed = agree(&mut request.head.headers, &self.options)?;
         let serializer = self.choose(params.param("vsn")).ok_or(StatusCode::FORBIDDEN)?;
         Ok(Checked { params, agreed, serializer })
-    }
-
-    /// Returns a copy of a long-poll request without its auth token, and the token.
-    fn split_token(&self, request: &Request) -> (Request, Option<String>) {
-        let mut request = request.clone();
-        let auth_token = take_header_token(&mut request.head.headers, &self.options);
-        (request, auth_token)
     }
 
     fn connect_info<A: Send + Sync + 'static>(

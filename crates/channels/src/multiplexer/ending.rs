@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use wingbeat_phoenix::{Message, MessageBuf, Outgoing, Topic};
+use wingbeat_phoenix::{Message, MessageBuf, Outgoing, Topic, events};
 use wingbeat_transport as transport;
 use wingbeat_websocket::CloseCode;
 
@@ -15,6 +15,7 @@ use crate::callback::poll_once;
 use crate::channel::{Activation, Actor, Done, TimeLimit};
 use crate::delivery::MemberId;
 use crate::reason::Reason;
+use crate::refusal::Refusal;
 use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {
@@ -44,8 +45,19 @@ impl OpenSocket<'_> {
         self.unsubscribe(index, join, cx);
         self.note_end(join.instance, reason, cx);
         let slot = self.slots.remove(index);
-        self.send(&Outgoing::Close { join_ref: join.join_ref.given(), topic: &slot.topic }, cx);
+        self.send_close(&join.join_ref, &slot.topic, reason, cx);
         self.terminate(&slot.topic, join.instance, actor, reason);
+    }
+
+    /// Phoenix's `phx_close` has no reason. A client of server-sent events gets that of a kick, because it would come back
+    /// by itself.
+    fn send_close(&self, join_ref: &JoinRef, topic: &str, reason: &Reason, cx: &mut transport::Context<'_>) {
+        let told = (*reason == Reason::Kicked && self.client.is_sse()).then(|| Refusal::reason(reason));
+        let join_ref = join_ref.given();
+        match told.as_ref().and_then(Refusal::payload) {
+            Some(payload) => self.send(&Outgoing::Push { join_ref, topic, event: events::CLOSE, payload }, cx),
+            None => self.send(&Outgoing::Close { join_ref, topic }, cx),
+        }
     }
 
     /// Runs `terminate` of a channel whose topic is free already.
@@ -97,7 +109,7 @@ impl OpenSocket<'_> {
             Activity::Handling(join, _) => {
                 self.unsubscribe(index, &join, cx);
                 if reason.is_graceful() {
-                    self.send(&Outgoing::Close { join_ref: join.join_ref.given(), topic: &topic }, cx);
+                    self.send_close(&join.join_ref, &topic, &reason, cx);
                 }
                 (!reason.is_graceful()).then_some(join.join_ref)
             }

@@ -38,11 +38,14 @@ impl OpenSocket<'_> {
         cx: &mut transport::Context<'_>,
     ) -> MemberIndex {
         let Some(history) = history else {
-            let _client = self.client.name_in_log();
-            warn_throttled!(
-                topic = topic.as_str(),
-                "a client asks for the history of a topic that has none; see Endpoint::with_history"
-            );
+            // Server-sent events ask in every topic.
+            if !self.client.is_sse() {
+                let _client = self.client.name_in_log();
+                warn_throttled!(
+                    topic = topic.as_str(),
+                    "a client asks for the history of a topic that has none; see Endpoint::with_history"
+                );
+            }
             let index = Deliveries::of(cx.turn()).add_member(topic, member, interest);
             Connection { socket: self, channel, cx }.send_history(not_kept(request));
             return index;

@@ -20,6 +20,7 @@ use crate::handle::{EndpointHandle, EndpointState};
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::serializers::{SerializerId, Serializers};
+use crate::sse::OneLineJson;
 use crate::telemetry::{Histogram, Peer, Tally, Telemetry, client_span};
 use crate::worker::{CheckedUpTo, Removals};
 
@@ -82,6 +83,11 @@ impl Client {
     pub(crate) fn note_limit(&self, limit: &'static str, topic: Option<&str>) {
         let _client = self.name_in_log();
         wingbeat_transport::note_limit(limit, topic.map(shorten));
+    }
+
+    /// Whether the client gets server-sent events. Only these have this serializer, so other clients need no field for it.
+    pub(crate) fn is_sse(&self) -> bool {
+        (self.serializer() as &dyn Any).is::<OneLineJson>()
     }
 
     pub(crate) fn is_logged_out(&self) -> bool {

@@ -14,6 +14,7 @@ use wingbeat_transport::PathParams;
 use super::login_time::LoginTime;
 use super::session::Session;
 use crate::handle::{EndpointHandle, EndpointState};
+use crate::sse::IsSse;
 use crate::token::Tokens;
 
 /// Information about a client that wants to connect. Cookies are left out on purpose, because a page of another site
@@ -74,6 +75,12 @@ impl<A> ConnectInfo<A> {
         parts.authority = parts.authority.or_else(field);
         parts.scheme = parts.authority.as_ref().map(|_| self.scheme.clone());
         http::Uri::from_parts(parts).unwrap_or_else(|_| self.head.uri.clone())
+    }
+
+    /// Whether the client asks for [server-sent events](crate::MountOptions::with_sse). Such a client cannot push, answer
+    /// a question or renew its login.
+    pub fn is_sse(&self) -> bool {
+        self.head.extensions.get::<IsSse>().is_some()
     }
 
     /// The header field `user-agent`.

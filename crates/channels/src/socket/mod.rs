@@ -153,7 +153,8 @@ pub enum Control<'a> {
 pub enum Transport {
     /// Over a WebSocket.
     WebSocket,
-    /// With long polling, see [`LongPollOptions`](crate::LongPollOptions).
+    /// With long polling, see [`LongPollOptions`](crate::LongPollOptions), or with server-sent events.
+    /// [`ConnectInfo::is_sse`] tells the two apart.
     LongPoll,
 }
 

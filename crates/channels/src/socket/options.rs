@@ -144,6 +144,8 @@ pub struct MountOptions {
     pub transport_log: Option<Level>,
     /// How the connections of this mount are closed when the server drains. Default: [`Drainer::default`].
     pub drainer: Drainer,
+    /// Whether the mount serves server-sent events, see [`with_sse`](Self::with_sse). Default: no.
+    pub(crate) sse: bool,
     /// Finds the session of a client, see [`with_session`](Self::with_session). Default: `None`.
     pub(crate) session: Option<SessionHook>,
     /// Values for all connections of this mount, by type.
@@ -181,6 +183,7 @@ impl Default for MountOptions {
             log: Some(Level::INFO),
             transport_log: None,
             drainer: Drainer::default(),
+            sse: false,
             session: None,
             values: Values::default(),
         }
@@ -273,6 +276,17 @@ impl MountOptions {
     #[must_use]
     pub fn with_longpoll(self, longpoll: LongPollOptions) -> Self {
         Self { longpoll: Some(longpoll), ..self }
+    }
+
+    /// Enables server-sent events at the mount's path + `/sse`, so that an `EventSource` or curl can follow up to 16
+    /// topics: `GET /socket/sse?topic=orders:7&topic=news`. The server calls [`connect`](crate::Socket::connect) with the
+    /// query, and [`join`](crate::Channel::join) for each topic. A client that comes back gets the messages that it has
+    /// missed, if the topic has a [history](crate::Endpoint::with_history). See `docs/guide/sse.md`.
+    ///
+    /// The mount's origin check and limits apply. Its serializers, timeout, compression and error handler do not.
+    #[must_use]
+    pub fn with_sse(self) -> Self {
+        Self { sse: true, ..self }
     }
 
     /// Sets how long a client may be silent; `None` for no limit.

@@ -122,7 +122,7 @@ impl Verdict<'_> {
 pub struct ObservedConnect<'a> {
     /// The type of the socket.
     pub socket: &'static str,
-    /// `websocket` or `longpoll`.
+    /// `websocket`, `longpoll` or `sse`.
     pub transport: &'static str,
     /// The protocol version that the client requested; `1.0.0` if it sent none.
     pub vsn: &'a str,

@@ -13,12 +13,14 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 
 use crate::http::config::Http2Config;
+use crate::http::endless::MaybeEndless;
 use crate::http::executor::{Executor, StreamWriter};
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::Rewound;
 use crate::http::timer::{Timer, sleep};
 use crate::http::upgrade::{self, Placement};
 use crate::http::{Http, log_end, stopped};
+use crate::mount::http_mount::Feed;
 use crate::mount::request::Source;
 use crate::server::descriptors::RESERVE_TIME;
 
@@ -51,15 +53,20 @@ impl Http {
                     .find_route(request.uri().path(), source.listener)
                     .map(|(mount, params)| (mount.clone(), params));
                 let Some((route, params)) = found else {
-                    return Ok(application.respond(request).await.map(Either::Left));
+                    let response = application.respond(request).await;
+                    return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server))));
                 };
-                let quota = server.clone();
-                let place = move |counted_for| {
+                let (quota, mut open_stream) = (server.clone(), Some(open_stream));
+                let place = |counted_for| {
                     let permit = quota.quota.take_for(counted_for)?;
-                    let guard = Box::new((open_stream, StreamWriter::of_request()));
+                    let guard = Box::new((open_stream.take(), StreamWriter::of_request()));
                     Ok(Placement { worker, permit, served: None, guard: Some(guard) })
                 };
-                Ok(upgrade::answer(server, route, params, request, source, place).await.map(Either::Right))
+                let mut response = upgrade::answer(server, route, params, request, source, place).await;
+                if let Some(feed) = &mut response.body_mut().feed {
+                    keep_until_closed(feed, (open_stream, StreamWriter::of_request()));
+                }
+                Ok(response.map(Either::Right))
             }
         });
         let timer = Timer::waiting_for(io.watch_progress());
@@ -77,6 +84,16 @@ impl Http {
             drop(permit);
         });
     }
+}
+
+/// Keeps `guard` until the connection of `feed` has ended. That needs a task, because hyper does not poll a body while
+/// its client reads nothing.
+fn keep_until_closed(feed: &mut Feed, guard: impl Send + 'static) {
+    let closed = std::mem::replace(&mut feed.closed, Box::pin(std::future::pending()));
+    tokio::spawn(async move {
+        closed.await;
+        drop(guard);
+    });
 }
 
 fn builder(config: Http2Config, max_head_bytes: usize, timer: Timer) -> hyper::server::conn::http2::Builder<Executor> {

@@ -5,7 +5,9 @@
 
 pub(crate) mod application;
 pub(crate) mod config;
+pub(crate) mod endless;
 mod executor;
+mod fed_response;
 pub(crate) mod http2;
 pub(crate) mod mounted;
 pub(crate) mod permit;
@@ -14,6 +16,8 @@ pub(crate) mod timer;
 pub(crate) mod upgrade;
 
 use std::convert::Infallible;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -30,6 +34,8 @@ use crate::budget::Claim;
 use crate::connection::quota::QuotaExceeded;
 use crate::http::application::Application;
 use crate::http::config::PREFACE;
+use crate::http::endless::MaybeEndless;
+use crate::http::fed_response::FedResponse;
 use crate::http::permit::HttpPermit;
 use crate::http::rewound::Rewound;
 use crate::http::timer::Timer;
@@ -88,6 +94,15 @@ pub(crate) struct Http {
     pub(crate) stop: watch::Receiver<bool>,
 }
 
+/// What the requests of an HTTP/1.1 connection share with its task.
+#[derive(Default)]
+struct Served {
+    /// `None` once a WebSocket has taken it over.
+    permit: Option<HttpPermit>,
+    /// The response that takes the connection out of hyper.
+    fed: Option<Box<FedResponse>>,
+}
+
 impl Http {
     /// Serves `stream` until it ends, is upgraded, or the server stops. HTTP/2 continues in a task of its own.
     pub(crate) async fn serve(self, mut stream: Stream, early: Bytes, source: Source, permit: HttpPermit) {
@@ -100,45 +115,60 @@ impl Http {
             return self.spawn_http2(Rewound::new(early, stream), source, permit);
         }
         let idle_timeout = self.server.config.http_idle_timeout.min(self.max_idle_timeout(&permit));
-        let permit = Arc::new(parking_lot::Mutex::new(Some(permit)));
+        let served = Arc::new(parking_lot::Mutex::new(Served { permit: Some(permit), fed: None }));
         let Self { application, server, worker, mut stop } = self;
         let (half_close, is_in_reserve) = (server.config.half_close, source.is_in_reserve);
         // hyper never shrinks its read buffer, so an idle connection keeps the size that its largest request has needed.
         let max_buffer_bytes = server.config.max_head_bytes.max(Claim::UNCOUNTED_BYTES);
+        let shared = served.clone();
         let answer = service_fn(move |request: http::Request<Incoming>| {
-            let (application, server, permit, source) =
-                (application.clone(), server.clone(), permit.clone(), source.clone());
+            let (application, server, served, source) =
+                (application.clone(), server.clone(), shared.clone(), source.clone());
             async move {
                 let found = server
                     .find_route(request.uri().path(), source.listener)
                     .map(|(mount, params)| (mount.clone(), params));
                 let Some((route, params)) = found else {
-                    return Ok(application.respond(request).await.map(Either::Left));
+                    let response = application.respond(request).await;
+                    return Ok(response.map(|body| Either::Left(MaybeEndless::new(body, server))));
                 };
                 // The WebSocket takes over the permit of the HTTP connection.
-                let quota = server.clone();
-                let place = move |counted_for| {
-                    let mut kept = permit.lock();
+                let (quota, version) = (server.clone(), request.version());
+                let place = |counted_for| {
+                    let kept = &mut served.lock().permit;
                     let permit = kept.as_mut().ok_or(QuotaExceeded::Server)?.take_for(counted_for, &quota.quota)?;
                     Ok(Placement { worker, permit, served: kept.take(), guard: None })
                 };
-                Ok::<_, Infallible>(
-                    upgrade::answer(server, route, params, request, source, place).await.map(Either::Right),
-                )
+                {
+                    let mut response = upgrade::answer(server, route, params, request, source, place).await;
+                    let Some(fed) = FedResponse::take(&mut response, version) else {
+                        return Ok::<_, Infallible>(response.map(Either::Right));
+                    };
+                    served.lock().fed = Some(Box::new(fed));
+                }
+                std::future::pending().await
             }
         });
         let io = TokioIo::new(Rewound::new(early, stream));
         let mut builder = hyper::server::conn::http1::Builder::new();
         builder.timer(Timer::default()).half_close(half_close).keep_alive(!is_in_reserve);
         builder.header_read_timeout(idle_timeout).max_buf_size(max_buffer_bytes);
-        let connection = builder.serve_connection(io, answer).with_upgrades();
-        let mut connection = std::pin::pin!(connection);
-        tokio::select! {
-            result = connection.as_mut() => log_end(result),
-            () = stopped(&mut stop) => {
-                connection.as_mut().graceful_shutdown();
-                log_end(connection.await);
+        let mut connection = builder.serve_connection(io, answer).with_upgrades();
+        let mut is_stopping = false;
+        loop {
+            let ended = poll_fn(|cx| match Pin::new(&mut connection).poll(cx) {
+                Poll::Pending if served.lock().fed.is_some() => Poll::Ready(Ok(())),
+                polled => polled,
+            });
+            tokio::select! {
+                result = ended => break log_end(result),
+                () = stopped(&mut stop), if !is_stopping => is_stopping = true,
             }
+            Pin::new(&mut connection).graceful_shutdown();
+        }
+        let Served { permit, fed } = std::mem::take(&mut *served.lock());
+        if let (Some(fed), Some(permit), Some(parts)) = (fed, permit, connection.into_parts()) {
+            fed.spawn(parts.io.into_inner(), permit, half_close);
         }
     }
 

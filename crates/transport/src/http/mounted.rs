@@ -61,7 +61,8 @@ impl Server {
             // These workers get only open WebSockets, and never pass them to hyper.
             Box::new(|_, _, _, _| {})
         })?;
-        let source = Source { peer_addr: None, scheme: Scheme::HTTP, listener: None, is_in_reserve: false };
+        let source =
+            Source { peer_addr: None, scheme: Scheme::HTTP, listener: None, is_in_reserve: false, worker: None };
         let server = running.server.clone();
         Ok((Mounted { server, paths, next: Arc::default(), stopped, source }, running))
     }
@@ -142,10 +143,11 @@ impl Mounted {
                 return refuse(StatusCode::BAD_REQUEST, "the extended CONNECT is malformed").map(ResponseBody::new);
             }
         }
-        if *self.stopped.borrow() {
-            return refuse(StatusCode::SERVICE_UNAVAILABLE, "the server is going down").map(ResponseBody::new);
-        }
         let source = self.source_of(&head);
+        if *self.stopped.borrow() {
+            let refusal = refuse(StatusCode::SERVICE_UNAVAILABLE, "the server is going down");
+            return upgrade::turn_away(&route, &upgrade::mount_request(&self.server, head, params, source), refusal);
+        }
         let place = |counted_for| {
             let (permit, worker) = (self.server.quota.take_for(counted_for)?, self.next_worker());
             // During a shutdown, the worker waits for this connection, and closes it like the others.

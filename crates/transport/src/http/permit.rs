@@ -37,6 +37,11 @@ impl HttpPermit {
         self.permit.as_ref()
     }
 
+    /// Stops counting the connection towards the limits, because a connection in memory counts in its place.
+    pub(crate) fn uncount(&mut self) {
+        self.permit = None;
+    }
+
     /// Takes out the permit for the WebSocket that the connection becomes, and counts it for `counted_for`. The worker
     /// still waits until this is dropped. If the address has too many connections, the permit stays here, because the
     /// HTTP connection continues.

@@ -19,7 +19,7 @@ pub(crate) struct Rewound {
     /// The end of the stream was seen.
     has_ended: bool,
     /// The last write was refused.
-    is_blocked: bool,
+    pub(super) is_blocked: bool,
     progress: Option<Progress>,
 }
 

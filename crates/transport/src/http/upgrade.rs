@@ -75,17 +75,25 @@ pub(crate) fn join_cookies(head: &mut http::request::Parts) {
 }
 
 /// The request for a mount, after the header fields of trusted proxies are applied.
-fn mount_request(
+pub(crate) fn mount_request(
     server: &ServerState,
     mut head: http::request::Parts,
     path_params: PathParams,
-    Source { peer_addr, scheme, listener, .. }: Source,
+    Source { peer_addr, scheme, listener, worker, .. }: Source,
 ) -> Request {
     join_cookies(&mut head);
     let workers = server.workers.clone();
-    let mut request = Request { head, peer_addr, scheme, path_params, workers, counted_for: None };
+    let mut request = Request { head, peer_addr, scheme, path_params, workers, counted_for: None, worker };
     server.identify(&mut request, listener);
     request
+}
+
+/// The response to a request that the server cannot take now.
+pub(crate) fn turn_away(route: &Route, request: &Request, refusal: http::Response<Bytes>) -> Response {
+    match route {
+        Route::Socket(_) => refusal.map(ResponseBody::new),
+        Route::Http(mount) => mount.turn_away(request, refusal),
+    }
 }
 
 /// Calls the mount and returns its response. `place` is called only if the mount accepts a WebSocket. If `place`
@@ -105,7 +113,7 @@ where
         let request = mount_request(&server, request.into_parts().0, path_params, source);
         let refusal = server.descriptors.refusal();
         server.note_refusal(server.note_request(&request).as_deref(), &refusal);
-        return refusal.map(ResponseBody::new);
+        return turn_away(&route, &request, refusal);
     }
     let mount = match route {
         Route::Socket(mount) => mount,

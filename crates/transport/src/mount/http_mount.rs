@@ -40,6 +40,14 @@ pub trait HttpMount: Send + Sync + 'static {
     /// Answers a request. The server sets no timeout for the response; the mount must limit the time itself. The server
     /// drops the future if the client closes the connection. If the mount panics, the response is 500.
     fn handle_request(&self, request: Request, body: RequestBody) -> HttpAnswer;
+
+    /// The response to a request that the server refuses for now, without a call of
+    /// [`handle_request`](Self::handle_request). Default: `refusal`.
+    #[doc(hidden)]
+    fn turn_away(&self, request: &Request, refusal: http::Response<Bytes>) -> http::Response<ResponseBody> {
+        let _ = request;
+        refusal.map(ResponseBody::new)
+    }
 }
 
 /// A future that returns the response.
@@ -197,6 +205,18 @@ pub struct ResponseBody {
     pub(crate) refusal: Option<StatusCode>,
     /// Takes the place of `bytes` if they count in a budget.
     pieces: Option<Pieces>,
+    /// Takes the place of `bytes` if the length is not known.
+    pub(crate) feed: Option<Box<Feed>>,
+}
+
+/// Returns the next piece of a body, or `None` at its end.
+type PollPiece = Box<dyn FnMut(&mut Context<'_>) -> Poll<Option<Bytes>> + Send>;
+
+/// The output of a connection in memory, as the body of a response.
+pub(crate) struct Feed {
+    pub(crate) poll_piece: PollPiece,
+    /// Ready when the connection has ended. The server then cuts off a client that does not read the rest.
+    pub(crate) closed: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
 /// The rest of a response, which a task passes on piece by piece.
@@ -251,6 +271,20 @@ impl ResponseBody {
         self
     }
 
+    /// For server-sent events: a body of unknown length, which lasts as long as a connection in memory. `poll_piece`
+    /// returns its pieces, which must not be empty, and `None` at its end. `closed` waits for the end of the connection.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fed_by(
+        poll_piece: impl FnMut(&mut Context<'_>) -> Poll<Option<Bytes>> + Send + 'static,
+        closed: impl Future<Output = ()> + Send + 'static,
+    ) -> Self {
+        Self {
+            feed: Some(Box::new(Feed { poll_piece: Box::new(poll_piece), closed: Box::pin(closed) })),
+            ..Self::default()
+        }
+    }
+
     fn len(&self) -> usize {
         self.pieces.as_ref().map_or(self.bytes.len(), |pieces| pieces.missing_bytes)
     }
@@ -261,6 +295,9 @@ impl http_body::Body for ResponseBody {
     type Error = Infallible;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        if let Some(feed) = &mut self.feed {
+            return (feed.poll_piece)(cx).map(|piece| piece.map(Frame::data).map(Ok));
+        }
         if self.is_end_stream() {
             return Poll::Ready(None);
         }
@@ -282,11 +319,11 @@ impl http_body::Body for ResponseBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.len() == 0
+        self.feed.is_none() && self.len() == 0
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.len() as u64)
+        if self.feed.is_some() { SizeHint::new() } else { SizeHint::with_exact(self.len() as u64) }
     }
 }
 

@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 use crate::error::Error;
 use crate::handler::Handler;
+use crate::id::WorkerId;
 use crate::mount::handshake::{Handshake, OpeningError};
 use crate::mount::http_mount::HttpMount;
 use crate::observer::RequestHead;
@@ -63,9 +64,18 @@ pub struct Request {
     pub workers: Workers,
     /// The address that the connection is counted for, if the request opens one.
     pub(crate) counted_for: Option<IpAddr>,
+    /// The worker on whose thread hyper serves the request.
+    pub(crate) worker: Option<WorkerId>,
 }
 
 impl Request {
+    /// For server-sent events: the worker whose thread writes the response of an [`HttpMount`]. `None` in another server.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn worker(&self) -> Option<WorkerId> {
+        self.worker
+    }
+
     /// The value of `:protocol`, if this is an extended CONNECT of HTTP/2 (RFC 8441 §4).
     #[must_use]
     pub fn protocol(&self) -> Option<&str> {

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use http::uri::Scheme;
 use wingbeat_websocket::handshake::{Extension, offered_extensions, offered_subprotocols};
 
+use crate::id::WorkerId;
 use crate::mount::Request;
 
 /// Where a request came from, before the header fields of trusted proxies are applied.
@@ -16,6 +17,8 @@ pub(crate) struct Source {
     pub(crate) listener: Option<u8>,
     /// The connection has one of the last file descriptors, so it must not stay.
     pub(crate) is_in_reserve: bool,
+    /// The worker on whose thread hyper serves the connection; `None` if another server has received the request.
+    pub(crate) worker: Option<WorkerId>,
 }
 
 impl Request {

@@ -109,7 +109,7 @@ impl Handshakes {
         let workers = cx.turn.workers.clone();
         let mut connection = cx.connection();
         let (peer_addr, scheme) = (connection.peer_addr(), scheme(connection.stream.is_encrypted()));
-        let mut request = Request { head, peer_addr, scheme, path_params, workers, counted_for: None };
+        let mut request = Request { head, peer_addr, scheme, path_params, workers, counted_for: None, worker: None };
         connection.asks_for_head = request.head.method == http::Method::HEAD;
         // The worker handles no further input until the request is answered.
         connection.phase = Phase::Deciding;
@@ -150,6 +150,7 @@ impl Handshakes {
             scheme: scheme(connection.stream.is_encrypted()),
             listener: Some(connection.listener),
             is_in_reserve: self.is_in_reserve(&connection.stream),
+            worker: Some(cx.turn.worker()),
         };
         cx.turn.state.stats.http_connections_opened += 1;
         let permit = HttpPermit::new(connection.permit, cx.turn);

@@ -79,7 +79,8 @@ impl Running {
             return Err(refuse(StatusCode::NOT_FOUND, "not found"));
         };
         let scheme = http::uri::Scheme::HTTP;
-        let request = Request { head, peer_addr, scheme, path_params, workers: workers.clone(), counted_for: None };
+        let request =
+            Request { head, peer_addr, scheme, path_params, workers: workers.clone(), counted_for: None, worker: None };
         let mut upgrade = decide(ask(mount, request, &server.config.redaction)).await?;
         upgrade.client = (peer_addr, None);
         let (stream, client) = memory(limits);

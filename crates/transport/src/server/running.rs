@@ -121,7 +121,7 @@ impl Running {
     /// Stops accepting, closes the connections in batches with the code in `drain`, waits until the peers have
     /// answered and all [tasks](crate::TaskGuard) have finished, and ends the workers. Messages that were sent before a
     /// Close are written before it. Requests that a mount has not decided yet are answered with 503; requests that
-    /// hyper serves are completed. Connections without a request are dropped last.
+    /// hyper serves are completed, except for responses that wait for a subscription to a topic. Connections without a request are dropped last.
     ///
     /// Connections that already wait to be accepted are accepted, served, and closed like the others. A connection that
     /// arrives between the last accept and the end of the listener is reset, unless Linux is configured to pass it to

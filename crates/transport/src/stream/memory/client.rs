@@ -160,7 +160,7 @@ impl MemoryClient {
     }
 }
 
-/// For long polling.
+/// For long polling and server-sent events.
 #[doc(hidden)]
 impl MemoryClient {
     pub(crate) fn set_budgets(&self, budgets: Budgets, end: EndSession) {
@@ -185,6 +185,21 @@ impl MemoryClient {
             let State { receiver, sender, worker, .. } = state;
             *woken = Woken { receiver: receiver.take(), sender: sender.take(), worker: worker.take() };
         });
+    }
+
+    /// Waits until nothing more will come from the server, even if the client is dropped meanwhile. It takes the place
+    /// of the task that waits for space or a Pong.
+    pub fn until_closed(&self) -> impl Future<Output = ()> + Send + use<> {
+        let shared = self.0.clone();
+        std::future::poll_fn(move |cx| {
+            change(&shared, |state, woken| {
+                if state.is_closed() {
+                    return Poll::Ready(());
+                }
+                woken.sender = wait_in(&mut state.sender, cx);
+                Poll::Pending
+            })
+        })
     }
 
     /// An empty claim for a further copy of received messages, if the client counts in a budget.

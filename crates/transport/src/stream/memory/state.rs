@@ -38,7 +38,7 @@ pub(super) struct State {
     /// The worker has dropped its end.
     pub(super) is_over: bool,
     pub(super) transfer: Option<Transfer>,
-    /// Set for long polling.
+    /// Set for long polling and server-sent events.
     pub(super) charges: Option<Box<Charges>>,
     pub(super) worker: Option<Waker>,
     pub(super) receiver: Option<Waker>,

@@ -1,0 +1,41 @@
+//! How a raw handler accepts long-poll clients.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::Response;
+use wingbeat_transport::{Accept, CheckOrigin, Request, SocketOptions};
+
+use super::options::LongPollOptions;
+use crate::over_http::{Opened, Opener, Opening};
+use crate::params::Params;
+
+/// Opens sessions of a raw handler, with the same function as its WebSockets.
+pub(crate) struct RawOpener<M> {
+    options: Arc<SocketOptions>,
+    longpoll: LongPollOptions,
+    open: M,
+}
+
+impl<M> RawOpener<M> {
+    pub(crate) fn new(options: &SocketOptions, longpoll: LongPollOptions, open: M) -> Self {
+        Self { options: Arc::new(longpoll.socket_options(options)), longpoll, open }
+    }
+}
+
+impl<M> Opener for RawOpener<M>
+where
+    M: Fn(&Request) -> Result<Accept, Response<Bytes>> + Send + Sync + 'static,
+{
+    fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool {
+        check_origin.unwrap_or(&self.options.check_origin).allows(request)
+    }
+
+    fn open<'a>(&'a self, request: &'a Request, _: Params) -> Opening<'a> {
+        Box::pin(async move {
+            let (handler, options) = (self.open)(request)?.into_parts();
+            let own = options.map(|options| Arc::new(self.longpoll.socket_options(&options)));
+            Ok(Opened { handler, options: own.unwrap_or_else(|| self.options.clone()), hooks: None, serializer: None })
+        })
+    }
+}

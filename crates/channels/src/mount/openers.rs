@@ -1,0 +1,124 @@
+//! Accepts clients of long polling and of server-sent events in the same way as WebSockets, but without an upgrade.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, Response, StatusCode};
+use wingbeat_phoenix::{Payload, Serializer};
+use wingbeat_transport::{CheckOrigin, Request, SocketOptions};
+
+use super::subprotocols::take_header_token;
+use super::{SocketMount, empty, plain_response};
+use crate::error::Error;
+use crate::long_poll::LongPollMount;
+use crate::multiplexer::Multiplexer;
+use crate::over_http::{Opened, Opener, Opening, SocketHooks};
+use crate::params::Params;
+use crate::refusal::Refusal;
+use crate::serializers::SerializerId;
+use crate::socket::{Socket, Transport};
+use crate::sse::{self, IsSse, OneLineJson, SseMount};
+
+impl<S: Socket> SocketMount<S> {
+    /// The same socket for long polling, if the options enable it.
+    pub(crate) fn long_poll(&self) -> Option<LongPollMount> {
+        let options = self.0.options.longpoll.clone()?;
+        Some(LongPollMount::new(Box::new(self.clone()), options, self.0.endpoint.tokens().clone()))
+    }
+
+    /// The same socket for server-sent events, if the options enable them.
+    pub(crate) fn sse(&self) -> Result<Option<SseMount>, Error> {
+        if !self.0.options.sse {
+            return Ok(None);
+        }
+        let serializer = self.0.serializers.intern(&(Arc::new(OneLineJson) as Arc<dyn Serializer>))?;
+        let options = Arc::new(sse::socket_options(&self.0.socket_options));
+        Ok(Some(SseMount::new(Box::new(SseOpener { mount: self.clone(), serializer, options }), S::unscope)))
+    }
+
+    /// Checks the rate limit, and calls `connect`. The error is `None` if that has panicked.
+    async fn accept(
+        &self,
+        mut request: Request,
+        params: &Params,
+        serializer: SerializerId,
+        other_token: Option<String>,
+    ) -> Result<Box<Multiplexer<S>>, Option<Refusal>> {
+        let mounted = &self.0;
+        mounted.admit(&request)?;
+        let auth_token = take_header_token(&mut request.head.headers, &mounted.options).or(other_token);
+        let info = mounted.connect_info(request, params, auth_token);
+        Ok(Box::new(mounted.connect::<S>(Transport::LongPoll, params, serializer, &info).await.ok_or(None)??))
+    }
+}
+
+/// Accepts long-poll sessions.
+impl<S: Socket> Opener for SocketMount<S> {
+    fn note(&self, request: &Request) {
+        self.0.note(request);
+    }
+
+    fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool {
+        check_origin.unwrap_or(&self.0.options.check_origin).allows(request)
+    }
+
+    fn open<'a>(&'a self, request: &'a Request, params: Params) -> Opening<'a> {
+        Box::pin(async move {
+            let serializer = self.0.choose(params.param("vsn")).ok_or_else(|| empty(StatusCode::FORBIDDEN))?;
+            let accepted = self.accept(request.clone(), &params, serializer, None).await;
+            let handler = accepted.map_err(|refusal| response_to(refusal.as_ref()))?;
+            let (send_positions, has_ended) = (Multiplexer::<S>::send_positions, Multiplexer::<S>::has_ended);
+            let (options, serializer) = (self.0.polled_options.clone(), self.0.serializers.get(serializer).clone());
+            Ok(Opened {
+                handler,
+                options,
+                hooks: Some(SocketHooks { send_positions, has_ended }),
+                serializer: Some(serializer),
+            })
+        })
+    }
+}
+
+/// Accepts streams of server-sent events. The body of a refusal is its payload.
+struct SseOpener<S: Socket> {
+    mount: SocketMount<S>,
+    serializer: SerializerId,
+    options: Arc<SocketOptions>,
+}
+
+impl<S: Socket> Opener for SseOpener<S> {
+    fn note(&self, request: &Request) {
+        self.mount.note(request);
+    }
+
+    fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool {
+        self.mount.allows(check_origin, request)
+    }
+
+    fn open<'a>(&'a self, request: &'a Request, params: Params) -> Opening<'a> {
+        Box::pin(async move {
+            let mut request = request.clone();
+            request.head.extensions.insert(IsSse);
+            let token = bearer_token(&request.head.headers).filter(|_| self.mount.0.options.auth_token);
+            match self.mount.accept(request, &params, self.serializer, token).await {
+                Ok(handler) => Ok(Opened { handler, options: self.options.clone(), hooks: None, serializer: None }),
+                Err(refusal) => {
+                    let json = refusal.as_ref().and_then(Refusal::payload).and_then(Payload::as_json);
+                    Err(response_to(refusal.as_ref()).map(|_| json.unwrap_or("{}").to_owned().into()))
+                }
+            }
+        })
+    }
+}
+
+/// As in Phoenix, the error handler is only for WebSockets.
+fn response_to(refusal: Option<&Refusal>) -> Response<Bytes> {
+    refusal.map_or_else(|| empty(StatusCode::INTERNAL_SERVER_ERROR), plain_response)
+}
+
+/// The token in `Authorization: Bearer TOKEN` (RFC 6750 §2.1).
+fn bearer_token(headers: &HeaderMap) -> Option<String> {
+    let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim_ascii().to_owned())
+}

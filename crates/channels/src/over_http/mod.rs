@@ -1,0 +1,48 @@
+//! What long polling and server-sent events share. Each of their clients is a normal connection of a worker, whose
+//! stream is in memory.
+
+pub(crate) mod cors;
+mod opener;
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{Response, StatusCode};
+use wingbeat_transport::{OpenError, Request, WorkerId, refuse, timeout};
+
+pub(crate) use self::opener::{Opened, Opener, Opening, SocketHooks};
+use crate::params::Params;
+
+/// Asks `opener` about a client, for at most `within`. As for a WebSocket, the limits of connections come first: the
+/// application is not asked about a client beyond them.
+pub(crate) async fn accept(
+    opener: &dyn Opener,
+    request: &Request,
+    params: Params,
+    within: Duration,
+) -> Result<Opened, Response<Bytes>> {
+    request.workers.check_limits(request).map_err(not_opened)?;
+    let too_slow = |_| refuse(StatusCode::SERVICE_UNAVAILABLE, "the request was not decided in time");
+    timeout(within, opener.open(request, params)).await.map_err(too_slow)?
+}
+
+/// The refusal of a client for which the server has no connection.
+pub(crate) fn not_opened(error: OpenError) -> Response<Bytes> {
+    let is_too_many = error == OpenError::TooMany;
+    refuse(
+        if is_too_many { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::SERVICE_UNAVAILABLE },
+        &error.to_string(),
+    )
+}
+
+/// Spreads connections evenly over the workers.
+#[derive(Default)]
+pub(crate) struct WorkerRotation(AtomicUsize);
+
+impl WorkerRotation {
+    pub(crate) fn next(&self, request: &Request) -> WorkerId {
+        let count = self.0.fetch_add(1, Ordering::Relaxed);
+        request.workers.ids().nth(count % request.workers.len()).expect("there is at least one worker")
+    }
+}

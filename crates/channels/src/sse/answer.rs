@@ -1,0 +1,136 @@
+//! The responses. Any status but 200 ends an `EventSource` for good (HTML Standard §9.2.3), so a client that should try
+//! again gets 200 and an empty stream.
+
+use std::io::Write as _;
+
+use bytes::Bytes;
+use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
+use http::{HeaderValue, Method, StatusCode};
+use serde::Deserialize;
+use serde_json::json;
+use serde_json::value::RawValue;
+use wingbeat_base::random_u64;
+use wingbeat_phoenix::from_json;
+use wingbeat_transport::ResponseBody;
+
+use super::event_id::EventId;
+use super::frame::Frame;
+use super::serializer::remove_line_breaks;
+use crate::over_http::cors::{JSON, Response, bare};
+
+/// The reasons with which the server or a room refuses a join that may succeed later (protocol.md, "Joining"). A reply has
+/// nothing else by which a client could tell, and the refusal of a room may come from another node.
+const TEMPORARY: &[&str] = &[
+    "busy",
+    "internal error",
+    "join crashed",
+    "join timeout",
+    "no answer",
+    "not ready",
+    "not saved",
+    "rate_limited",
+    "room busy",
+    "room crashed",
+    "room unavailable",
+    "too many presences",
+    "too many rooms",
+    "unavailable",
+];
+
+/// Why a stream does not begin.
+pub(super) struct Refused {
+    /// The status with which a WebSocket would be refused.
+    status: StatusCode,
+    /// JSON, unless the refusal is temporary.
+    body: Bytes,
+    retry_after_ms: u64,
+}
+
+/// The fields of a refusal's payload that the server knows.
+#[derive(Default, Deserialize)]
+struct Details {
+    reason: Option<String>,
+    retry_after_ms: Option<u64>,
+}
+
+/// The payload of a reply. The status of a refused join is `error`, or an HTTP status such as `503`.
+#[derive(Deserialize)]
+pub(super) struct Reply<'a> {
+    #[serde(borrow)]
+    pub(super) response: &'a RawValue,
+    pub(super) status: &'a str,
+}
+
+impl Refused {
+    /// The refusal of the join that `frame` replies to.
+    pub(super) fn of_join(frame: &Frame<'_>, Reply { response, status }: &Reply<'_>) -> Self {
+        let Details { reason, retry_after_ms } = from_json(response.get()).unwrap_or_default();
+        let is_temporary = retry_after_ms.is_some() || reason.is_some_and(|reason| TEMPORARY.contains(&&*reason));
+        let status = if is_temporary {
+            StatusCode::SERVICE_UNAVAILABLE
+        } else {
+            status.parse().unwrap_or(StatusCode::FORBIDDEN)
+        };
+        let body = format!(r#"{{"topic":"{}","response":{response}}}"#, frame.topic).into();
+        Self { status, body, retry_after_ms: retry_after_ms.unwrap_or_default() }
+    }
+
+    /// The connection has ended before all joins had their replies.
+    pub(super) fn closed() -> Self {
+        Self { status: StatusCode::SERVICE_UNAVAILABLE, body: "the connection has ended".into(), retry_after_ms: 0 }
+    }
+
+    /// `id` is the one that the client has sent.
+    pub(super) fn respond(self, id: &EventId) -> Response {
+        if self.status != StatusCode::TOO_MANY_REQUESTS && !self.status.is_server_error() {
+            return with_json(self.status, self.body);
+        }
+        let mut body = [b": ", self.body.trim_ascii()].concat();
+        remove_line_breaks(&mut body);
+        body.push(b'\n');
+        write_retry(self.retry_after_ms.saturating_add(1000), 4000, &mut body);
+        // By the standard, a stream begins without an id, and an empty line makes the client take that over (§9.2.6).
+        id.write(&mut body);
+        body.push(b'\n');
+        events(ResponseBody::new(body).with_refusal(self.status))
+    }
+}
+
+impl From<http::Response<Bytes>> for Refused {
+    fn from(refusal: http::Response<Bytes>) -> Self {
+        let Details { retry_after_ms, .. } = serde_json::from_slice(refusal.body()).unwrap_or_default();
+        Self { status: refusal.status(), body: refusal.into_body(), retry_after_ms: retry_after_ms.unwrap_or_default() }
+    }
+}
+
+/// Tells the client how long to wait before it reconnects. The time is random, so that clients do not come back together.
+pub(super) fn write_retry(min_ms: u64, spread_ms: u64, output: &mut Vec<u8>) {
+    writeln!(output, "retry: {}", min_ms.saturating_add(random_u64() % spread_ms)).expect("a vector takes any bytes");
+}
+
+/// A stream of events. The header fields keep proxies from buffering or compressing it.
+pub(super) fn events(body: ResponseBody) -> Response {
+    let mut response = bare(StatusCode::OK, body);
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache, no-transform"));
+    headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response
+}
+
+/// Refuses a request for good.
+pub(super) fn failed(status: StatusCode, reason: &str) -> Response {
+    with_json(status, json!({ "reason": reason }).to_string().into())
+}
+
+pub(super) fn wrong_method(method: &Method) -> Response {
+    let mut response = failed(StatusCode::METHOD_NOT_ALLOWED, &format!("expected the method GET, got {method}"));
+    response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, OPTIONS"));
+    response
+}
+
+fn with_json(status: StatusCode, json: Bytes) -> Response {
+    let mut response = bare(status, ResponseBody::new(json).with_refusal(status));
+    response.headers_mut().insert(CONTENT_TYPE, JSON);
+    response
+}

@@ -1,0 +1,118 @@
+//! Server-sent events (HTML Standard §9.2, protocol-sse.md).
+//!
+//! A stream is a client of the channel protocol that runs in the server. It opens a connection in memory, sends the joins
+//! and the heartbeats, and turns the messages that it gets into events. So rights, limits, histories, presence and
+//! draining work as with WebSockets.
+//!
+//! `worker → OneLineJson → MemoryClient → Frame → Translator → Stream → ResponseBody`
+
+mod answer;
+mod event_id;
+mod frame;
+mod query;
+mod serializer;
+mod stream;
+mod translator;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{Method, StatusCode};
+use tracing::Instrument as _;
+use wingbeat_transport::{HttpAnswer, HttpMount, Request, RequestBody, SocketOptions};
+
+use self::answer::Refused;
+#[cfg(feature = "testing")]
+pub use self::event_id::rewrite_event_id;
+use self::query::Query;
+pub(crate) use self::serializer::OneLineJson;
+use self::stream::{HEARTBEAT_INTERVAL, Stream};
+use self::translator::{Translator, Unscope};
+use crate::over_http::cors::{Response, preflight};
+use crate::over_http::{Opener, WorkerRotation, accept, not_opened};
+use crate::params::Params;
+use crate::telemetry::{Peer, client_span};
+
+/// The name of the transport in logs and for observers.
+pub(crate) const NAME: &str = "sse";
+
+/// How long `connect` may take, as for a WebSocket by default.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Marks a request for server-sent events, among its extensions.
+#[derive(Clone, Copy)]
+pub(crate) struct IsSse;
+
+/// A socket that is mounted for server-sent events.
+#[derive(Clone)]
+pub(crate) struct SseMount(Arc<Streams>);
+
+struct Streams {
+    opener: Box<dyn Opener>,
+    unscope: Unscope,
+    workers: WorkerRotation,
+}
+
+impl SseMount {
+    pub(crate) fn new(opener: Box<dyn Opener>, unscope: Unscope) -> Self {
+        Self(Arc::new(Streams { opener, unscope, workers: WorkerRotation::default() }))
+    }
+}
+
+/// Creates the options for the connections of streams from the `options` for WebSockets. A stream sends heartbeats only
+/// while its client reads, so the idle timeout ends a client that has stopped.
+pub(crate) fn socket_options(options: &SocketOptions) -> SocketOptions {
+    options.clone().with_idle_timeout(Some(HEARTBEAT_INTERVAL * 4))
+}
+
+impl HttpMount for SseMount {
+    fn handle_request(&self, request: Request, _: RequestBody) -> HttpAnswer {
+        let streams = self.0.clone();
+        let span = client_span(Peer::new(request.peer_addr), None);
+        Box::pin(async move { streams.answer(&request).await }.instrument(span))
+    }
+
+    fn turn_away(&self, request: &Request, refusal: http::Response<Bytes>) -> Response {
+        match self.0.check(request) {
+            Ok((_, query)) => Refused::from(refusal).respond(&query.id),
+            Err(response) => *response,
+        }
+    }
+}
+
+impl Streams {
+    async fn answer(&self, request: &Request) -> Response {
+        self.opener.note(request);
+        let (params, query) = match self.check(request) {
+            Ok(checked) => checked,
+            Err(response) => return *response,
+        };
+        let id = query.id.clone();
+        self.open(request, params, query).await.unwrap_or_else(|refused| refused.respond(&id))
+    }
+
+    /// Reads a request for a stream. The error is the response to any other request.
+    fn check(&self, request: &Request) -> Result<(Params, Query), Box<Response>> {
+        if !self.opener.allows(None, request) {
+            return Err(answer::failed(StatusCode::FORBIDDEN, "the origin is not allowed").into());
+        }
+        match &request.head.method {
+            &Method::GET => {}
+            &Method::OPTIONS => return Err(preflight(&request.head.headers).into()),
+            other => return Err(answer::wrong_method(other).into()),
+        }
+        Query::of(request).map_err(|error| answer::failed(StatusCode::BAD_REQUEST, &error.to_string()).into())
+    }
+
+    async fn open(&self, request: &Request, params: Params, query: Query) -> Result<Response, Refused> {
+        let opened = accept(&*self.opener, request, params, CONNECT_TIMEOUT).await?;
+        // On the thread that writes the response, a message needs no wake-up of another thread.
+        let worker = request.worker().unwrap_or_else(|| self.workers.next(request));
+        let joins = query.joins();
+        let translator = Translator::new(query.topics, query.id, self.unscope);
+        let stream = Stream::open(request, worker, opened, &joins, translator).map_err(not_opened)?;
+        stream.wait_for_joins().await?;
+        Ok(answer::events(stream.into_body()))
+    }
+}

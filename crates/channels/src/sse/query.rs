@@ -1,0 +1,66 @@
+//! What a request asks for: its topics, and where to begin in each.
+
+use serde_json::json;
+use wingbeat_phoenix::{events, shorten};
+use wingbeat_transport::Request;
+
+use super::event_id::EventId;
+use crate::params::{Params, ParamsError};
+
+/// The most topics of one stream. An event's id has a position for each of them.
+const MAX_TOPICS: usize = 16;
+
+pub(super) struct Query {
+    /// Each topic is there once.
+    pub(super) topics: Vec<Box<str>>,
+    pub(super) id: EventId,
+    /// How many recent messages of each topic a new client wants.
+    last: usize,
+}
+
+/// The client has made a mistake in its query.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum QueryError {
+    #[error(transparent)]
+    Params(#[from] ParamsError),
+    #[error("expected 1 to {MAX_TOPICS} topics, as in ?topic=orders:7&topic=news, got {0}")]
+    Topics(usize),
+    #[error("last: expected a number of messages, got {0:?}")]
+    Last(String),
+}
+
+impl Query {
+    /// Also returns the parameters for `connect`.
+    pub(super) fn of(request: &Request) -> Result<(Params, Self), QueryError> {
+        let params = Params::of(request)?;
+        let mut topics: Vec<Box<str>> = Vec::new();
+        for topic in Params::repeated(request.head.uri.query().unwrap_or_default(), "topic") {
+            let topic = topic?.into();
+            if !topics.contains(&topic) {
+                topics.push(topic);
+            }
+        }
+        if !(1..=MAX_TOPICS).contains(&topics.len()) {
+            return Err(QueryError::Topics(topics.len()));
+        }
+        let last = params.get("last").unwrap_or("0");
+        let last = last.parse().map_err(|_| QueryError::Last(shorten(last).into()))?;
+        // A browser reconnects with the same URL, so the header field is newer than the parameter.
+        let header = request.head.headers.get("last-event-id").map(|id| id.as_bytes()).filter(|id| !id.is_empty());
+        let id = EventId::read(header.or(params.get("last_event_id").map(str::as_bytes)).unwrap_or_default(), &topics);
+        Ok((params, Self { topics, id, last }))
+    }
+
+    /// The join of each topic. Both of its refs are the index of the topic.
+    pub(super) fn joins(&self) -> Vec<String> {
+        let join = |(index, topic): (usize, _)| {
+            let mut history = json!({ "last": self.last });
+            if let Some(at) = self.id.position(index) {
+                history["at"] = at.into();
+            }
+            let reference = index.to_string();
+            json!([reference, reference, topic, events::JOIN, { events::HISTORY: history }]).to_string()
+        };
+        self.topics.iter().enumerate().map(join).collect()
+    }
+}

@@ -1,0 +1,145 @@
+//! Writes a response with a [`Feed`] over HTTP/1.1, after taking its connection out of hyper.
+//!
+//! Such a response lasts for hours and is mostly idle. hyper would keep two buffers of 8 KiB for it, and would wait for
+//! ever for a client that does not read.
+
+use std::future::poll_fn;
+use std::io::{self, Cursor, ErrorKind, IoSlice, Write as _};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::{Duration, SystemTime};
+
+use http::header::{CONNECTION, DATE, TRANSFER_ENCODING};
+use http::{HeaderValue, Version};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use wingbeat_websocket::handshake::write_response_head;
+
+use crate::clock::timeout;
+use crate::http::http2::MAX_UNSENT_BYTES;
+use crate::http::permit::HttpPermit;
+use crate::http::rewound::Rewound;
+use crate::http::upgrade::Response;
+use crate::mount::http_mount::Feed;
+use crate::stream::AsyncStream;
+
+/// How long a client may read nothing after the connection of the feed has ended.
+const MAX_STALL: Duration = Duration::from_secs(5);
+
+/// A response whose head is not written yet.
+pub(super) struct FedResponse {
+    head: Vec<u8>,
+    feed: Box<Feed>,
+    /// HTTP/1.0 has no chunks: the body ends with the connection (RFC 9112 §6.1, §6.3).
+    is_chunked: bool,
+}
+
+/// The connection to the client.
+struct Writer {
+    stream: AsyncStream,
+    feed: Box<Feed>,
+    /// [`Feed::closed`] has finished.
+    is_closed: bool,
+    /// The client may close its sending side, and still read.
+    half_close: bool,
+}
+
+impl FedResponse {
+    /// Takes the feed out of the response to a request of this `version`, if it has one.
+    pub(super) fn take(response: &mut Response, version: Version) -> Option<Self> {
+        let (feed, is_chunked) = (response.body_mut().feed.take()?, version >= Version::HTTP_11);
+        let headers = response.headers_mut();
+        headers.insert(DATE, httpdate::fmt_http_date(SystemTime::now()).try_into().expect("a date is text"));
+        headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        if is_chunked {
+            headers.insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
+        }
+        let mut head = Vec::new();
+        write_response_head(response, &mut head);
+        Some(Self { head, feed, is_chunked })
+    }
+
+    /// Writes the response in a new task, which is much smaller than that of hyper.
+    pub(super) fn spawn(self, io: Rewound, mut permit: HttpPermit, half_close: bool) {
+        // hyper still held a part of the response to an earlier request, which the client had pipelined.
+        if io.is_blocked {
+            return;
+        }
+        let Ok(mut stream) = io.stream.into_stream() else { return };
+        // Otherwise the kernel would take megabytes, and the worker would not see the progress of a slow client.
+        stream.limit_unsent(MAX_UNSENT_BYTES);
+        let Ok(stream) = AsyncStream::new(stream) else { return };
+        permit.uncount();
+        let Self { head, feed, is_chunked } = self;
+        let mut writer = Writer { stream, feed, is_closed: false, half_close };
+        tokio::spawn(async move {
+            if let Err(error) = writer.respond(head, is_chunked).await {
+                tracing::debug!(%error, "an HTTP connection ended");
+            }
+            drop(permit);
+        });
+    }
+}
+
+impl Writer {
+    async fn respond(&mut self, head: Vec<u8>, is_chunked: bool) -> io::Result<()> {
+        self.write(&mut [IoSlice::new(&head)]).await?;
+        drop(head);
+        loop {
+            let piece = poll_fn(|cx| self.poll_piece(cx)).await?;
+            let bytes = piece.as_deref().unwrap_or_default();
+            if is_chunked {
+                // An empty chunk ends the body (RFC 9112 §7.1).
+                let mut size = Cursor::new([0; 18]);
+                write!(size, "{:x}\r\n", bytes.len())?;
+                let size = &size.get_ref()[..size.position() as usize];
+                self.write(&mut [size, bytes, b"\r\n"].map(IoSlice::new)).await?;
+            } else {
+                self.write(&mut [IoSlice::new(bytes)]).await?;
+            }
+            if piece.is_none() {
+                return self.wait_for(AsyncWrite::poll_shutdown).await;
+            }
+        }
+    }
+
+    /// Waits for the next piece. Fails if the client goes away, or sends anything after its request.
+    fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<bytes::Bytes>>> {
+        let piece = (self.feed.poll_piece)(cx);
+        if piece.is_pending()
+            && !self.half_close
+            && Pin::new(&mut self.stream).poll_read(cx, &mut ReadBuf::new(&mut [0])).is_ready()
+        {
+            return Poll::Ready(Err(ErrorKind::ConnectionAborted.into()));
+        }
+        piece.map(Ok)
+    }
+
+    async fn write(&mut self, mut slices: &mut [IoSlice<'_>]) -> io::Result<()> {
+        while slices.iter().any(|slice| !slice.is_empty()) {
+            match self.wait_for(|stream, cx| stream.poll_write_vectored(cx, slices)).await? {
+                0 => return Err(ErrorKind::WriteZero.into()),
+                count => IoSlice::advance_slices(&mut slices, count),
+            }
+        }
+        self.wait_for(AsyncWrite::poll_flush).await
+    }
+
+    /// Waits until the socket has taken `step`. While the connection of the feed is open, its limits decide how long.
+    async fn wait_for<T>(
+        &mut self,
+        mut step: impl FnMut(Pin<&mut AsyncStream>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> io::Result<T> {
+        let while_open = poll_fn(|cx| {
+            if let Poll::Ready(result) = step(Pin::new(&mut self.stream), cx) {
+                return Poll::Ready(Some(result));
+            }
+            self.is_closed = self.is_closed || self.feed.closed.as_mut().poll(cx).is_ready();
+            if self.is_closed { Poll::Ready(None) } else { Poll::Pending }
+        });
+        if let Some(result) = while_open.await {
+            return result;
+        }
+        // Boxed, so that an idle response does not have the memory of this timer.
+        Box::pin(timeout(MAX_STALL, poll_fn(|cx| step(Pin::new(&mut self.stream), cx)))).await?
+    }
+}
