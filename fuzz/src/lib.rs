@@ -8,6 +8,7 @@ mod api;
 mod decoder;
 mod differential;
 mod envelope;
+mod event_id;
 mod handshake;
 mod incoming;
 mod inflater;
@@ -88,6 +89,7 @@ pub use api::api;
 pub use decoder::decoder;
 pub use differential::differential;
 pub use envelope::envelope;
+pub use event_id::event_id;
 pub use handshake::handshake;
 pub use incoming::incoming;
 pub use inflater::inflater;
@@ -114,6 +116,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("decoder", decoder),
     ("differential", differential),
     ("envelope", envelope),
+    ("event_id", event_id),
     ("handshake", handshake),
     ("incoming", incoming),
     ("inflater", inflater),

@@ -1,4 +1,5 @@
 //! The reasons with which the server itself refuses a join or a call. Clients compare their texts, so these must stay.
+//! `sse/answer.rs` of the channels crate lists those after which a client of server-sent events tries again.
 
 use wingbeat_channels::{Outcome, Refusal, hooks};
 use wingbeat_transport::{count_limit, note_limit};

@@ -1,5 +1,6 @@
 //! Rooms on a real server with several workers, and clients on TCP.
 
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -7,9 +8,9 @@ use std::thread;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 use wingbeat_channels::pubsub::Hub;
-use wingbeat_channels::{Config, Endpoint, EndpointHandle, Running, not_found};
+use wingbeat_channels::{Config, Endpoint, EndpointHandle, MountOptions, Running, not_found};
 use wingbeat_rooms::{RoomOptions, WithRoom};
-use wingbeat_testkit::{PATIENCE, Peer};
+use wingbeat_testkit::{PATIENCE, Peer, dial};
 
 use crate::app::*;
 
@@ -20,7 +21,7 @@ fn start(options: RoomOptions) -> (Running, EndpointHandle) {
     config.rate_limits = wingbeat_channels::RateLimits::none();
     let endpoint = Endpoint::new(config).with_state(Store::default()).with_room::<List>("list:*", options);
     let handle = endpoint.handle();
-    (endpoint.socket::<User>("/socket").start(not_found()).unwrap(), handle)
+    (endpoint.socket_with::<User>("/socket", MountOptions::new().with_sse()).start(not_found()).unwrap(), handle)
 }
 
 /// A WebSocket client that reads only when the test says so.
@@ -127,4 +128,35 @@ fn a_worker_that_is_blocked_does_not_cost_the_lease_in_real_time() {
     client.push("block", json!({ "ms": 8500 }));
     client.push("add", json!({ "n": 1 }));
     assert_eq!(client.read(), ("added".to_owned(), json!({ "n": 1 })));
+}
+
+/// Opens a stream of server-sent events over HTTP/1.0, which has no chunks. Returns the lines of the response.
+fn follow(running: &Running, topic: &str) -> impl Iterator<Item = String> + use<> {
+    let mut stream = dial(running.local_addr());
+    write!(stream, "GET /socket/sse?topic={topic} HTTP/1.0\r\nHost: h\r\n\r\n").unwrap();
+    BufReader::new(stream).lines().map(Result::unwrap)
+}
+
+#[test]
+fn a_client_of_server_sent_events_gets_the_snapshot_and_then_the_changes() {
+    let ((running, handle), runtime) = (start(RoomOptions::new()), Runtime::new().unwrap());
+    let count = || runtime.block_on(wingbeat_rooms::call::<List>(&handle, "list:1", Edit::Count)).unwrap();
+    count();
+    let mut events = follow(&running, "list:1")
+        .filter_map(|line| Some(serde_json::from_str::<Value>(line.strip_prefix("data: ")?).unwrap()));
+    assert_eq!(events.next().unwrap()["payload"]["response"]["count"], 1);
+    count();
+    assert_eq!(events.find(|event| event["event"] == "counted").unwrap()["payload"]["count"], 2);
+}
+
+#[test]
+fn a_client_of_server_sent_events_tries_again_if_its_room_cannot_open_now() {
+    let (running, _handle) = start(RoomOptions::new().with_max_rooms(1));
+    let mut member = follow(&running, "list:1");
+    assert!(member.any(|line| line.starts_with("data: ")));
+    let refusal = Vec::from_iter(follow(&running, "list:2")).join("\n");
+    assert!(
+        refusal.contains(" 200 OK") && refusal.contains("too many rooms") && refusal.contains("\nretry: "),
+        "{refusal}"
+    );
 }

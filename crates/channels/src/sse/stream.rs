@@ -6,7 +6,7 @@
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -54,6 +54,7 @@ struct State {
 struct Early {
     messages: Vec<String>,
     bytes: usize,
+    awaited: Awaited,
     has_sent_heartbeat: bool,
 }
 
@@ -105,18 +106,20 @@ impl Stream {
 
 impl State {
     fn poll_joins(&mut self, early: &mut Early, cx: &mut Context<'_>) -> Poll<Result<(), Refused>> {
-        while early.bytes < MAX_EARLY_BYTES && self.heartbeat.as_mut().poll(cx).is_pending() {
-            let OwnedMessage::Text(text) = ready!(self.client.poll_recv(cx)).ok_or_else(Refused::closed)? else {
-                continue;
+        while early.awaited != Awaited::Nothing
+            && early.bytes < MAX_EARLY_BYTES
+            && self.heartbeat.as_mut().poll(cx).is_pending()
+        {
+            let Poll::Ready(message) = self.client.poll_recv(cx) else {
+                if early.awaited == Awaited::Positions && !std::mem::replace(&mut early.has_sent_heartbeat, true) {
+                    self.send(HEARTBEAT);
+                }
+                return Poll::Pending;
             };
-            let awaited = self.translator.preview(&text)?;
+            let OwnedMessage::Text(text) = message.ok_or_else(Refused::closed)? else { continue };
+            early.awaited = self.translator.preview(&text)?;
             early.bytes += text.len();
             early.messages.push(text);
-            match awaited {
-                Awaited::Nothing => break,
-                Awaited::Positions if !std::mem::replace(&mut early.has_sent_heartbeat, true) => self.send(HEARTBEAT),
-                Awaited::Positions | Awaited::Replies => {}
-            }
         }
         Poll::Ready(Ok(()))
     }

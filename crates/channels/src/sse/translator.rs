@@ -17,7 +17,7 @@ use super::frame::Frame;
 /// Its ref is not the index of a topic.
 pub(super) const HEARTBEAT: &str = r#"[null,"heartbeat","phoenix","heartbeat",{}]"#;
 
-/// A question of the server (protocol.md, "Questions").
+/// A question of the server (protocol-extensions.md).
 const ASK: &str = "phx_ask";
 
 /// [`Socket::unscope`](crate::Socket::unscope).
@@ -52,8 +52,9 @@ enum Stage {
 }
 
 /// What a stream waits for before its response begins.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Awaited {
+    #[default]
     Replies,
     /// A raw channel sends none, so the reply to a heartbeat ends this wait, too.
     Positions,
@@ -161,8 +162,7 @@ impl Translator {
             return self
                 .end_with(&Frame { payload: &format!(r#"{{"response":{response},"status":"error"}}"#), ..frame });
         }
-        // The preview may have gone further. A position counts only from the event that the client gets now.
-        self.topics[topic].stage = Stage::Accepted;
+        // The response has begun without this join. If it is cut before `phx_history`, the client must learn of a gap.
         if self.id.position(topic).is_none() {
             self.move_to(topic, UNKNOWN);
         }
@@ -243,4 +243,38 @@ fn refuse_question(question: &Frame<'_>, topic: Option<usize>) -> String {
     let (join_ref, payload) =
         (json!(topic.map(|index| index.to_string())), json!({ "id": id, "status": "error", "response": response }));
     format!(r#"[{join_ref},"answer","{}","phx_answer",{payload}]"#, question.topic)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The output for `messages` after the line `retry`, and the answers to the server.
+    fn translate(messages: &[&str]) -> (String, Vec<String>) {
+        let topics = vec![Box::from("a")];
+        let id = EventId::read(b"", &topics);
+        let mut translator = Translator::new(topics, id, |topic| topic.strip_prefix("tenant/").unwrap_or(topic));
+        translator.output.clear();
+        let answers = messages.iter().filter_map(|text| translator.handle_message(text)).collect();
+        (String::from_utf8(translator.output).unwrap(), answers)
+    }
+
+    #[test]
+    fn a_question_gets_an_error_and_the_client_sees_neither_it_nor_the_reply() {
+        let (output, answers) = translate(&[
+            r#"["0",null,"a","phx_ask",{"id":7,"event":"confirm","payload":{}}]"#,
+            r#"["0","answer","a","phx_reply",{"response":{"reason":"rate_limited"},"status":"error"}]"#,
+            r#"[null,null,"phoenix","phx_expiring",{"expires_in_ms":1}]"#,
+        ]);
+        let reason = json!({ "reason": "a client of server-sent events cannot answer" });
+        let expected = json!(["0", "answer", "a", "phx_answer", { "id": 7, "status": "error", "response": reason }]);
+        assert_eq!((&*output, answers), ("", vec![expected.to_string()]));
+    }
+
+    #[test]
+    fn events_have_the_name_by_which_the_client_knows_the_topic() {
+        let (output, _) = translate(&[r#"[null,"@1.2.3","tenant/a","e",{}]"#, r#"[null,null,"tenant/\"b","e",{}]"#]);
+        let data = |topic| format!("data: {{\"topic\":\"{topic}\",\"event\":\"e\",\"payload\":{{}}}}\n\n");
+        assert_eq!(output, format!("id: 296230c0@1.2.3\n{}{}", data("a"), data("\\\"b")));
+    }
 }

@@ -1,0 +1,118 @@
+//! What a stream contains.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use wingbeat_base::SeededRandom;
+use wingbeat_channels::Payload;
+use wingbeat_testkit::ask;
+
+use crate::site::{Site, WAYS};
+use crate::support::clock::Clock;
+
+#[test]
+fn a_client_gets_its_replies_and_then_the_broadcasts_in_every_way() {
+    for way in WAYS {
+        let site = Site::with(way, |setup| setup.config.transport.threads = 2);
+        let mut reader = site.open("topic=log:1&topic=news&topic=log:1");
+        for (name, value) in [
+            ("content-type", "text/event-stream"),
+            ("cache-control", "no-cache, no-transform"),
+            ("x-accel-buffering", "no"),
+            ("access-control-allow-origin", "*"),
+        ] {
+            assert_eq!(reader.headers[name], value, "{way:?}");
+        }
+        let start = [(); 4].map(|()| reader.next()).map(|it| format!("{} {}", it.topic, it.event));
+        assert_eq!(start, ["log:1 phx_reply", "log:1 phx_history", "news phx_reply", "news phx_history"]);
+        for (topic, bytes) in [("log:1", 0), ("news", 300_000), ("log:1", 20_000), ("news", 1)] {
+            let payload = json!({ "text": "é".repeat(bytes) });
+            site.handle.broadcast(topic, "error", &payload).unwrap();
+            let got = reader.next();
+            assert!((&*got.topic, &*got.event, &got.payload) == (topic, "error", &payload), "{way:?}");
+        }
+    }
+}
+
+#[test]
+fn a_binary_payload_is_base64_and_has_its_position_in_the_same_event() {
+    let site = Site::start();
+    let mut reader = site.follow("topic=log:1");
+    let before = reader.parser.last_id.clone();
+    site.handle.broadcast("log:1", "{}]", Payload::Binary(vec![1, 2, 255].into())).unwrap();
+    let got = reader.next();
+    assert_eq!((&*got.event, got.payload), ("{}]", json!("AQL/")));
+    assert_ne!(got.id, before);
+}
+
+#[test]
+fn no_topic_event_or_payload_can_forge_a_field() {
+    const ODD: [&str; 14] = [
+        "\n",
+        "\r",
+        "\r\n",
+        "\n\n",
+        "id: 1",
+        "event: x",
+        "retry: 1",
+        "data:",
+        "\"",
+        "\\",
+        "\0",
+        "\u{2028}é",
+        "\",\"",
+        "]",
+    ];
+    let site = Site::start();
+    for seed in 0..100 {
+        let random = &mut SeededRandom::new(seed);
+        let mut odd = || String::from_iter((0..=random.index(5)).map(|_| ODD[random.index(ODD.len())]));
+        let (topic, event, text) = (format!("log:{seed}{}", odd()), odd(), Value::from(odd()));
+        let [a, b, c] = [(); 3].map(|()| ["\n", "\r", "\r\n", "\n\n", " "][random.index(5)]);
+        let query = String::from_iter(topic.bytes().map(|byte| format!("%{byte:02x}")));
+        let mut reader = site.follow(&format!("topic={query}"));
+        let (retry, before) = (reader.parser.retry_ms, reader.parser.last_id.clone());
+        // The HTTP API forwards the payload as it is.
+        let body =
+            format!(r#"{{"topic":{},"event":{},"payload":{{{a}"id"{b}:{text}{c}}}}}"#, json!(topic), json!(event));
+        let (key, length) = ("k".repeat(32), body.len());
+        let head = format!(
+            "POST /api/broadcast HTTP/1.1\r\nHost: h\r\nAuthorization: Bearer {key}\r\nContent-Length: {length}"
+        );
+        let response = ask(site.address, &format!("{head}\r\n\r\n{body}"));
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+        let got = reader.next();
+        assert_eq!((got.topic, got.event, got.payload), (topic, event, json!({ "id": text })), "seed {seed}");
+        assert!(got.id != before && got.id[..9] == before[..9] && reader.parser.retry_ms == retry, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_quiet_stream_gets_a_comment_and_the_newest_position_and_outlasts_the_timeout_of_its_mount() {
+    let site = Site::start();
+    let clock = Clock::pause(site.running.workers());
+    let mut reader = site.follow("topic=log:quiet&topic=news");
+    let before = reader.parser.last_id.clone();
+    site.say("log:other", 1);
+    clock.advance(Duration::from_secs(91));
+    site.say("news", 2);
+    let got = reader.next();
+    assert_eq!((got.payload, reader.parser.comments.len()), (json!({ "n": 2 }), 6));
+    assert!(got.id != before && got.id.ends_with("@none"), "{}", got.id);
+}
+
+#[test]
+fn a_client_that_goes_away_ends_its_channels_and_its_presence_at_once() {
+    for way in WAYS {
+        let site = Site::with(way, |_| {});
+        let mut ann = site.open("topic=hall&name=ann");
+        ann.until("presence_state");
+        let mut bob = site.open("topic=hall&name=bob");
+        assert!(bob.until("presence_state").payload["ann"].is_object(), "{way:?}");
+        // No timer can find out that the client is gone.
+        let _clock = Clock::pause(site.running.workers());
+        drop(bob);
+        assert_eq!(site.noted(), "hall closed", "{way:?}");
+        while !ann.until("presence_diff").payload["leaves"]["bob"].is_object() {}
+    }
+}

@@ -1,0 +1,90 @@
+//! Clients that read nothing. A server with 16 MiB of memory has 4 MiB for output, of which copies may take 2 MiB.
+
+use std::time::Duration;
+
+use serde_json::json;
+use wingbeat_testkit::{block_on, eventually};
+use wingbeat_transport::Drain;
+
+use crate::site::{HOUR, Site, Way};
+use crate::support::clock::Clock;
+
+fn start(way: Way) -> (Site, Clock) {
+    let site = Site::with(way, |setup| setup.config.transport.memory_bytes = 16 << 20);
+    let clock = Clock::pause(site.running.workers());
+    (site, clock)
+}
+
+fn broadcast(site: &Site, topic: &str, n: usize, bytes: usize) {
+    site.handle.broadcast(topic, "said", json!({ "n": n, "pad": "x".repeat(bytes) })).unwrap();
+}
+
+#[test]
+fn streams_that_are_not_read_stay_within_the_budget_and_end_while_another_gets_everything() {
+    for way in [Way::Http11, Way::Tls, Way::Http2] {
+        let (site, clock) = start(way);
+        let stalled = [0, 1, 2].map(|n| site.follow(&format!("topic=t:{n}")));
+        let mut healthy = site.follow("topic=t:0");
+        for n in 0..300 {
+            broadcast(&site, &format!("t:{}", n % 3), n, 30_000);
+            if n % 3 == 0 {
+                assert_eq!(healthy.next().payload["n"], n);
+                clock.advance(Duration::from_millis(100));
+                assert!(site.running.stats().output_bytes <= 4 << 20, "{way:?}");
+            }
+        }
+        clock.advance(Duration::from_secs(100));
+        assert!([(); 3].iter().all(|()| site.noted().starts_with("t:")));
+        if way != Way::Http2 {
+            eventually("the server has cut off the clients", || site.running.stats().http_connections == 1);
+        }
+        for mut reader in stalled {
+            let error = std::iter::repeat_with(|| reader.read()).find(|read| !matches!(read, Ok(true))).unwrap();
+            assert!(error.is_err_and(|error| !error.to_string().contains("elapsed")), "{way:?}: it is cut off");
+            let numbers = Vec::from_iter(reader.parser.events.iter().map(|it| it.payload["n"].as_u64().unwrap()));
+            assert!(numbers.windows(2).all(|pair| pair[1] == pair[0] + 3), "no message is skipped");
+        }
+        broadcast(&site, "t:0", 1000, 0);
+        assert_eq!(healthy.next().payload["n"], 1000);
+    }
+}
+
+#[test]
+fn all_streams_get_a_broadcast_whose_copies_would_exceed_the_budget() {
+    let (site, _clock) = start(Way::Http11);
+    let readers = [(); 12].map(|()| site.follow("topic=a"));
+    broadcast(&site, "a", 1, 400_000);
+    std::thread::scope(|scope| {
+        for mut reader in readers {
+            scope.spawn(move || assert_eq!(reader.next().payload["n"], 1));
+        }
+    });
+}
+
+#[test]
+fn a_stream_that_keeps_its_copy_while_another_waits_is_ended() {
+    let (site, clock) = start(Way::Http2);
+    let (_stalled, mut reader) = (site.follow("topic=a"), site.follow("topic=b"));
+    broadcast(&site, "a", 1, 900_000);
+    clock.advance(Duration::ZERO);
+    broadcast(&site, "b", 2, 900_000);
+    clock.advance(Duration::from_secs(16));
+    assert_eq!(site.noted(), "a closed");
+    assert_eq!(reader.next().payload["n"], 2);
+}
+
+#[test]
+fn a_client_that_reads_nothing_does_not_hold_up_a_drain() {
+    for way in [Way::Http11, Way::Http2] {
+        let (mut site, clock) = start(way);
+        let _stalled = site.follow("topic=a");
+        (0..25).for_each(|n| broadcast(&site, "a", n, 30_000));
+        std::thread::scope(|scope| {
+            let draining = scope.spawn(|| block_on(site.running.drain(Drain::default().with_within(HOUR))));
+            eventually("the drain ends", || {
+                clock.advance(Duration::from_secs(1));
+                draining.is_finished()
+            });
+        });
+    }
+}
