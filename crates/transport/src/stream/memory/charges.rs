@@ -10,9 +10,6 @@ use std::task::Waker;
 
 use crate::budget::{Budget, Budgets, Claim};
 
-/// A Pong and a Close fit into this size. They are never held back, because a drain waits for the answer to its Close.
-const CONTROL_BYTES: usize = 256;
-
 /// Ends the session. It gets the name of the limit.
 pub(crate) type EndSession = Arc<dyn Fn(&'static str) + Send + Sync>;
 
@@ -68,11 +65,12 @@ impl Charges {
     }
 
     /// Whether the next `bytes` must wait until the client needs them. Otherwise clients that have left would take the
-    /// turns of the others, and a burst of small messages would fill the budget with copies that nobody reads yet.
-    pub(super) fn holds_back(&mut self, bytes: usize, waiting_bytes: usize) -> bool {
+    /// turns of the others, and a burst of small messages would fill the budget with copies that nobody reads yet. A
+    /// control frame does not wait, because a drain waits for the answer to its Close.
+    pub(super) fn holds_back(&mut self, bytes: usize, is_control: bool, waiting_bytes: usize) -> bool {
         let is_answered_now = self.is_polling && self.kept_bytes == 0 && !self.budgets.copies.is_short();
         self.is_held = self.copying_bytes == 0
-            && bytes > CONTROL_BYTES
+            && !is_control
             && !is_answered_now
             && waiting_bytes + self.kept_bytes + bytes > Claim::UNCOUNTED_BYTES
             && !self.is_needed(waiting_bytes)

@@ -54,8 +54,10 @@ impl AsyncWrite for MemoryStream {
                 return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
             }
             let (announced, waiting) = (state.protocol.announced_bytes(), state.waiting_bytes);
+            let is_control = announced == 0 && state.unfinished.is_empty() && are_control_frames(bytes);
             let must_wait = |charges: &mut Charges| {
-                charges.holds_back(announced.max(bytes.len()), waiting) || !charges.admits(announced, cx.waker())
+                charges.holds_back(announced.max(bytes.len()), is_control, waiting)
+                    || !charges.admits(announced, cx.waker())
             };
             if state.is_full() || state.charges.as_deref_mut().is_some_and(must_wait) {
                 state.worker = Some(cx.waker().clone());
@@ -100,4 +102,10 @@ impl Drop for MemoryStream {
             *woken = Woken { receiver: receiver.take(), sender: sender.take(), worker: worker.take() };
         });
     }
+}
+
+/// Whether `bytes`, which begin with a frame, hold little more than a Pong and a Close. The opcodes of control frames have
+/// their highest bit set (RFC 6455 §5.5).
+fn are_control_frames(bytes: &[u8]) -> bool {
+    bytes.len() <= 256 && bytes.first().is_some_and(|first| first & 0x08 != 0)
 }

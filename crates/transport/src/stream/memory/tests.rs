@@ -3,6 +3,7 @@
 
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -12,6 +13,7 @@ use wingbeat_websocket::{
 };
 
 use super::*;
+use crate::budget::{Budgets, Claim};
 use crate::send_error::SendError;
 
 fn poll<T>(poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
@@ -132,6 +134,16 @@ fn what_was_read_is_taken_though_its_answer_finds_no_space() {
     assert!(write(&mut stream, &frame(Opcode::Pong, &ping.to_be_bytes())).is_pending());
     assert!(poll(|cx| client.poll_pong(ping, cx)).is_pending());
     assert_eq!(poll(|cx| client.poll_taken(ping, cx)), Poll::Ready(Ok(())));
+}
+
+#[test]
+fn with_a_tight_budget_small_messages_wait_for_a_poll_and_a_close_does_not() {
+    let (mut stream, client) = memory(MemoryLimits::default());
+    client.set_budgets(Budgets::new(0, 0), Arc::new(|_| {}));
+    let small = frame(Opcode::Text, &[b'x'; 100]);
+    let copied = std::iter::from_fn(|| write(&mut stream, &small).is_ready().then_some(100)).sum::<usize>();
+    assert!(copied <= Claim::UNCOUNTED_BYTES, "{copied} bytes");
+    assert!(write(&mut stream, &frame(Opcode::Close, &[b"\x03\xf4", &[b'x'; 123][..]].concat())).is_ready());
 }
 
 #[test]
