@@ -17,9 +17,6 @@ use super::frame::Frame;
 /// Its ref is not the index of a topic.
 pub(super) const HEARTBEAT: &str = r#"[null,"heartbeat","phoenix","heartbeat",{}]"#;
 
-/// A question of the server (protocol-extensions.md).
-const ASK: &str = "phx_ask";
-
 /// [`Socket::unscope`](crate::Socket::unscope).
 pub(super) type Unscope = fn(&str) -> &str;
 
@@ -113,7 +110,7 @@ impl Translator {
         let mut name = String::new();
         let (frame, topic) = self.read(text, &mut name).filter(|_| !self.has_ended)?;
         match frame.event {
-            ASK => return Some(refuse_question(&frame, topic)),
+            events::ASK => return Some(refuse_question(&frame, topic)),
             events::EXPIRING => {}
             events::REPLY => self.handle_reply(frame),
             events::HISTORY => {
