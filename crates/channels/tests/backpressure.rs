@@ -4,12 +4,12 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use wingbeat_channels::testing::{TestChannel, TestEndpoint, assert_push, assert_reply, refute_push};
 use wingbeat_channels::{
-    Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, Outcome, Params, Payload, Refusal, Routes,
-    Running, Socket, Topic, not_found,
+    Channel, Config, ConnectInfo, Context, Endpoint, EndpointHandle, Joined, MountOptions, Outcome, Params, Payload,
+    Refusal, Routes, Running, Socket, Topic, not_found,
 };
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
 use wingbeat_testkit::{Peer, eventually};
@@ -237,29 +237,41 @@ async fn pushes_that_outlive_their_connection_still_count() {
 }
 
 /// Asks for 100 large replies, of which only the first has to wait, and does not read. This needs a real socket, because
-/// a client of the kit takes all output.
-fn ask_without_reading(topic: &str) -> (Running, EndpointHandle, Peer) {
+/// a client of the kit takes all output. The messages `behind` follow the requests.
+fn ask_without_reading(topic: &str, options: MountOptions, behind: &[Value]) -> (Running, EndpointHandle, Peer) {
     let config = Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1);
-    let endpoint = Endpoint::new(config).socket::<Anyone>("/socket");
+    let endpoint = Endpoint::new(config).socket_with::<Anyone>("/socket", options);
     let (handle, running) = (endpoint.handle(), endpoint.start(not_found()).unwrap());
     let mut peer = Peer::open(running.local_addr(), "/socket/websocket?vsn=2.0.0");
     peer.send_text(&json!(["1", "1", topic, "phx_join", {}]).to_string());
     peer.recv_text();
-    let load = |n: u32| json!(["1", "2", topic, "load", { "n": n, "ms": u64::from(n == 0) }]).to_string();
-    peer.write(&(0..100).flat_map(|n| masked(FIN | TEXT, load(n).as_bytes())).collect::<Vec<_>>());
+    let load = |n: u32| json!(["1", "2", topic, "load", { "n": n, "ms": u64::from(n == 0) }]);
+    let messages = (0..100).map(load).chain(behind.iter().cloned());
+    peer.write(&messages.flat_map(|message| masked(FIN | TEXT, message.to_string().as_bytes())).collect::<Vec<_>>());
     eventually("the output is congested", || running.workers().stats().output_bytes > 0);
     (running, handle, peer)
 }
 
 #[test]
 fn queued_pushes_wait_until_their_client_reads() {
-    let (_running, _, mut peer) = ask_without_reading("work:reader");
+    let (_running, _, mut peer) = ask_without_reading("work:reader", MountOptions::new(), &[]);
     (0..100).for_each(|_| drop(peer.recv_binary()));
 }
 
 #[test]
+fn a_join_replaces_a_channel_that_hangs_after_it_has_waited_for_its_client() {
+    let hang = json!(["1", "3", "work:hangs", "work", { "n": 0, "ms": 3_600_000 }]);
+    let behind = [hang.clone(), hang, json!(["1", "4", "work:hangs", "phx_leave", {}])];
+    let options = MountOptions::new().with_shutdown_grace(Duration::ZERO);
+    let (_running, _, mut peer) = ask_without_reading("work:hangs", options, &behind);
+    (0..100).for_each(|_| drop(peer.recv_binary()));
+    peer.send_text(&json!(["5", "5", "work:hangs", "phx_join", {}]).to_string());
+    while !peer.recv_text().starts_with(r#"["5","5","work:hangs","phx_reply""#) {}
+}
+
+#[test]
 fn a_channel_that_waits_for_its_client_to_read_terminates_when_it_is_kicked() {
-    let (_running, handle, _peer) = ask_without_reading("work:kicked");
+    let (_running, handle, _peer) = ask_without_reading("work:kicked", MountOptions::new(), &[]);
     handle.kick("anyone", "work:kicked").unwrap();
     eventually("the channel terminates", || handled_in("work:kicked").is_some());
     assert!(handled_in("work:kicked").unwrap().len() < 100);

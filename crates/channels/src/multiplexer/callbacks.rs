@@ -184,7 +184,11 @@ impl OpenSocket<'_> {
         let Stage::Busy(busy) = self.slots.take(index) else { return };
         let (instance, done) = (finished.instance, finished.take_done());
         let topic = self.slots[index].topic.clone();
-        let Busy { activity, task, mailbox, .. } = *busy;
+        let Busy { activity, mut task, mut mailbox, .. } = *busy;
+        // The next callback may use the same task, and the time that the client has not read does not count against it.
+        if task.wait.take().is_some() {
+            mailbox.restart_leave();
+        }
         match activity {
             Activity::Subscribing(subscribing) => {
                 self.slots.remove(index);

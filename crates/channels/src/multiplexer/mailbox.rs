@@ -99,6 +99,11 @@ impl Mailbox {
         self.leaves > 0 && self.messages > self.leaves && self.left_at.is_some_and(|at| at.elapsed() < grace)
     }
 
+    /// Counts the time of a waiting leave from now.
+    pub(super) fn restart_leave(&mut self) {
+        self.left_at = (self.leaves > 0).then(Instant::now);
+    }
+
     /// Notes that the last item will end the channel.
     pub(super) fn note_end(&mut self) {
         self.has_end = true;
@@ -223,7 +228,7 @@ impl Mailbox {
                 self.leaves -= leaves;
                 // The channel makes progress, so the next leave gets its own time.
                 if leaves > 0 {
-                    self.left_at = (self.leaves > 0).then(Instant::now);
+                    self.restart_leave();
                     self.has_end &= self.leaves > 0;
                 }
             }
