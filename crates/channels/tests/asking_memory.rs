@@ -50,7 +50,7 @@ async fn ask_in_vain(app: &Arc<App>, socket: &TestSocket, fate: Fate) {
     match fate {
         Fate::LosesClient => socket.close().await,
         Fate::TimesOut => {}
-        Fate::Dropped => asking.iter().for_each(|task| task.abort()),
+        Fate::Dropped => asking.iter().for_each(tokio::task::JoinHandle::abort),
     }
     for task in asking {
         match (fate, task.await) {

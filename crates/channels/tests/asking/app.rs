@@ -125,6 +125,12 @@ impl Channel for Asking {
                 }
                 Outcome::NoReply
             }
+            // From another thread, so that the kick waits in the inbox while the worker reads on.
+            "kick" => {
+                let endpoint = cx.endpoint().clone();
+                std::thread::spawn(move || endpoint.kick("user", "doc:1").unwrap()).join().unwrap();
+                Outcome::NoReply
+            }
             "stop" => Outcome::stop(Reason::Normal),
             "crash" => Outcome::stop(Reason::Crashed),
             _ => Outcome::ok(json!({ "handled": event })),

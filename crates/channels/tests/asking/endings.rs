@@ -109,10 +109,12 @@ async fn a_join_that_waits_behind_a_leave_can_ask_again() {
 #[tokio::test(start_paused = true)]
 async fn an_answer_does_not_count_once_the_node_knows_of_a_kick() {
     let scene = Scene::start().await;
-    let doc = scene.join("doc:1").await;
+    let (doc, other) = (scene.join("doc:1").await, scene.join("other:1").await);
     doc.push("ask", json!({}));
-    doc.push("phx_answer", ok(&next_id(&doc).await, true));
-    scene.endpoint.handle().kick("user", "doc:1").unwrap();
+    let id = next_id(&doc).await;
+    // The worker reads both messages before it carries out the kick.
+    other.push("kick", json!({}));
+    doc.push("phx_answer", ok(&id, true));
     assert_eq!(scene.notes().await, [ENDED]);
     assert_push!(doc, "phx_close");
 }

@@ -106,7 +106,9 @@ fn the_policy_for_slow_clients_drops_no_question() {
     let mut client = server.join("lossy:1");
     // Much more than the kernel buffers.
     let flood = || {
-        (0..400).for_each(|_| server.handle.broadcast("lossy:1", "tick", json!({ "pad": "x".repeat(30_000) })).unwrap())
+        for _ in 0..400 {
+            server.handle.broadcast("lossy:1", "tick", json!({ "pad": "x".repeat(30_000) })).unwrap();
+        }
     };
     flood();
     let asking = server.ask(json!({}));
