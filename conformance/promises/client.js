@@ -23,12 +23,14 @@ export class Client {
     this.name = `${nameOf(path)} #${number}`;
   }
 
-  async start() {
+  /** @param {{ separatesTopics?: boolean }} scenario */
+  async start({ separatesTopics }) {
     const { type, transport } = this.path;
     this.link = await FaultyProxy.start(() => this.node.address);
     this.driver = await type.start({
       address: this.link.address,
       transport: transport.name,
+      separatesTopics,
       report: (report) => this.#handle(report),
     });
     return this;

@@ -23,7 +23,7 @@ import { inRust } from "./drivers/rust.js";
  * @property {string} name
  * @property {(options: Options) => Promise<Driver>} start
  * @property {string[]} [transports] their names; by default, those that can push
- * @property {Record<string, string>} [misses] the known defects or limits of a foreign client, each with its reason
+ * @property {Record<string, string>} [misses] the known defects of a foreign client, each with its reason
  * @property {boolean} [isInBrowser] a page is costly, so it takes part only if the scenario asks for it
  */
 
@@ -35,7 +35,7 @@ const STREAM = "server-sent events";
 export const TRANSPORTS = [
   { name: "WebSocket", canPush: true, tooSlowCode: 1013, misses: [] },
   { name: "long poll", canPush: true, tooSlowCode: 3410, misses: ["lostSessions", "repeatedPolls", "slowRequests"] },
-  { name: STREAM, canPush: false, misses: ["sharedStream", "separateStreams"] },
+  { name: STREAM, canPush: false, misses: [] },
 ];
 
 const slowRequests = "it aborts each request after 20 s, even if bytes still flow";
@@ -53,18 +53,8 @@ export const CLIENTS = [
   { name: "Rust", start: inRust },
   { name: "wingbeat in Chromium", start: inPage(), isInBrowser: true },
   { name: "phoenix in Chromium", start: inPage("phoenix"), isInBrowser: true, misses: { repeatedPolls, slowRequests } },
-  {
-    name: "EventSource",
-    start: withEventSource({ isShared: true }),
-    transports: [STREAM],
-    misses: { sharedStream: "its topics share a stream, which ends with the room" },
-  },
-  {
-    name: "EventSource for each topic",
-    start: withEventSource({ isShared: false }),
-    transports: [STREAM],
-    misses: { separateStreams: "a flood ends only the stream of its own topic" },
-  },
+  // Its clients share one page, so it takes part in each scenario.
+  { name: "EventSource", start: withEventSource, transports: [STREAM] },
 ];
 
 /** The brokers of the kit. With `none`, there is a single node. */

@@ -20,6 +20,8 @@ import { PUSHES } from "./scenarios/pushes.js";
  * @property {number} [nodes] the number of nodes if there is a broker; by default 2
  * @property {number} [brokerLinks] how many of the first nodes reach the broker through a faulty proxy
  * @property {boolean} [hasBrowser] adds the clients in Chromium
+ * @property {boolean} [separatesTopics] gives each topic its own stream of server-sent events, because the plain topic must
+ *   go on while a room has stopped
  * @property {string[]} [exposes] the known defects of foreign clients that would fail it
  * @property {Crowd} [crowd]
  * @property {Crowd[]} [largeCrowds] each has a run of its own in the full plan

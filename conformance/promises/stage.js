@@ -162,7 +162,7 @@ export class Stage {
   async #enter(path, node, topics) {
     const client = new Client(path, node, this.clients.length);
     this.clients.push(client);
-    await client.start();
+    await client.start(this.run.scenario);
     const members = topics.map((topic) => topic.join(client));
     if (members.length > 0) await untilEach(members, "member joins", ({ joins }) => joins > 0);
     return client;

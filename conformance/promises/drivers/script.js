@@ -21,7 +21,15 @@
  */
 
 /** @typedef {{ run: (command: Command) => void, stop: () => unknown }} Driver */
-/** @typedef {{ address: string, transport: string, maxBufferedBytes?: number, report: (report: Report) => void }} Options */
+
+/**
+ * @typedef {object} Options
+ * @property {string} address
+ * @property {string} transport
+ * @property {number} [maxBufferedBytes]
+ * @property {boolean} [separatesTopics] otherwise, the topics that are joined together share a stream of server-sent events
+ * @property {(report: Report) => void} report
+ */
 
 /** The broadcasts of the reference app in a plain topic, a history and a room. */
 const EVENTS = ["shout", "said", "added"];

@@ -6,21 +6,26 @@
 /** The broadcasts of the reference app in a plain topic, a history and a room. */
 const EVENTS = ["shout", "said", "added"];
 
+/** A call out of the page is costly, so reports wait this many milliseconds for others. */
+const REPORT_DELAY = 100;
+
 export class Streams {
   /** @type {Map<string, number>} the number of each client, by the address of its proxy */
   #numbers = new Map();
   /** @type {Map<number, (() => void)[]>} the functions that end the streams of each client */
   #stops = new Map();
+  /** @type {{ number: number, report: Report }[]} */
+  #unsent = [];
   #follow;
-  #report;
+  #send;
 
   /**
    * @param {(url: string, token: () => Promise<string>, onEvent: (envelope: Envelope) => void) => () => void} follow
-   * @param {(number: number, report: Report) => void} report
+   * @param {(json: string) => void} send takes a list of reports, each with the number of its client
    */
-  constructor(follow, report) {
+  constructor(follow, send) {
     this.#follow = follow;
-    this.#report = report;
+    this.#send = send;
     const onError = (/** @type {string} */ url) => this.#handleEnd(new URL(url));
     // `follow` does not tell its caller that a stream has ended, but the judge must know. The subclass only listens.
     window.EventSource = class extends EventSource {
@@ -64,5 +69,11 @@ export class Streams {
     const number = Number(this.#numbers.get(host));
     this.#report(number, { type: "close" });
     for (const topic of searchParams.getAll("topic")) this.#report(number, { type: "error", topic });
+  }
+
+  /** @param {number} number @param {Report} report */
+  #report(number, report) {
+    const flush = () => this.#send(JSON.stringify(this.#unsent.splice(0)));
+    if (this.#unsent.push({ number, report }) === 1) setTimeout(flush, REPORT_DELAY);
   }
 }

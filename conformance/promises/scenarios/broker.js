@@ -27,9 +27,6 @@ const TIMES = {
 
 const UNREACHABLE = /** @type {const} */ ({ row: "The broker is unreachable", needs: "a broker" });
 
-/** A room may stop in each outage that `beginOutage` causes, and the plain topic must go on without it. */
-const exposes = ["sharedStream"];
-
 const largeCrowds = [{ room: 6 }];
 
 /** @type {import("../plan.js").Scenario[]} */
@@ -38,7 +35,7 @@ export const BROKER_FAULTS = [
     ...UNREACHABLE,
     name: "for 3 s",
     play: cutBriefly,
-    exposes,
+    separatesTopics: true,
     seconds: 12,
     few: ["nats", "redis"],
     brokerLinks: 2,
@@ -48,7 +45,7 @@ export const BROKER_FAULTS = [
     ...UNREACHABLE,
     name: "for longer than a lease",
     play: cutBeyondLease,
-    exposes,
+    separatesTopics: true,
     seconds: 20,
     few: ["redis", "pgbouncer"],
     brokerLinks: 2,
@@ -58,7 +55,7 @@ export const BROKER_FAULTS = [
     ...UNREACHABLE,
     name: "for longer than a message waits",
     play: cutBeyondQueue,
-    exposes,
+    separatesTopics: true,
     seconds: 55,
     few: ["nats"],
     brokerLinks: 2,
@@ -75,7 +72,7 @@ export const BROKER_FAULTS = [
     ...UNREACHABLE,
     name: "it crashes, and keeps its files",
     play: crashWithFiles,
-    exposes,
+    separatesTopics: true,
     seconds: 8,
     needs: "a broker with files",
     few: ["nats", "pgbouncer"],
@@ -85,7 +82,7 @@ export const BROKER_FAULTS = [
     row: "The broker loses its data",
     name: "it crashes, and comes back empty",
     play: crashAndErase,
-    exposes,
+    separatesTopics: true,
     seconds: 20,
     needs: "a broker",
     few: ["nats", "redis", "pgbouncer"],

@@ -66,7 +66,7 @@ export const LINK_FAULTS = [
     play: stopReading,
     seconds: 8,
     few: ["none"],
-    exposes: ["lostSessions", "separateStreams"],
+    exposes: ["lostSessions"],
   },
 ];
 
