@@ -1,7 +1,7 @@
 //! Both ends of an in-memory connection, without a worker: each test reads and writes the worker's end itself. It also
 //! checks that an idle connection keeps no buffer.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
