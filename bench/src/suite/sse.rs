@@ -15,7 +15,7 @@ use crate::load::report::Report;
 use crate::load::sse;
 
 /// The numbers of connections at which memory is measured.
-const IDLE: (usize, usize) = (2000, 8000);
+const IDLE: (usize, usize) = (1000, 4000);
 const MAX_IDLE_BYTES: f64 = 16_000.0;
 
 /// The clients of a fan-out, and of a drain.
