@@ -1,5 +1,6 @@
 //! What a request asks for: its topics, and where to begin in each.
 
+use http::HeaderValue;
 use serde_json::json;
 use wingbeat_phoenix::{events, shorten};
 use wingbeat_transport::Request;
@@ -46,7 +47,7 @@ impl Query {
         let last = params.get("last").unwrap_or("0");
         let last = last.parse().map_err(|_| QueryError::Last(shorten(last).into()))?;
         // A browser reconnects with the same URL, so the header field is newer than the parameter.
-        let header = request.head.headers.get("last-event-id").map(|id| id.as_bytes()).filter(|id| !id.is_empty());
+        let header = request.head.headers.get("last-event-id").map(HeaderValue::as_bytes).filter(|id| !id.is_empty());
         let id = EventId::read(header.or(params.get("last_event_id").map(str::as_bytes)).unwrap_or_default(), &topics);
         Ok((params, Self { topics, id, last }))
     }

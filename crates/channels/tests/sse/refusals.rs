@@ -87,7 +87,7 @@ fn limits_count_streams_and_make_the_client_try_again() {
         (
             |it| {
                 (it.config.transport.max_connections_per_address, it.config.transport.exempts_private_addresses) =
-                    (Some(2), false)
+                    (Some(2), false);
             },
             "topic=a",
             "too many connections from this address",
