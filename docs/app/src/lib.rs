@@ -83,6 +83,8 @@ mod pages {
     struct Sessions;
     #[doc = include_str!("../../guide/slow-clients.md")]
     struct SlowClients;
+    #[doc = include_str!("../../guide/sse.md")]
+    struct Sse;
     #[doc = include_str!("../../guide/supabase.md")]
     struct Supabase;
     #[doc = include_str!("../../guide/testing.md")]

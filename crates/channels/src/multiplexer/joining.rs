@@ -325,7 +325,13 @@ impl OpenSocket<'_> {
         done: Done,
         cx: &mut transport::Context<'_>,
     ) -> Option<Accepted> {
-        let refused = |refusal: Refusal| ("error", refusal.payload().cloned(), None);
+        // The status of a stream of server-sent events depends on the kind of the refusal, which its payload lacks.
+        let kind = match &done {
+            Done::Refused(refusal) if self.client.is_sse() => Some(refusal.status()),
+            _ => None,
+        };
+        let error = kind.as_ref().map_or("error", http::StatusCode::as_str);
+        let refused = |refusal: Refusal| (error, refusal.payload().cloned(), None);
         let (status, payload, accepted) = match done {
             Done::Joined(actor, reply, deaf_to) => ("ok", reply, Some((actor, deaf_to))),
             Done::Refused(refusal) => refused(refusal),

@@ -20,6 +20,7 @@ fn a_refusal_of_connect_or_of_a_join_has_its_status_and_its_reason() {
         let refused = json!({ "topic": "b:banned", "response": { "reason": "banned" } });
         assert_eq!(site.open("topic=a&topic=b:banned").refusal(), (403, refused));
         assert_eq!(site.noted(), "a closed", "{way:?}");
+        assert_eq!(site.open("topic=b:unknown").status, 401);
     }
 }
 
@@ -51,6 +52,7 @@ fn a_client_that_should_try_again_gets_200_and_keeps_its_id() {
         ("name=fatal", "{}", 0),
         ("topic=b:hasty", "rate_limited", 3_600_000),
         ("topic=b:later", "maintenance", 3_600_000),
+        ("topic=b:away", "no database", 0),
         ("topic=b:unlucky", "internal error", 0),
         ("topic=b:fatal", "join crashed", 0),
     ] {
