@@ -14,7 +14,6 @@ use wingbeat_phoenix::from_json;
 use wingbeat_transport::ResponseBody;
 
 use super::event_id::EventId;
-use super::frame::Frame;
 use super::serializer::remove_line_breaks;
 use crate::over_http::cors::{JSON, Response, bare};
 
@@ -53,17 +52,23 @@ struct Details {
     retry_after_ms: Option<u64>,
 }
 
-/// The payload of a reply. The status of a refused join is `error`, or an HTTP status such as `503`.
+/// The event with the reply to a join.
 #[derive(Deserialize)]
-pub(super) struct Reply<'a> {
-    #[serde(borrow)]
-    pub(super) response: &'a RawValue,
-    pub(super) status: &'a str,
+struct ReplyEvent {
+    payload: Reply,
+}
+
+#[derive(Deserialize)]
+struct Reply {
+    response: Box<RawValue>,
 }
 
 impl Refused {
-    /// The refusal of the join that `frame` replies to.
-    pub(super) fn of_join(frame: &Frame<'_>, Reply { response, status }: &Reply<'_>) -> Self {
+    /// The refusal of a join. `topic` is a JSON string, and `fields` are those that follow it in the reply's event. `status` is
+    /// `error`, or an HTTP status such as `503`.
+    pub(super) fn of_join(topic: &str, status: &str, fields: &[u8]) -> Self {
+        let event = format!(r#"{{"topic":{topic}{}"#, String::from_utf8_lossy(fields));
+        let Ok(ReplyEvent { payload: Reply { response } }) = from_json(&event) else { return Self::closed() };
         let Details { reason, retry_after_ms } = from_json(response.get()).unwrap_or_default();
         let is_temporary = retry_after_ms.is_some() || reason.is_some_and(|reason| TEMPORARY.contains(&&*reason));
         let status = if is_temporary {
@@ -71,7 +76,7 @@ impl Refused {
         } else {
             status.parse().unwrap_or(StatusCode::FORBIDDEN)
         };
-        let body = format!(r#"{{"topic":"{}","response":{response}}}"#, frame.topic).into();
+        let body = format!(r#"{{"topic":{topic},"response":{response}}}"#).into();
         Self { status, body, retry_after_ms: retry_after_ms.unwrap_or_default() }
     }
 

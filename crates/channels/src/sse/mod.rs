@@ -4,11 +4,11 @@
 //! and the heartbeats, and turns the messages that it gets into events. So rights, limits, histories, presence and
 //! draining work as with WebSockets.
 //!
-//! `worker → OneLineJson → MemoryClient → Frame → Translator → Stream → ResponseBody`
+//! `worker → OneLineJson → MemoryClient → Translator → Stream → ResponseBody`
 
 mod answer;
 mod event_id;
-mod frame;
+mod head;
 mod query;
 mod serializer;
 mod stream;
@@ -111,7 +111,7 @@ impl Streams {
         let worker = request.worker().unwrap_or_else(|| self.workers.next(request));
         let joins = query.joins();
         let translator = Translator::new(query.topics, query.id, self.unscope);
-        let stream = Stream::open(request, worker, opened, &joins, translator).map_err(not_opened)?;
+        let mut stream = Stream::open(request, worker, opened, &joins, translator).map_err(not_opened)?;
         stream.wait_for_joins().await?;
         Ok(answer::events(stream.into_body()))
     }

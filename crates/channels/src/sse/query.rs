@@ -52,15 +52,14 @@ impl Query {
         Ok((params, Self { topics, id, last }))
     }
 
-    /// The join of each topic. Both of its refs are the index of the topic.
+    /// The join of each topic. Its `join_ref` is the index of the topic.
     pub(super) fn joins(&self) -> Vec<String> {
         let join = |(index, topic): (usize, _)| {
             let mut history = json!({ "last": self.last });
             if let Some(at) = self.id.position(index) {
                 history["at"] = at.into();
             }
-            let reference = index.to_string();
-            json!([reference, reference, topic, events::JOIN, { events::HISTORY: history }]).to_string()
+            json!([index.to_string(), events::JOIN, topic, events::JOIN, { events::HISTORY: history }]).to_string()
         };
         self.topics.iter().enumerate().map(join).collect()
     }

@@ -1,13 +1,34 @@
 //! The messages to a stream. A broadcast is encoded once for all streams, so everything that an event needs is done here,
 //! except for its id.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use wingbeat_phoenix::{DecodeError, EncodeError, Message, Outgoing, Payload, Ref, Serializer, V2Json};
+use std::borrow::Cow;
+use std::io::Write as _;
 
-/// Version 2 of the protocol, in which each message is one line of text. A binary payload is a string of base64.
+use base64::display::Base64Display;
+use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize;
+use serde_json::json;
+use wingbeat_phoenix::{DecodeError, EncodeError, Message, Outgoing, Payload, Ref, Serializer, V2Json, events};
+
+use super::head::{Head, Kind};
+
+/// Reads version 2 of the protocol, and writes each message as one line of text with a [`Head`]. A binary payload is a
+/// string of base64.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OneLineJson;
+
+/// The payload of `phx_history`, and the response to a heartbeat.
+#[derive(Default, Deserialize)]
+struct Place {
+    #[serde(default)]
+    at: String,
+    state: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+struct Question {
+    id: u64,
+}
 
 impl Serializer for OneLineJson {
     fn decode_text<'a>(&self, text: &'a str, scratch: &'a mut Vec<u8>) -> Result<Message<'a>, DecodeError> {
@@ -31,23 +52,69 @@ impl Serializer for OneLineJson {
     }
 
     fn encode_at(&self, outgoing: &Outgoing<'_>, position: &Ref<'_>, output: &mut Vec<u8>) -> Result<(), EncodeError> {
-        let (start, mut outgoing, empty) = (output.len(), outgoing.clone(), Payload::empty());
-        let payload = match &mut outgoing {
-            Outgoing::Push { payload, .. } | Outgoing::Broadcast { payload, .. } => Some(payload),
-            Outgoing::Reply { payload, .. } => payload.as_mut(),
-            Outgoing::Close { .. } | Outgoing::Error { .. } => None,
-        };
-        // Version 2 has only objects as payloads in text, so the string takes the place of an empty one.
-        let binary = payload.filter(|payload| payload.is_binary()).map(|payload| std::mem::replace(payload, &empty));
-        V2Json.encode_at(&outgoing, position, output)?;
-        if let Some(Payload::Binary(bytes)) = binary {
-            // Only the status of a reply comes after the payload, and a quote in it would be escaped.
-            let place: &[u8] = if matches!(outgoing, Outgoing::Reply { .. }) { b"{},\"status\"" } else { b"{}]" };
-            let at = output.windows(place.len()).rposition(|window| window == place).expect("the payload is written");
-            output.splice(at..at + 2, format!("\"{}\"", STANDARD.encode(bytes)).into_bytes());
+        let start = output.len();
+        match *outgoing {
+            Outgoing::Push { topic, event, payload, .. } | Outgoing::Broadcast { topic, event, payload } => {
+                write_event(topic, event, payload, position, output);
+            }
+            Outgoing::Reply { ref message_ref, topic, status, payload, .. } => {
+                let (topic, empty) = (topic.as_str().unwrap_or_default(), Payload::empty());
+                write_reply(topic, &message_ref.to_text(), status, payload.unwrap_or(&empty), output);
+            }
+            Outgoing::Close { topic, .. } => write_event(topic, events::CLOSE, &Payload::empty(), position, output),
+            Outgoing::Error { topic, reason, .. } => {
+                write_event(topic, events::ERROR, &Payload::json(&json!({ "reason": reason }))?, position, output);
+            }
         }
         remove_line_breaks(&mut output[start..]);
         Ok(())
+    }
+}
+
+fn write_event(topic: &str, event: &str, payload: &Payload, position: &Ref<'_>, output: &mut Vec<u8>) {
+    let (kind, detail): (_, Cow<'_, str>) = match event {
+        events::ASK => (Kind::Question, payload.parse::<Question>().unwrap_or_default().id.to_string().into()),
+        events::EXPIRING => (Kind::Hidden, "".into()),
+        events::CLOSE | events::ERROR => (Kind::Last, "".into()),
+        events::HISTORY => {
+            let Place { at, state } = payload.parse().unwrap_or_default();
+            (if state.as_deref() == Some("new") { Kind::Start } else { Kind::History }, at.into())
+        }
+        _ => (Kind::Event, position.to_text()),
+    };
+    Head::write(kind, &detail, topic, output);
+    if kind.is_shown() {
+        output.extend_from_slice(br#","event":"#);
+        serde_json::to_writer(&mut *output, event).expect("a vector takes any bytes");
+        output.extend_from_slice(br#","payload":"#);
+        write_payload(payload, output);
+        output.push(b'}');
+    }
+}
+
+/// The ref of a stream's message is the name of its event.
+fn write_reply(topic: &str, message_ref: &str, status: &str, response: &Payload, output: &mut Vec<u8>) {
+    match message_ref {
+        events::JOIN => {
+            let (kind, shown) = if status == "ok" { (Kind::Accepted, "ok") } else { (Kind::Refused, "error") };
+            Head::write(kind, status, topic, output);
+            output.extend_from_slice(br#","event":"phx_reply","payload":{"response":"#);
+            write_payload(response, output);
+            write!(output, r#","status":"{shown}"}}}}"#).expect("a vector takes any bytes");
+        }
+        events::HEARTBEAT => {
+            Head::write(Kind::Heartbeat, &response.parse::<Place>().unwrap_or_default().at, topic, output);
+        }
+        _ => Head::write(Kind::Hidden, "", topic, output),
+    }
+}
+
+fn write_payload(payload: &Payload, output: &mut Vec<u8>) {
+    match payload {
+        Payload::Json(json) => output.extend_from_slice(json.get().as_bytes()),
+        Payload::Binary(bytes) => {
+            write!(output, "\"{}\"", Base64Display::new(bytes, &STANDARD)).expect("a vector takes any bytes");
+        }
     }
 }
 

@@ -1,21 +1,21 @@
-//! Turns the messages of a connection into events, and keeps their id. It does no IO.
+//! Turns the messages of a connection into events, piece by piece, and keeps their id. It does no IO.
 //!
 //! An id is in the same event as the message that has moved it. A client drops an event that is cut off, and so keeps the
 //! id of the last message that it has got.
 
 use std::borrow::Cow;
+use std::io::{BufRead as _, Read as _, Write as _};
 
-use serde::Deserialize;
 use serde_json::json;
 use wingbeat_phoenix::{events, from_json};
 use wingbeat_websocket::{CloseCode, CloseFrame};
 
-use super::answer::{Refused, Reply, write_retry};
+use super::answer::{Refused, write_retry};
 use super::event_id::{EventId, UNKNOWN};
-use super::frame::Frame;
+use super::head::{END_OF_HEAD, Head, Kind};
 
-/// Its ref is not the index of a topic.
-pub(super) const HEARTBEAT: &str = r#"[null,"heartbeat","phoenix","heartbeat",{}]"#;
+/// The translator stops when its output has this size.
+pub(super) const PIECE_BYTES: usize = 16 << 10;
 
 /// [`Socket::unscope`](crate::Socket::unscope).
 pub(super) type Unscope = fn(&str) -> &str;
@@ -26,8 +26,14 @@ pub(super) struct Translator {
     /// The client does not have the current id.
     has_new_id: bool,
     unscope: Unscope,
-    /// The events that are not sent yet.
+    /// The beginning of a head whose end has not come yet.
+    head: Vec<u8>,
+    /// The kind of the message whose head is read, and whose end has not come yet.
+    current: Option<Kind>,
+    /// The events that are not sent yet. The last one may be incomplete.
     pub(super) output: Vec<u8>,
+    /// The messages for the server that are not sent yet.
+    pub(super) answers: Vec<String>,
     /// The last event is in the output.
     pub(super) has_ended: bool,
 }
@@ -58,41 +64,32 @@ pub(super) enum Awaited {
     Nothing,
 }
 
-/// The payload of `phx_history`, and the response to a heartbeat.
-#[derive(Default, Deserialize)]
-struct Place<'a> {
-    at: Option<&'a str>,
-    state: Option<&'a str>,
-}
-
 impl Translator {
     pub(super) fn new(topics: Vec<Box<str>>, id: EventId, unscope: Unscope) -> Self {
         let topics = topics.into_iter().map(|name| Followed { name, stage: Stage::Sent }).collect();
-        let mut output = Vec::new();
+        let (head, mut output, answers) = (Vec::new(), Vec::new(), Vec::new());
         write_retry(500, 2000, &mut output);
-        Self { topics, id, has_new_id: true, unscope, output, has_ended: false }
+        Self { topics, id, has_new_id: true, unscope, head, current: None, output, answers, has_ended: false }
     }
 
-    /// Looks at a message before the response begins. The first event then has the position at which each new topic starts,
-    /// so a client loses nothing if it gets only that event.
+    /// Looks at a complete message before the response begins. The first event then has the position at which each new topic
+    /// starts, so a client loses nothing if it gets only that event.
     ///
     /// # Errors
     /// The message refuses a join.
-    pub(super) fn preview(&mut self, text: &str) -> Result<Awaited, Refused> {
-        let mut name = String::new();
-        if let Some((frame, topic)) = self.read(text, &mut name) {
-            match (frame.event, topic, reply_in(&frame)) {
-                (_, _, Some(_)) if frame.reference == events::HEARTBEAT => return Ok(Awaited::Nothing),
-                (_, _, Some(reply)) => match self.join_of(&frame) {
-                    Some(_) if reply.status != "ok" => return Err(Refused::of_join(&frame, &reply)),
-                    Some(topic) => self.topics[topic].stage = Stage::Accepted,
-                    None => {}
-                },
-                (events::HISTORY, Some(topic), _) if self.topics[topic].stage == Stage::Accepted => {
+    pub(super) fn preview(&mut self, line: &[u8]) -> Result<Awaited, Refused> {
+        let mut parts = line.splitn(2, |byte| *byte == END_OF_HEAD);
+        if let (Some(head), Some(rest)) = (parts.next().and_then(Head::read), parts.next()) {
+            let (name, topic) = self.find(head.topic);
+            match (head.kind, topic) {
+                (Kind::Heartbeat, _) => return Ok(Awaited::Nothing),
+                (Kind::Refused, _) => return Err(Refused::of_join(&name, head.detail, rest)),
+                (Kind::Accepted, Some(topic)) => self.topics[topic].stage = Stage::Accepted,
+                (Kind::Start | Kind::History, Some(topic)) if self.topics[topic].stage == Stage::Accepted => {
                     self.topics[topic].stage = Stage::Placed;
                     // The position after a gap must wait for the event that reports the gap.
-                    if let Ok(Place { at: Some(at), state: Some("new") }) = from_json(frame.payload) {
-                        self.id.set(topic, at);
+                    if head.kind == Kind::Start {
+                        self.id.set(topic, head.detail);
                     }
                 }
                 _ => {}
@@ -105,71 +102,99 @@ impl Translator {
         })
     }
 
-    /// Writes the event for a message. Returns a message for the server, if it needs an answer.
-    pub(super) fn handle_message(&mut self, text: &str) -> Option<String> {
-        let mut name = String::new();
-        let (frame, topic) = self.read(text, &mut name).filter(|_| !self.has_ended)?;
-        match frame.event {
-            events::ASK => return Some(refuse_question(&frame, topic)),
-            events::EXPIRING => {}
-            events::REPLY => self.handle_reply(frame),
-            events::HISTORY => {
-                if let (Some(topic), Ok(Place { at: Some(at), .. })) = (topic, from_json(frame.payload)) {
-                    self.topics[topic].stage = Stage::Placed;
-                    self.move_to(topic, at);
-                }
-                self.write(&frame);
-            }
-            events::CLOSE | events::ERROR => self.end_with(&frame),
-            _ => {
-                if let Some(topic) = topic.filter(|_| !frame.reference.is_empty()) {
-                    self.move_to(topic, frame.reference);
-                }
-                self.write(&frame);
-            }
-        }
-        None
+    /// Whether the translator takes more input now.
+    pub(super) fn has_space(&self) -> bool {
+        self.output.len() < PIECE_BYTES && !self.has_ended
     }
 
-    /// The connection has ended. A client that only has to come back gets no event.
+    /// Translates the next bytes of the messages, which may end anywhere. Returns how many of them it has used.
+    pub(super) fn handle_input(&mut self, input: &[u8]) -> usize {
+        // Enough for most events, which then need one allocation.
+        self.output.reserve(PIECE_BYTES.min(input.len() * 3 / 2 + 32 * self.topics.len()));
+        let mut rest = input;
+        while !rest.is_empty() && self.has_space() {
+            match self.current {
+                None => self.read_head(&mut rest),
+                Some(kind) => self.pass_on(kind, &mut rest),
+            }
+        }
+        input.len() - rest.len()
+    }
+
+    /// The connection has ended. A client that only has to come back gets no event. The server closes a connection that has
+    /// not been heard for a long time with 1002.
     pub(super) fn handle_close(&mut self, close: &CloseFrame) {
-        let is_routine =
-            [CloseCode::SERVICE_RESTART, CloseCode::TRY_AGAIN_LATER, CloseCode::ABNORMAL].contains(&close.code());
-        if !is_routine && !self.has_ended {
+        let routine =
+            [CloseCode::SERVICE_RESTART, CloseCode::TRY_AGAIN_LATER, CloseCode::ABNORMAL, CloseCode::PROTOCOL_ERROR];
+        if !routine.contains(&close.code()) && !self.has_ended && self.current.is_none() {
             let reason = if close.reason().is_empty() { "disconnected" } else { close.reason() };
-            let payload = &json!({ "code": u16::from(close.code()), "reason": reason }).to_string();
-            self.write(&Frame { reference: "", topic: events::PHOENIX, event: events::CLOSE, payload });
+            let payload = json!({ "code": u16::from(close.code()), "reason": reason });
+            self.begin_event(r#""phoenix""#);
+            write!(self.output, ",\"event\":\"phx_close\",\"payload\":{payload}}}\n\n")
+                .expect("a vector takes any bytes");
         }
         self.has_ended = true;
     }
 
-    /// Writes a comment, so that proxies keep a quiet stream open.
+    /// Writes a comment, so that proxies keep a quiet stream open. A stream in the middle of an event is not quiet.
     pub(super) fn write_comment(&mut self) {
-        self.write_id();
-        self.output.extend_from_slice(b":\n\n");
+        if self.current.is_none() {
+            self.write_id();
+            self.output.extend_from_slice(b":\n\n");
+        }
     }
 
-    fn handle_reply(&mut self, frame: Frame<'_>) {
-        let Some(Reply { response, status }) = reply_in(&frame) else { return };
-        if frame.reference == events::HEARTBEAT {
-            return self.handle_position(from_json(response.get()).unwrap_or_default());
+    fn read_head(&mut self, input: &mut &[u8]) {
+        let Some(end) = input.iter().position(|byte| *byte == END_OF_HEAD) else {
+            return self.head.extend_from_slice(std::mem::take(input));
+        };
+        let joined;
+        let mut bytes = &input[..end];
+        if !self.head.is_empty() {
+            joined = [&std::mem::take(&mut self.head), bytes].concat();
+            bytes = &joined;
         }
-        let Some(topic) = self.join_of(&frame) else { return };
-        if status != "ok" {
-            return self
-                .end_with(&Frame { payload: &format!(r#"{{"response":{response},"status":"error"}}"#), ..frame });
+        let head = Head::read(bytes).expect("the serializer has written the head");
+        self.handle_head(head);
+        (self.current, *input) = (Some(head.kind), &input[end + 1..]);
+    }
+
+    fn handle_head(&mut self, Head { kind, detail, topic }: Head<'_>) {
+        let (name, topic) = self.find(topic);
+        match (kind, topic) {
+            (Kind::Event, Some(topic)) if !detail.is_empty() => self.move_to(topic, detail),
+            (Kind::Start | Kind::History, Some(topic)) if !detail.is_empty() => {
+                self.topics[topic].stage = Stage::Placed;
+                self.move_to(topic, detail);
+            }
+            // The response has begun without this join. If it is cut before `phx_history`, the client must learn of a gap.
+            (Kind::Accepted, Some(topic)) if self.id.position(topic).is_none() => self.move_to(topic, UNKNOWN),
+            (Kind::Heartbeat, _) if !detail.is_empty() => self.handle_position(detail),
+            (Kind::Question, Some(topic)) => self.answers.push(refuse_question(topic, &name, detail)),
+            _ => {}
         }
-        // The response has begun without this join. If it is cut before `phx_history`, the client must learn of a gap.
-        if self.id.position(topic).is_none() {
-            self.move_to(topic, UNKNOWN);
+        if kind.is_shown() {
+            self.begin_event(&name);
         }
-        self.write(&frame);
+    }
+
+    /// Copies what follows a head, as far as the output has space. A message that is not shown has only its line break there.
+    fn pass_on(&mut self, kind: Kind, input: &mut &[u8]) {
+        if !kind.is_shown() {
+            (self.current, *input) = (None, &input[1..]);
+            return;
+        }
+        let space = PIECE_BYTES - self.output.len();
+        input.take(space as u64).read_until(b'\n', &mut self.output).expect("memory does not fail");
+        if self.output.ends_with(b"\n") {
+            self.output.push(b'\n');
+            (self.current, self.has_ended) = (None, matches!(kind, Kind::Last | Kind::Refused));
+        }
     }
 
     /// The reply to a heartbeat has one position for all topics with history. Without it, a client of a quiet topic would
     /// keep an old position, and be told of a gap when it comes back.
-    fn handle_position(&mut self, Place { at, .. }: Place<'_>) {
-        let Some(at) = at else { return };
+    fn handle_position(&mut self, at: &str) {
         for topic in 0..self.topics.len() {
             if self.topics[topic].stage == Stage::Placed && self.id.position(topic) != Some(UNKNOWN) {
                 self.move_to(topic, at);
@@ -181,41 +206,26 @@ impl Translator {
         }
     }
 
-    /// Splits a message, and finds its topic among those of the stream. The frame has the client's name of the topic, for
-    /// which it may need `name`.
-    fn read<'a>(&self, text: &'a str, name: &'a mut String) -> Option<(Frame<'a>, Option<usize>)> {
-        let frame = Frame::split(text)?;
-        let find = |name: &str| self.topics.iter().position(|topic| *topic.name == *name);
-        if !frame.topic.contains('\\') {
-            let topic = (self.unscope)(frame.topic);
-            return Some((Frame { topic, ..frame }, find(topic)));
-        }
-        let quoted = format!("\"{}\"", frame.topic);
-        let scoped: Cow<'_, str> = from_json(&quoted).ok()?;
-        let topic = (self.unscope)(&scoped);
-        *name = json!(topic).to_string();
-        Some((Frame { topic: &name[1..name.len() - 1], ..frame }, find(topic)))
-    }
-
-    /// The topic whose join `reply` answers.
-    fn join_of(&self, reply: &Frame<'_>) -> Option<usize> {
-        reply.reference.parse().ok().filter(|index| *index < self.topics.len())
+    /// Returns the client's name for a topic, and its index among the topics of the stream. Both topics are JSON strings.
+    fn find<'a>(&self, topic: &'a str) -> (Cow<'a, str>, Option<usize>) {
+        let scoped: Cow<'_, str> = match topic.contains('\\') {
+            false => topic[1..topic.len() - 1].into(),
+            true => from_json(topic).unwrap_or_default(),
+        };
+        let name = (self.unscope)(&scoped);
+        let json = if name.len() == scoped.len() { topic.into() } else { json!(name).to_string().into() };
+        (json, self.topics.iter().position(|topic| *topic.name == *name))
     }
 
     fn move_to(&mut self, topic: usize, position: &str) {
         self.has_new_id |= self.id.set(topic, position);
     }
 
-    fn end_with(&mut self, frame: &Frame<'_>) {
-        self.write(frame);
-        self.has_ended = true;
-    }
-
-    fn write(&mut self, frame: &Frame<'_>) {
-        // Enough for most events, which then need one allocation.
-        self.output.reserve(frame.payload.len() + 128 + 32 * self.topics.len());
+    /// `topic` is a JSON string.
+    fn begin_event(&mut self, topic: &str) {
         self.write_id();
-        frame.write(&mut self.output);
+        self.output.extend_from_slice(br#"data: {"topic":"#);
+        self.output.extend_from_slice(topic.as_bytes());
     }
 
     fn write_id(&mut self) {
@@ -225,53 +235,80 @@ impl Translator {
     }
 }
 
-fn reply_in<'a>(frame: &Frame<'a>) -> Option<Reply<'a>> {
-    (frame.event == events::REPLY).then(|| from_json(frame.payload).ok())?
-}
-
-/// The answer to a question, so that the server does not wait for one that cannot come.
-fn refuse_question(question: &Frame<'_>, topic: Option<usize>) -> String {
-    #[derive(Default, Deserialize)]
-    struct Question {
-        id: u64,
-    }
-    let Question { id } = from_json(question.payload).unwrap_or_default();
-    let response = json!({ "reason": "a client of server-sent events cannot answer" });
-    let (join_ref, payload) =
-        (json!(topic.map(|index| index.to_string())), json!({ "id": id, "status": "error", "response": response }));
-    format!(r#"[{join_ref},"answer","{}","phx_answer",{payload}]"#, question.topic)
+/// The answer to a question, so that the server does not wait for one that cannot come. `topic` is a JSON string.
+fn refuse_question(join_ref: usize, topic: &str, id: &str) -> String {
+    let (event, response) = (events::ANSWER, json!({ "reason": "a client of server-sent events cannot answer" }));
+    format!(r#"["{join_ref}","{event}",{topic},"{event}",{{"id":{id},"status":"error","response":{response}}}]"#)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use serde_json::Value;
+    use wingbeat_phoenix::{Name, Outgoing, Payload, Ref, Serializer as _};
 
-    /// The output for `messages` after the line `retry`, and the answers to the server.
-    fn translate(messages: &[&str]) -> (String, Vec<String>) {
+    use super::*;
+    use crate::sse::OneLineJson;
+
+    fn line(outgoing: &Outgoing<'_>, position: &Value) -> Vec<u8> {
+        let (position, mut line) = (serde_json::value::to_raw_value(position).unwrap(), Vec::new());
+        OneLineJson.encode_at(outgoing, &Ref::from_raw(&position), &mut line).unwrap();
+        line.push(b'\n');
+        line
+    }
+
+    fn event(topic: &str, event: &str, payload: &Value, position: &Value) -> Vec<u8> {
+        line(&Outgoing::Broadcast { topic, event, payload: &Payload::json(payload).unwrap() }, position)
+    }
+
+    /// The output after the line `retry` for input in pieces of `size`, and the answers to the server. A comment is due
+    /// after each piece.
+    fn translate(lines: &[Vec<u8>], size: usize) -> (String, Vec<String>) {
         let topics = vec![Box::from("a")];
         let id = EventId::read(b"", &topics);
         let mut translator = Translator::new(topics, id, |topic| topic.strip_prefix("tenant/").unwrap_or(topic));
         translator.output.clear();
-        let answers = messages.iter().filter_map(|text| translator.handle_message(text)).collect();
-        (String::from_utf8(translator.output).unwrap(), answers)
+        let mut output = Vec::new();
+        for mut piece in lines.concat().chunks(size) {
+            while !piece.is_empty() {
+                piece = &piece[translator.handle_input(piece)..];
+                assert!(translator.output.len() < PIECE_BYTES + 100);
+                translator.write_comment();
+                output.append(&mut translator.output);
+            }
+        }
+        let output = String::from_utf8(output).unwrap();
+        (output.split_inclusive("\n\n").filter(|block| *block != ":\n\n").collect(), translator.answers)
     }
 
     #[test]
     fn a_question_gets_an_error_and_the_client_sees_neither_it_nor_the_reply() {
-        let (output, answers) = translate(&[
-            r#"["0",null,"a","phx_ask",{"id":7,"event":"confirm","payload":{}}]"#,
-            r#"["0","answer","a","phx_reply",{"response":{"reason":"rate_limited"},"status":"error"}]"#,
-            r#"[null,null,"phoenix","phx_expiring",{"expires_in_ms":1}]"#,
-        ]);
+        let (topic, message_ref) = (&Name::from("a"), Ref::NULL);
+        let reply = Outgoing::Reply { join_ref: Ref::NULL, message_ref, topic, status: "error", payload: None };
+        let lines = [
+            event("a", events::ASK, &json!({ "id": 7, "event": "confirm", "payload": {} }), &Value::Null),
+            line(&reply, &Value::Null),
+            event("phoenix", events::EXPIRING, &json!({ "expires_in_ms": 1 }), &Value::Null),
+        ];
+        let (output, answers) = translate(&lines, 1000);
         let reason = json!({ "reason": "a client of server-sent events cannot answer" });
-        let expected = json!(["0", "answer", "a", "phx_answer", { "id": 7, "status": "error", "response": reason }]);
-        assert_eq!((&*output, answers), ("", vec![expected.to_string()]));
+        let answer = json!(["0", "phx_answer", "a", "phx_answer", { "id": 7, "status": "error", "response": reason }]);
+        let answers = Vec::from_iter(answers.iter().map(|answer| serde_json::from_str::<Value>(answer).unwrap()));
+        assert_eq!((&*output, answers), ("", vec![answer]));
     }
 
     #[test]
-    fn events_have_the_name_by_which_the_client_knows_the_topic() {
-        let (output, _) = translate(&[r#"[null,"@1.2.3","tenant/a","e",{}]"#, r#"[null,null,"tenant/\"b","e",{}]"#]);
-        let data = |topic| format!("data: {{\"topic\":\"{topic}\",\"event\":\"e\",\"payload\":{{}}}}\n\n");
-        assert_eq!(output, format!("id: 296230c0@1.2.3\n{}{}", data("a"), data("\\\"b")));
+    fn input_in_pieces_of_every_size_gives_the_same_events_with_the_clients_names_of_the_topics() {
+        let large = json!({ "text": "é".repeat(20_000) });
+        let lines = [
+            event("tenant/a", "e", &large, &json!("@1.2.3")),
+            event("a", events::EXPIRING, &json!({}), &Value::Null),
+            event("tenant/\"\tb", "e", &json!({}), &Value::Null),
+        ];
+        let data =
+            |topic, payload| format!("data: {{\"topic\":\"{topic}\",\"event\":\"e\",\"payload\":{payload}}}\n\n");
+        let expected = format!("id: 296230c0@1.2.3\n{}{}", data("a", large), data("\\\"\\tb", json!({})));
+        for size in (1..40).chain([1000, PIECE_BYTES, 100_000]) {
+            assert!(translate(&lines, size).0 == expected, "in pieces of {size}");
+        }
     }
 }

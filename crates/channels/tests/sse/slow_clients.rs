@@ -1,4 +1,4 @@
-//! Clients that read nothing. A server with 16 MiB of memory has 4 MiB for output, of which copies may take 2 MiB.
+//! Clients that read slowly, or nothing. A server with 16 MiB of memory has 4 MiB for output.
 
 use std::time::Duration;
 
@@ -62,15 +62,28 @@ fn all_streams_get_a_broadcast_whose_copies_would_exceed_the_budget() {
 }
 
 #[test]
-fn a_stream_that_keeps_its_copy_while_another_waits_is_ended() {
-    let (site, clock) = start(Way::Http2);
-    let (_stalled, mut reader) = (site.follow("topic=a"), site.follow("topic=b"));
-    broadcast(&site, "a", 1, 900_000);
-    clock.advance(Duration::ZERO);
-    broadcast(&site, "b", 2, 900_000);
-    clock.advance(Duration::from_secs(16));
-    assert_eq!(site.noted(), "a closed");
-    assert_eq!(reader.next().payload["n"], 2);
+fn streams_that_are_not_read_share_a_large_broadcast_and_do_not_delay_another() {
+    for way in [Way::Http11, Way::Http2] {
+        let (site, _clock) = start(way);
+        let _stalled = [(); 20].map(|()| site.follow("topic=a"));
+        let mut reader = site.follow("topic=a");
+        broadcast(&site, "a", 1, 3_000_000);
+        broadcast(&site, "a", 2, 0);
+        assert_eq!([(); 2].map(|()| reader.next().payload["n"].take()), [1, 2], "{way:?}");
+    }
+}
+
+#[test]
+fn a_client_that_reads_steadily_gets_messages_that_take_long() {
+    let site = Site::start();
+    let clock = Clock::pause(site.running.workers());
+    let mut reader = site.follow("topic=a");
+    (0..3).for_each(|n| broadcast(&site, "a", n, 4_000_000));
+    // Each read takes at most 16 KiB, so a message takes at least 24 s.
+    while reader.parser.events.len() < 3 {
+        assert!(reader.read().unwrap(), "the stream has ended");
+        clock.advance(Duration::from_millis(100));
+    }
 }
 
 #[test]

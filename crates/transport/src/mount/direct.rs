@@ -79,7 +79,7 @@ impl Workers {
         adoption.post(self, worker, ()).map_err(|_| OpenError::Closed)
     }
 
-    /// For long polling and server-sent events: counts the memory of `client` in the server's budgets. If it holds too much, `end` is called
+    /// For long polling: counts the memory of `client` in the server's budgets. If it holds too much, `end` is called
     /// with the name of the limit, and must drop the client soon. Any thread may call `end`, with any lock held.
     #[doc(hidden)]
     pub fn count_memory_of(&self, client: &MemoryClient, end: impl Fn(&'static str) + Send + Sync + 'static) {

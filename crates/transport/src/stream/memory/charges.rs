@@ -1,5 +1,4 @@
-//! Counts the memory of a long-poll session in the budgets of its server. A stream of server-sent events counts as a
-//! session whose poll is always open.
+//! Counts the memory of a long-poll session in the budgets of its server.
 //!
 //! Each session has its own copy of a broadcast. If the copies take much memory, messages are copied only for a poll
 //! that waits for them, and large ones for one poll after another. Until then they stay in the worker's store, where all

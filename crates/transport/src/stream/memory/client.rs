@@ -187,6 +187,12 @@ impl MemoryClient {
         });
     }
 
+    /// Call this before the connection opens. The client then receives what the worker writes as it comes, in binary
+    /// pieces, with a line break after each message. So it never holds a whole copy of a large message.
+    pub fn receive_as_lines(&self) {
+        self.0.lock().takes_lines = true;
+    }
+
     /// Waits until nothing more will come from the server, even if the client is dropped meanwhile. It takes the place
     /// of the task that waits for space or a Pong.
     pub fn until_closed(&self) -> impl Future<Output = ()> + Send + use<> {

@@ -6,7 +6,9 @@ use std::task::{Context, Waker};
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use wingbeat_websocket::{self as websocket, CloseCode, CloseFrame, Limits, OwnedMessage, Received, Role};
+use wingbeat_websocket::{
+    self as websocket, CloseCode, CloseFrame, Limits, OwnedMessage, ProtocolError, Received, ReceivedFragment, Role,
+};
 
 use super::charges::Charges;
 use crate::send_error::SendError;
@@ -27,6 +29,8 @@ pub(super) struct State {
     pub(super) unfinished: Vec<u8>,
     pub(super) messages: VecDeque<OwnedMessage>,
     pub(super) waiting_bytes: usize,
+    /// See [`MemoryClient::receive_as_lines`](super::MemoryClient::receive_as_lines).
+    pub(super) takes_lines: bool,
     pub(super) pings: u64,
     pub(super) pongs: u64,
     /// The client has sent a message after its last Ping.
@@ -38,7 +42,7 @@ pub(super) struct State {
     /// The worker has dropped its end.
     pub(super) is_over: bool,
     pub(super) transfer: Option<Transfer>,
-    /// Set for long polling and server-sent events.
+    /// Set for long polling.
     pub(super) charges: Option<Box<Charges>>,
     pub(super) worker: Option<Waker>,
     pub(super) receiver: Option<Waker>,
@@ -99,6 +103,7 @@ impl State {
             unfinished: Vec::new(),
             messages: VecDeque::new(),
             waiting_bytes: 0,
+            takes_lines: false,
             pings: 0,
             pongs: 0,
             has_news: false,
@@ -153,33 +158,52 @@ impl State {
     pub(super) fn handle_bytes(&mut self, bytes: &[u8]) {
         let mut input = mem::take(&mut self.unfinished);
         input.extend_from_slice(bytes);
-        let mut used = 0;
+        let (mut used, mut lines) = (0, Vec::with_capacity(if self.takes_lines { input.len() + 1 } else { 0 }));
         while used < input.len() {
-            let (count, received) = match self.protocol.handle_input(&mut input[used..], &mut self.unread) {
-                Ok((0, None)) => break,
-                Ok(taken) => taken,
+            match self.decode(&mut input[used..], &mut lines) {
+                Ok(0) => break,
+                Ok(count) => used += count,
                 Err(error) => {
                     tracing::error!(%error, "a worker broke the protocol");
                     self.has_hung_up = true;
                     return;
                 }
-            };
-            used += count;
-            match received {
-                Some(Received::Text(text)) => self.keep(OwnedMessage::Text(text.into_owned())),
-                Some(Received::Binary(bytes)) => self.keep(OwnedMessage::Binary(bytes.into_owned())),
-                Some(Received::Pong(payload)) => {
-                    self.pongs = payload.as_ref().try_into().map_or(self.pongs, u64::from_be_bytes);
-                }
-                Some(Received::Close(frame)) => {
-                    self.closed = Some(frame.unwrap_or_else(|| CloseFrame::new(CloseCode::NO_STATUS, "")));
-                }
-                Some(Received::Ping(_)) | None => {}
             }
+        }
+        if !lines.is_empty() {
+            self.keep(OwnedMessage::Binary(lines));
         }
         input.drain(..used);
         self.unfinished = input;
         self.unfinished.shrink_to_fit();
+    }
+
+    /// Decodes the next part of `input`, and returns its size. If the client takes lines, payloads go to `lines`.
+    fn decode(&mut self, input: &mut [u8], lines: &mut Vec<u8>) -> Result<usize, ProtocolError> {
+        let (count, received) = match self.takes_lines {
+            false => self.protocol.handle_input(input, &mut self.unread)?,
+            true => match self.protocol.handle_fragment(false, input, &mut self.unread)? {
+                (count, Some(ReceivedFragment::Fragment(part))) => {
+                    lines.extend_from_slice(part.bytes());
+                    lines.extend(part.is_final.then_some(b'\n'));
+                    (count, None)
+                }
+                (count, Some(ReceivedFragment::Control(control))) => (count, Some(control)),
+                (count, None) => (count, None),
+            },
+        };
+        match received {
+            Some(Received::Text(text)) => self.keep(OwnedMessage::Text(text.into_owned())),
+            Some(Received::Binary(bytes)) => self.keep(OwnedMessage::Binary(bytes.into_owned())),
+            Some(Received::Pong(payload)) => {
+                self.pongs = payload.as_ref().try_into().map_or(self.pongs, u64::from_be_bytes);
+            }
+            Some(Received::Close(frame)) => {
+                self.closed = Some(frame.unwrap_or_else(|| CloseFrame::new(CloseCode::NO_STATUS, "")));
+            }
+            Some(Received::Ping(_)) | None => {}
+        }
+        Ok(count)
     }
 
     fn keep(&mut self, message: OwnedMessage) {
