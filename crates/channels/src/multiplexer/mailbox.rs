@@ -74,8 +74,6 @@ pub(super) struct Mailbox {
     dropped: u64,
     /// The log has a line about the first of them.
     is_logged: bool,
-    /// One of the items will end the channel: a leave of its client, or a [`Notification::End`].
-    has_end: bool,
 }
 
 impl Mailbox {
@@ -104,13 +102,17 @@ impl Mailbox {
         self.left_at = (self.leaves > 0).then(Instant::now);
     }
 
-    /// Notes that the last item will end the channel.
-    pub(super) fn note_end(&mut self) {
-        self.has_end = true;
-    }
-
-    pub(super) fn has_end(&self) -> bool {
-        self.has_end
+    /// Whether an item will end the channel `instance`: a leave whose `join_ref` is current, or a
+    /// [`Notification::End`]. The search begins at the back, because little follows an end.
+    pub(super) fn has_end(&self, instance: u32, is_current: impl Fn(&Ref<'_>) -> bool) -> bool {
+        self.items.iter().rev().any(|item| match item {
+            MailboxItem::Message(message) => {
+                self.leaves > 0 && is(message, events::LEAVE) && is_current(&message.to_message("").join_ref)
+            }
+            MailboxItem::Notification(to, notification) => {
+                *to == instance && matches!(notification, Notification::End(_))
+            }
+        })
     }
 
     /// Adds a notification if there is space for it; there always is for an alarm, a failure or a renewal. The first
@@ -229,11 +231,9 @@ impl Mailbox {
                 // The channel makes progress, so the next leave gets its own time.
                 if leaves > 0 {
                     self.restart_leave();
-                    self.has_end &= self.leaves > 0;
                 }
             }
-            MailboxItem::Notification(_, Notification::End(_)) => self.has_end &= self.leaves > 0,
-            MailboxItem::Notification(_, Notification::Alarm(_) | Notification::Renewal) => {}
+            MailboxItem::Notification(_, Notification::Alarm(_) | Notification::End(_) | Notification::Renewal) => {}
             MailboxItem::Notification(_, notification) => {
                 self.infos -= 1;
                 self.broadcast_bytes -= notification.broadcast_bytes();
@@ -255,7 +255,6 @@ impl Mailbox {
         earlier.broadcast_bytes += self.broadcast_bytes;
         earlier.dropped += self.dropped;
         earlier.is_logged |= self.is_logged;
-        earlier.has_end |= self.has_end;
         *self = earlier;
     }
 

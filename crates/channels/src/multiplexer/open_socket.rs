@@ -235,10 +235,8 @@ impl OpenSocket<'_> {
     /// Call this when the end of a channel has entered its mailbox. The client will answer no more questions, so the
     /// callback must not wait for one.
     pub(super) fn expect_end(&mut self, index: usize) {
-        let Stage::Busy(busy) = &mut self.slots[index].stage else { return };
-        busy.mailbox.note_end();
-        let instance = busy.instance;
-        self.end_questions(instance);
+        let Stage::Busy(busy) = &self.slots[index].stage else { return };
+        self.end_questions(busy.instance);
     }
 
     /// Refuses a message beyond a limit that the application has set for waiting messages.

@@ -47,7 +47,7 @@ impl OpenSocket<'_> {
         let Some(index) = self.slots.find_instance(question.instance) else { return };
         let slot = &self.slots[index];
         let (is_joining, is_ending) = match &slot.stage {
-            Stage::Busy(busy) => (matches!(busy.activity, Activity::Joining(_)), busy.mailbox.has_end()),
+            Stage::Busy(busy) => (matches!(busy.activity, Activity::Joining(_)), busy.has_end()),
             _ => (false, false),
         };
         let is_member = is_joining || slot.join().is_some();

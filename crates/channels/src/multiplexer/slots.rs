@@ -125,6 +125,12 @@ impl Busy {
         self.message_bytes() + self.mailbox.messages() * MESSAGE_OVERHEAD_BYTES
     }
 
+    /// Whether the end of this channel waits in the mailbox.
+    pub(super) fn has_end(&self) -> bool {
+        let Some(join_ref) = self.activity.join_ref() else { return false };
+        self.mailbox.has_end(self.instance, |given| join_ref.accepts(given))
+    }
+
     /// Empties the mailbox, and returns the events and infos for this channel.
     pub(super) fn take_work(&mut self) -> VecDeque<QueuedWork> {
         let Some(join_ref) = self.activity.join_ref() else { return VecDeque::new() };

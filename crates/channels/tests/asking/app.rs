@@ -24,7 +24,7 @@ pub(crate) struct App {
     /// Those of the latest join.
     handle: Mutex<Option<ChannelHandle>>,
     pub(crate) recipient: Mutex<Option<Recipient>>,
-    /// A join with `"waits": true` takes a permit.
+    /// A join with `"waits": true` takes a permit, and so does `terminate` after `"waits_at_end": true`.
     pub(crate) gate: Semaphore,
 }
 
@@ -85,6 +85,7 @@ impl Socket for User {
 /// The payload of the join says what it does besides.
 struct Asking {
     asks_at_end: bool,
+    waits_at_end: bool,
 }
 
 impl Channel for Asking {
@@ -110,7 +111,8 @@ impl Channel for Asking {
         if does("waits") {
             app.gate.acquire().await.expect("the gate stays").forget();
         }
-        if does("refuses") { Err(Refusal::plain()) } else { Ok(Self { asks_at_end: does("asks_at_end") }.into()) }
+        let channel = Self { asks_at_end: does("asks_at_end"), waits_at_end: does("waits_at_end") };
+        if does("refuses") { Err(Refusal::plain()) } else { Ok(channel.into()) }
     }
 
     async fn handle_in(&mut self, RawEvent { event, payload }: RawEvent, cx: &mut Context<Self>) -> Outcome {
@@ -138,6 +140,9 @@ impl Channel for Asking {
     }
 
     async fn terminate(&mut self, _: Reason, cx: &mut Context<Self>) {
+        if self.waits_at_end {
+            cx.state().gate.acquire().await.expect("the gate stays").forget();
+        }
         if self.asks_at_end {
             cx.state().clone().note(cx.ask("q", ())).await;
         }

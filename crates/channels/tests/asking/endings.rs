@@ -107,6 +107,35 @@ async fn a_join_that_waits_behind_a_leave_can_ask_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_join_that_waits_with_its_leave_behind_another_join_cannot_ask() {
+    let scene = Scene::start().await;
+    scene.send(json!(["1", "1", "doc:1", "phx_join", { "waits": true }]));
+    scene.send(json!(["2", "2", "doc:1", "phx_join", {}]));
+    scene.send(json!(["2", "3", "doc:1", "ask", {}]));
+    scene.send(json!(["2", "4", "doc:1", "phx_leave", {}]));
+    scene.settle().await;
+    scene.app.gate.add_permits(1);
+    assert_eq!(scene.notes().await, [ENDED]);
+    assert!(!events(&scene.messages().await).contains(&"phx_ask"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_leave_of_a_replaced_join_does_not_fail_a_question_of_the_new_one() {
+    let scene = Scene::start().await;
+    scene.send(json!(["1", "1", "doc:1", "phx_join", { "waits_at_end": true }]));
+    scene.send(json!(["2", "2", "doc:1", "phx_join", { "waits": true }]));
+    scene.send(json!(["1", "3", "doc:1", "phx_leave", {}]));
+    scene.settle().await;
+    scene.app.gate.add_permits(1);
+    scene.settle().await;
+    scene.ask();
+    assert_eq!(scene.notes().await, [""; 0]);
+    scene.app.gate.add_permits(1);
+    let question = scene.messages().await.pop().unwrap();
+    assert_eq!((&question[0], &question[3]), (&json!("2"), &json!("phx_ask")));
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_answer_does_not_count_once_the_node_knows_of_a_kick() {
     let scene = Scene::start().await;
     let (doc, other) = (scene.join("doc:1").await, scene.join("other:1").await);
