@@ -88,7 +88,8 @@ impl TestChannel {
     }
 
     /// Waits for the [question](crate::Context::ask) `event`, and answers it with the status and the payload of `reply`.
-    /// Returns the payload of the question. A question that the test does not answer times out.
+    /// Returns the payload of the question. A question that the test does not answer times out. A reply without a
+    /// payload gives the answer `null`, like a JavaScript handler that returns nothing.
     ///
     /// ```
     /// # use serde_json::json;
@@ -105,7 +106,8 @@ impl TestChannel {
     /// # Panics
     /// If no such question comes within 5 s, or the payload of `reply` is bytes.
     pub async fn answer(&self, event: &str, reply: Reply) -> Payload {
-        let Payload::Json(response) = &reply.payload.unwrap_or_else(Payload::empty) else {
+        let Payload::Json(response) = &reply.payload.unwrap_or_else(|| PayloadRef::Json(RawValue::NULL).to_payload())
+        else {
             panic!("expected JSON as the answer to {event:?}, got bytes")
         };
         let is_wanted = |frame: &Frame| {

@@ -278,3 +278,12 @@ async fn a_raw_channel_gets_every_message_but_an_awaited_answer() {
     raw.leave();
     assert_eq!(scene.notes().await, ["1", super::ENDED]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_kit_answers_null_for_a_reply_without_a_payload() {
+    let scene = Scene::start().await;
+    let doc = scene.join("doc:1").await;
+    scene.ask();
+    doc.answer("q", Reply::status("ok")).await;
+    assert_eq!(scene.notes().await, ["null"]);
+}
