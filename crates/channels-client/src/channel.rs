@@ -231,7 +231,8 @@ impl Channel {
     }
 
     /// Sets the handler for the server's question `event`, in place of an earlier one. The handler gets the payload of
-    /// the question, and the server gets its result. Only Wingbeat servers ask questions.
+    /// the question, and the server gets its result. Only Wingbeat servers ask questions. Set the handler before
+    /// [`join`](Self::join), because a question can follow the reply at once.
     ///
     /// ```no_run
     /// # fn example(channel: wingbeat_channels_client::Channel) {
@@ -246,8 +247,8 @@ impl Channel {
     /// ```
     ///
     /// The server gets an error with a `reason` if the handler fails or panics, if the payload does not fit `Q`, or if
-    /// there is no handler. The reason is the text of the error. If the channel has left or joined again before the
-    /// handler returns, the result is dropped.
+    /// there is no handler. The reason is the text of the error. When the join ends, for example by a leave or a lost
+    /// connection, the client drops the futures of its running handlers.
     ///
     /// Handlers run side by side on the socket's task, so they may wait, but must not block. While 256 handlers run, or
     /// their questions have 16 MiB, a further question gets the error `busy`.

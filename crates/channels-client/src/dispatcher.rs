@@ -19,7 +19,7 @@ use crate::param_source::ParamSource;
 use crate::questions::{Answer, Question, RunningHandlers};
 use crate::queue::{Queue, ReceivedEvent};
 use crate::session::{Action, ChannelId, Session};
-use crate::state::StateCell;
+use crate::state::{ChannelState, StateCell};
 use crate::system::{Instant, now};
 
 /// The capacity, in bytes, that a buffer keeps after a large message.
@@ -209,6 +209,9 @@ impl Dispatcher {
             Action::StateChanged(channel, state) => {
                 if let Some(entry) = self.channels.get(&channel) {
                     entry.state.set(state);
+                }
+                if state != ChannelState::Joined {
+                    self.handlers.cancel(channel);
                 }
             }
             Action::Joined(channel, answer) => self.with(channel, |listeners| listeners.handle_joined(&answer)),

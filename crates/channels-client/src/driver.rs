@@ -5,6 +5,7 @@
 
 use std::mem;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::future::OptionFuture;
@@ -24,18 +25,21 @@ use crate::inbox::{Command, Inbox, Responder};
 use crate::listeners::{ChannelListeners, SocketListener};
 use crate::options::{ClientSocketOptions, Transport};
 use crate::param_source::ParamSource;
+use crate::questions::Answer;
 use crate::retry_after;
 use crate::session::{Action, ChannelId, Fallback, OutgoingMessage, Policy, Session};
 use crate::state::{ChannelState, ConnectionEnd, SocketState};
-use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed};
+use crate::system::{BoxFuture, Hints, Instant, Timer, now, random_seed, sleep};
 
 /// How many replaced connections may still deliver their output in the background. Further ones are dropped at once.
 const MAX_RELEASED: usize = 4;
 /// How many renewals may wait for the application's functions. The client ignores further requests of the server.
 const MAX_RENEWING: usize = 4;
-/// How many bytes of joins, leaves, renewals and heartbeats may be added to an output that is full. A server that makes
-/// the client send more, and reads none of it, loses the connection.
+/// How many bytes of joins, leaves, renewals, heartbeats and refusals of questions may be added to an output that is
+/// full. A server that makes the client send more, and reads none of it, loses the connection.
 const MAX_EXCESS_BYTES: usize = 16 << 20;
+/// How often the driver looks whether the output has space for answers again. A browser has no event for that.
+const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) struct Driver {
     address: Arc<Address>,
@@ -145,6 +149,7 @@ impl Driver {
                 return;
             }
             let due = self.dispatcher.session.next_deadline().map(|deadline| timer.until(deadline));
+            let answers_wait = self.must_answers_wait();
             tokio::select! {
                 progress = self.connection.progress(), if self.pause.is_none() => self.handle_progress(progress),
                 Some(()) = OptionFuture::from(self.pause.as_mut()) => self.pause = None,
@@ -161,7 +166,8 @@ impl Driver {
                     self.dispatcher.session.handle_join_payload(channel, join, payload, now());
                 },
                 Some(payload) = self.renewing.next() => self.handle_renewal(payload),
-                Some(answer) = self.dispatcher.handlers.next() => self.dispatcher.send_answer(answer),
+                Some(answer) = self.dispatcher.handlers.next(), if !answers_wait => self.handle_answer(answer),
+                Some(()) = OptionFuture::from(answers_wait.then(|| sleep(SPACE_CHECK_INTERVAL))) => {}
                 Some(()) = self.released.next() => {}
                 () = hints.next() => {
                     self.report_connection();
@@ -250,6 +256,20 @@ impl Driver {
             session.note_backlog(self.queued_bytes.saturating_sub(waiting as u64), waiting);
             session.note_progress(connection.progress_at());
         }
+    }
+
+    /// Whether the handlers of questions must pause until the server has read more. They pause when the output is half
+    /// full, which leaves space for pushes: a push cannot wait, and its failure makes the channel join again.
+    fn must_answers_wait(&self) -> bool {
+        let ConnectionState::Open(connection) = &self.connection else { return false };
+        !self.dispatcher.handlers.is_empty() && connection.waiting_bytes() > self.options.max_buffered_bytes / 2
+    }
+
+    fn handle_answer(&mut self, answer: Answer) {
+        self.dispatcher.send_answer(answer);
+        self.run_actions();
+        // The answer has waited for space, so it is no excess, however large it is.
+        self.excess_bytes = 0;
     }
 
     /// After an error the connection stays, and the server asks again.

@@ -62,7 +62,7 @@ pub struct ClientSocketOptions {
     pub max_buffered_pushes: usize,
     /// How many bytes may wait to be written. Default: 16 MiB. A single message may be larger. Beyond the limit,
     /// pushes fail with [`BufferFull`](crate::PushError::BufferFull). Joins, leaves, renewals and heartbeats are still
-    /// sent.
+    /// sent. The [handlers of questions](crate::Channel::answer) pause while more than half of the limit is used.
     ///
     /// After such a failure, the channel refuses further pushes until its earlier ones have a reply or have timed out.
     /// Then it joins again. Otherwise the server's channel would get later pushes without the failed one.

@@ -1,5 +1,9 @@
 //! The questions of the server, and the handlers that work on their answers (protocol-extensions.md, "Questions").
 
+use std::mem;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use serde::{Deserialize, Serialize};
@@ -69,12 +73,25 @@ impl Answer {
     }
 }
 
+/// A handler that works on a question of `channel`.
+struct RunningHandler {
+    channel: ChannelId,
+    question_bytes: usize,
+    answer: BoxFuture<'static, Answer>,
+}
+
+impl Future for RunningHandler {
+    type Output = Answer;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answer> {
+        self.answer.as_mut().poll(cx)
+    }
+}
+
 /// The handlers that have not returned yet. They run side by side, because one may wait for a user.
 #[derive(Default)]
 pub(crate) struct RunningHandlers {
-    /// Each returns its answer, and the size of its question in bytes.
-    handlers: FuturesUnordered<BoxFuture<'static, (Answer, usize)>>,
-    bytes: usize,
+    handlers: FuturesUnordered<RunningHandler>,
 }
 
 impl RunningHandlers {
@@ -86,24 +103,42 @@ impl RunningHandlers {
         question: &Question<'_>,
         handler: Option<&mut Handler>,
     ) -> Option<Answer> {
-        let (id, bytes) = (question.id, question.payload.get().len());
+        let (id, question_bytes) = (question.id, question.payload.get().len());
         let answer = move |response| Answer { channel, join_ref, id, response };
         let Some(handler) = handler else { return Some(answer(Err("no handler".into()))) };
-        if self.handlers.len() >= MAX_RUNNING || self.bytes > 0 && self.bytes + bytes > MAX_RUNNING_BYTES {
+        let bytes: usize = self.handlers.iter().map(|running| running.question_bytes).sum();
+        if self.handlers.len() >= MAX_RUNNING || bytes > 0 && bytes + question_bytes > MAX_RUNNING_BYTES {
             return Some(answer(Err("busy".into())));
         }
         let mut running = None;
         call(|| running = Some(handler(PayloadRef::Json(question.payload))));
         let Some(running) = running else { return Some(answer(Err("the function panicked".into()))) };
-        self.bytes += bytes;
-        self.handlers.push(Box::pin(async move { (answer(call_async(|| running).await), bytes) }));
+        let answer = Box::pin(async move { answer(call_async(|| running).await) });
+        self.handlers.push(RunningHandler { channel, question_bytes, answer });
         None
+    }
+
+    /// Drops the handlers of `channel`, whose join has ended. Otherwise those that never return would use up the limits.
+    pub(crate) fn cancel(&mut self, channel: ChannelId) {
+        if self.handlers.iter().all(|running| running.channel != channel) {
+            return;
+        }
+        for running in mem::take(&mut self.handlers) {
+            if running.channel == channel {
+                // The application's destructors may panic.
+                call(|| drop(running));
+            } else {
+                self.handlers.push(running);
+            }
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.handlers.is_empty()
     }
 
     /// Waits for the next answer; `None` if no handler runs. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Option<Answer> {
-        let (answer, bytes) = self.handlers.next().await?;
-        self.bytes -= bytes;
-        Some(answer)
+        self.handlers.next().await
     }
 }

@@ -1,11 +1,14 @@
 //! Tests that the client answers the questions of the server, with a paused clock.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
 use tokio::sync::mpsc::unbounded_channel;
-use wingbeat_channels_client::{BoxError, Channel, RawEvent, Socket};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{sleep, timeout};
+use wingbeat_channels_client::{BoxError, Channel, ChannelState, RawEvent, Socket};
 
 use crate::support::{Client, Server};
 
@@ -34,7 +37,7 @@ fn error(id: usize, reason: &str) -> Value {
 
 /// Waits until the socket's task has handled all earlier commands and messages, and has sent nothing for them.
 async fn expect_silence(channel: &Channel, client: &mut Client) {
-    tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+    sleep(Duration::from_millis(1)).await;
     channel.push("mark", json!({}));
     client.expect("mark").await;
 }
@@ -107,11 +110,90 @@ async fn a_slow_handler_does_not_answer_the_question_of_a_later_join_or_connecti
         let (join_ref, _) = client.accept_join().await;
         ask(&mut client, &old_ref, 2, "unknown", json!("outdated")).await;
         ask(&mut client, &join_ref, 1, "slow", json!("new")).await;
-        gate.add_permits(1);
-        expect_silence(&channel, &mut client).await;
-        gate.add_permits(1);
+        gate.add_permits(2);
         assert_eq!(answer(&mut client).await, ok(1, "new"));
+        expect_silence(&channel, &mut client).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_end_of_a_join_drops_its_handlers_and_no_others() {
+    for ending in ["phx_error", "phx_close", "leave", "lost connection", "disconnect"] {
+        let (_server, mut client, socket) = Server::with_client().await;
+        let (channel, join_ref) = join(&socket, &mut client).await;
+        let other = socket.channel("room:2", json!({}));
+        let (_, (other_ref, _)) = tokio::join!(other.join().into_future(), client.accept_join());
+        let (report, mut reports) = unbounded_channel();
+        channel.answer("hang", move |(): ()| {
+            let (alive, dropped) = oneshot::channel::<()>();
+            report.send(dropped).unwrap();
+            async move {
+                let _alive = alive;
+                std::future::pending::<Result<(), BoxError>>().await
+            }
+        });
+        let gate = answer_slowly(&other);
+        expect_silence(&channel, &mut client).await;
+        client.send(json!([other_ref, null, "room:2", "phx_ask", { "id": 1, "event": "slow", "payload": 1 }])).await;
+        ask(&mut client, &join_ref, 2, "hang", json!(null)).await;
+        let dropped = reports.recv().await.unwrap();
+        let mut client = Some(client).filter(|_| ending != "lost connection");
+        match (ending, &mut client) {
+            ("leave", Some(client)) => {
+                channel.leave();
+                client.expect("phx_leave").await;
+            }
+            ("disconnect", _) => {
+                tokio::join!(socket.disconnect(), async { drop(client.take()) });
+            }
+            (event, Some(client)) => client.send(json!([join_ref, join_ref, "room:1", event, {}])).await,
+            (_, None) => {}
+        }
+        assert!(timeout(Duration::from_millis(100), dropped).await.is_ok(), "{ending}");
+        if let Some(client) = &mut client {
+            gate.add_permits(1);
+            assert_eq!(answer(client).await, ok(1, 1), "{ending}");
+        }
+    }
+}
+
+/// Asks for answers of these sizes in bytes, and reads nothing for a second. Returns how many handlers have finished.
+async fn ask_for_texts(socket: &Socket, client: &mut Client, sizes: &[usize]) -> (Channel, usize) {
+    let (channel, join_ref) = join(socket, client).await;
+    let finished = Arc::new(AtomicUsize::new(0));
+    let shared = finished.clone();
+    channel.answer("text", move |bytes: usize| {
+        let finished = shared.clone();
+        async move {
+            finished.fetch_add(1, Ordering::Relaxed);
+            Ok("x".repeat(bytes))
+        }
+    });
+    expect_silence(&channel, client).await;
+    for (id, bytes) in sizes.iter().enumerate() {
+        ask(client, &join_ref, id, "text", json!(bytes)).await;
+    }
+    sleep(Duration::from_secs(1)).await;
+    (channel, finished.load(Ordering::Relaxed))
+}
+
+#[tokio::test(start_paused = true)]
+async fn answers_wait_for_space_in_the_output() {
+    let (_server, mut client, socket) = Server::with_client().await;
+    let (channel, finished) = ask_for_texts(&socket, &mut client, &[9_900_000; 3]).await;
+    assert_eq!((finished, channel.state()), (1, ChannelState::Joined));
+    // The server sends nothing that would wake the client.
+    for id in 0..3 {
+        assert_eq!(timeout(Duration::from_secs(1), answer(&mut client)).await.unwrap()["id"], id);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_single_answer_may_be_larger_than_the_output() {
+    let (_server, mut client, socket) = Server::with_client().await;
+    // The stream takes 1 MiB, so a part of the first answer waits.
+    let (channel, finished) = ask_for_texts(&socket, &mut client, &[2 << 20, 17 << 20]).await;
+    assert_eq!((finished, channel.state()), (2, ChannelState::Joined));
 }
 
 #[tokio::test(start_paused = true)]
