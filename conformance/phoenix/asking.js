@@ -49,20 +49,27 @@ export function asking(run) {
     assert.deepEqual(await answer(channel.push("ask", {})), { status: "error", response });
   });
 
+  test("answers with an error if the answer is not JSON", limit, async () => {
+    const channel = await join(run.connect(), "room:asked-for-a-bigint");
+    answerWith(channel, async () => 1n);
+    const response = { reason: "the client answered the question with an error" };
+    assert.deepEqual(await answer(channel.push("ask", {})), { status: "error", response });
+  });
+
   test("a slow handler does not answer the question of a later connection", limit, async () => {
     const socket = run.connect();
     const channel = await join(socket, "room:asked-twice");
     /** @type {((response: string) => void)[]} */
     const waiting = [];
-    answerWith(channel, async ({ isOld }) => {
-      if (isOld) return new Promise((resolve) => waiting.push(resolve));
-      waiting[0]?.("old");
-      await setImmediate();
-      return "new";
+    await new Promise((asked) => {
+      answerWith(channel, async ({ isOld }) => {
+        if (isOld) return new Promise((resolve) => asked(waiting.push(resolve)));
+        waiting[0]?.("old");
+        await setImmediate();
+        return "new";
+      });
+      channel.push("ask", { isOld: true });
     });
-    const asked = next(channel, "phx_ask");
-    channel.push("ask", { isOld: true });
-    await asked;
     assert.equal(waiting.length, 1);
     await new Promise((resolve) => socket.disconnect(resolve));
     socket.connect();

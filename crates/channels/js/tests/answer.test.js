@@ -88,3 +88,14 @@ test("a page can still handle the event by itself", () => {
   ask("1", "q");
   assert.deepEqual(answers(), [{ id: 7, status: "ok", response: "by hand" }]);
 });
+
+test("a listener gets only the questions without a handler", () => {
+  const channel = joined(connected());
+  /** @type {string[]} */
+  const heard = [];
+  channel.on("phx_ask", ({ event }) => heard.push(event));
+  channel.answer("known", () => true);
+  ask("1", "known");
+  ask("1", "unknown");
+  assert.deepEqual([heard, answers()], [["unknown"], [{ id: 7, status: "ok", response: true }]]);
+});

@@ -229,6 +229,7 @@ export class Channel {
   /**
    * Sets the handler for the server's question `event`, in place of an earlier one. The server gets what the handler
    * returns, which may be any JSON or a promise of it. If the handler throws, or there is none, the server gets an error.
+   * Set the handler before `join`, because a question can follow the reply at once.
    * @template {keyof Questions<T> & string} E
    * @param {E} event
    * @param {(payload: Questions<T>[E]["payload"]) => Questions<T>[E]["ok"] | PromiseLike<Questions<T>[E]["ok"]>} [handler]
@@ -301,7 +302,7 @@ export class Channel {
     if (event === "phx_reply") this._pending.get(ref)?.settle(payload?.status, payload?.response);
     if (event === "phx_error") this._handleError();
     if (event === "phx_close") this._close();
-    if (event === "phx_ask" && payload?.id && this.isJoined()) this._handleQuestion(payload);
+    if (event === "phx_ask" && payload?.id && this.isJoined() && this._takeQuestion(payload)) return;
     this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
     // The reply to a leave cannot reach a closed channel, and the leave has had its effect.
     if (event === "phx_close") for (const leave of this._pushes()) leave.settle("ok", {});
@@ -437,8 +438,9 @@ export class Channel {
   /**
    * @internal
    * @param {{id: number, event: string, payload: unknown}} question
+   * @returns whether the question has a handler; the listeners of `phx_ask` must not get it then, or they would answer too
    */
-  _handleQuestion({ id, event, payload }) {
+  _takeQuestion({ id, event, payload }) {
     const { socket, topic } = this;
     const join_ref = this.joinRef();
     const handler = this._answers.get(event);
@@ -451,6 +453,7 @@ export class Channel {
     if (handler) whenGiven(() => handler(payload), (response) => send("ok", response), fail);
     // Code for npm `phoenix` listens to the event, and pushes the answer itself.
     else if (!this._callbacks.of("phx_ask").length) fail("no handler");
+    return !!handler;
   }
 
   // Joining.

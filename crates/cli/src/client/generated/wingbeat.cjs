@@ -810,7 +810,7 @@ var Channel = class {
 		if (event === "phx_reply") this._pending.get(ref)?.settle(payload?.status, payload?.response);
 		if (event === "phx_error") this._handleError();
 		if (event === "phx_close") this._close();
-		if (event === "phx_ask" && payload?.id && this.isJoined()) this._handleQuestion(payload);
+		if (event === "phx_ask" && payload?.id && this.isJoined() && this._takeQuestion(payload)) return;
 		this._callbacks.call(event, payload, ref, joinRef || this.joinRef());
 		if (event === "phx_close") for (const leave of this._pushes()) leave.settle("ok", {});
 	}
@@ -890,7 +890,7 @@ var Channel = class {
 	_flush() {
 		for (const push of this._buffer) if (!push.ref && !push.received) push.resend(push.timeout);
 	}
-	_handleQuestion({ id, event, payload }) {
+	_takeQuestion({ id, event, payload }) {
 		const { socket, topic } = this;
 		const join_ref = this.joinRef();
 		const handler = this._answers.get(event);
@@ -911,6 +911,7 @@ var Channel = class {
 		const fail = (error) => send("error", { reason: String(error?.message ?? error) });
 		if (handler) whenGiven(() => handler(payload), (response) => send("ok", response), fail);
 		else if (!this._callbacks.of("phx_ask").length) fail("no handler");
+		return !!handler;
 	}
 	_rejoin() {
 		if (this.isLeaving()) return;

@@ -209,6 +209,7 @@ export declare class Channel<T extends Topic = any> {
     /**
      * Sets the handler for the server's question `event`, in place of an earlier one. The server gets what the handler
      * returns, which may be any JSON or a promise of it. If the handler throws, or there is none, the server gets an error.
+     * Set the handler before `join`, because a question can follow the reply at once.
      * @template {keyof Questions<T> & string} E
      * @param {E} event
      * @param {(payload: Questions<T>[E]["payload"]) => Questions<T>[E]["ok"] | PromiseLike<Questions<T>[E]["ok"]>} [handler]
