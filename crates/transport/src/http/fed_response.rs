@@ -25,6 +25,10 @@ use crate::stream::AsyncStream;
 /// How long a client may read nothing after the connection of the feed has ended.
 const MAX_STALL: Duration = Duration::from_secs(5);
 
+/// How long output may wait for the client's acknowledgement. Server-sent events write at least every 15 s, so a client that
+/// has lost its network is gone after 60 s, as with a WebSocket.
+const MAX_UNACKNOWLEDGED: Duration = Duration::from_secs(45);
+
 /// A response whose head is not written yet.
 pub(super) struct FedResponse {
     head: Vec<u8>,
@@ -64,10 +68,7 @@ impl FedResponse {
         if io.is_blocked {
             return;
         }
-        let Ok(mut stream) = io.stream.into_stream() else { return };
-        // Otherwise the kernel would take megabytes, and the worker would not see the progress of a slow client.
-        stream.limit_unsent(MAX_UNSENT_BYTES);
-        let Ok(stream) = AsyncStream::new(stream) else { return };
+        let Ok(stream) = with_limits(io.stream) else { return };
         permit.uncount();
         let Self { head, feed, is_chunked } = self;
         let mut writer = Writer { stream, feed, is_closed: false, half_close };
@@ -78,6 +79,16 @@ impl FedResponse {
             drop(permit);
         });
     }
+}
+
+/// Keeps the kernel from hiding a slow or dead client.
+fn with_limits(stream: AsyncStream) -> io::Result<AsyncStream> {
+    let mut stream = stream.into_stream()?;
+    // Otherwise the kernel would take megabytes, and the worker would not see the progress of a slow client.
+    stream.limit_unsent(MAX_UNSENT_BYTES);
+    // Otherwise Linux would take small writes for 15 minutes, while it tries to send the first of them.
+    stream.limit_unacknowledged(MAX_UNACKNOWLEDGED);
+    AsyncStream::new(stream)
 }
 
 impl Writer {
@@ -141,5 +152,22 @@ impl Writer {
         }
         // Boxed, so that an idle response does not have the memory of this timer.
         Box::pin(timeout(MAX_STALL, poll_fn(|cx| step(Pin::new(&mut self.stream), cx)))).await?
+    }
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_kernel_gives_up_on_a_client_that_acknowledges_nothing_for_45_seconds() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let stream = TcpStream::connect(listener.local_addr().expect("bound")).await.expect("it listens");
+        let Ok(AsyncStream::Tcp(stream)) = with_limits(AsyncStream::Tcp(stream)) else { panic!("expected TCP") };
+        let limit = socket2::SockRef::from(&stream).tcp_user_timeout().expect("an option");
+        assert_eq!(limit, Some(Duration::from_secs(45)));
     }
 }

@@ -14,6 +14,7 @@ mod tls;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::task::Waker;
+use std::time::Duration;
 
 pub(crate) use self::asynchronous::AsyncStream;
 use self::memory::Transfer;
@@ -141,6 +142,13 @@ impl Stream {
     pub(crate) fn limit_unsent(&mut self, bytes: u32) {
         if let Some(socket) = self.socket() {
             socket.limit_unsent(bytes);
+        }
+    }
+
+    /// Makes the socket fail if the peer takes no output for `time`, if the operating system can do that.
+    pub(crate) fn limit_unacknowledged(&mut self, time: Duration) {
+        if let Some(socket) = self.socket() {
+            socket.limit_unacknowledged(time);
         }
     }
 

@@ -6,6 +6,7 @@
 //! | spreads connections over workers | the kernel | a thread | a thread |
 //! | knows what a peer has received | `sock_diag`, else the send queue | the send queue | no |
 //! | limits the unsent bytes of a socket | yes | no | no |
+//! | limits the time for an acknowledgement | yes | no | no |
 
 mod input;
 mod memory_limit;

@@ -83,6 +83,15 @@ impl Socket {
         let _ = (self, bytes);
     }
 
+    /// Fails the connection if the peer acknowledges nothing for `time`, or keeps its window closed for as long. Only TCP on
+    /// Linux has this.
+    pub(crate) fn limit_unacknowledged(&self, time: Duration) {
+        #[cfg(target_os = "linux")]
+        let _ = SockRef::from(self).set_tcp_user_timeout(Some(time));
+        #[cfg(not(target_os = "linux"))]
+        let _ = (self, time);
+    }
+
     /// The number of the file descriptor.
     pub(crate) fn descriptor(&self) -> Option<u64> {
         std::os::fd::AsRawFd::as_raw_fd(&self.fd).try_into().ok()

@@ -54,6 +54,9 @@ impl Socket {
     /// Windows has no such limit, but its send buffers are small.
     pub(crate) fn limit_unsent(&self, _bytes: u32) {}
 
+    /// Windows has `TCP_MAXRT` for this, but socket2 does not offer it.
+    pub(crate) fn limit_unacknowledged(&self, _time: std::time::Duration) {}
+
     pub(crate) fn recv(&self, buffer: &mut [u8]) -> io::Result<Input> {
         let (socket, mut count) = (self.socket()?, 0);
         while count < buffer.len() {
