@@ -14,7 +14,10 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 use wingbeat_testkit::frame::{FIN, TEXT, masked};
 use wingbeat_testkit::{eventually, upgrade};
-use wingbeat_transport::{Context, Handler, Message, Redaction, Server, SocketOptions, refuse};
+use wingbeat_transport::{
+    Context, Handler, HttpAnswer, HttpMount, Message, Redaction, Request, RequestBody, ResponseBody, Server,
+    SocketOptions, refuse,
+};
 
 /// Everything that was logged in this process, one line for each event.
 static LOG: Mutex<Vec<(Level, String)>> = Mutex::new(Vec::new());
@@ -226,4 +229,34 @@ fn a_limit_is_logged_at_most_once_a_second() {
     assert_eq!([exceed(), exceed(), exceed()], [1, 1, 1]);
     clock.advance(std::time::Duration::from_secs(1));
     assert_eq!((exceed(), count(&["message_size", "unsaid=2"])), (2, 1));
+}
+
+/// Responds with a stream that always has more to write.
+struct Flood;
+
+impl HttpMount for Flood {
+    fn handle_request(&self, request: Request, _: RequestBody) -> HttpAnswer {
+        let (piece, workers) = (bytes::Bytes::from(vec![b'x'; 1 << 16]), request.workers.clone());
+        let body = ResponseBody::fed_by(move |_| Some(piece.clone()).into(), async move { workers.closed().await });
+        Box::pin(async { http::Response::new(body) })
+    }
+}
+
+#[test]
+fn a_stream_that_is_not_read_causes_no_warning_at_the_end_of_a_shutdown() {
+    use std::io::{Read as _, Write as _};
+    use std::time::Duration;
+
+    LazyLock::force(&SERVER);
+    let server = start(Server::new(config()).http("/", Flood));
+    let (clock, mut stalled) = (server.pause_clock(), wingbeat_testkit::dial(server.addr()));
+    stalled.write_all(b"GET / HTTP/1.1\r\nHost: h\r\n\r\n").expect("the server reads");
+    stalled.read_exact(&mut [0]).expect("a response");
+    let code = wingbeat_websocket::CloseCode::GOING_AWAY;
+    let stopping = std::thread::spawn(move || server.shutdown(code, Duration::from_secs(3)));
+    eventually("the shutdown ends", || {
+        clock.advance(Duration::from_millis(100));
+        stopping.is_finished()
+    });
+    assert_eq!(count(&["the time for the shutdown is over"]), 0);
 }

@@ -13,7 +13,7 @@ pub(crate) struct HttpPermit {
     permit: Option<ConnectionPermit>,
     inbox: Inbox,
     /// Keeps the other workers running, too: a request may broadcast.
-    _guard: TaskGuard,
+    guard: Option<TaskGuard>,
 }
 
 impl HttpPermit {
@@ -21,7 +21,7 @@ impl HttpPermit {
     pub(crate) fn new(permit: ConnectionPermit, turn: &mut Turn) -> Self {
         turn.state.stats.http_connections += 1;
         let inbox = turn.workers.inbox(turn.worker()).clone();
-        Self { permit: Some(permit), _guard: TaskGuard::new(inbox.tasks()), inbox }
+        Self { permit: Some(permit), guard: Some(TaskGuard::new(inbox.tasks())), inbox }
     }
 
     /// For a connection that a worker will take over. The worker does not end before that.
@@ -30,16 +30,17 @@ impl HttpPermit {
     /// The worker has ended.
     pub(crate) fn announce(inbox: Inbox) -> Result<Self, SendError> {
         inbox.post_always(Command::Run(Box::new(|turn| turn.state.stats.http_connections += 1)))?;
-        Ok(Self { permit: None, _guard: TaskGuard::new(inbox.tasks()), inbox })
+        Ok(Self { permit: None, guard: Some(TaskGuard::new(inbox.tasks())), inbox })
     }
 
     pub(crate) fn connection(&self) -> Option<&ConnectionPermit> {
         self.permit.as_ref()
     }
 
-    /// Stops counting the connection towards the limits, because a connection in memory counts in its place.
+    /// Stops counting the connection towards the limits and as an unfinished request, because a connection in memory counts
+    /// in its place. Its worker still waits for it, as for the last output of a WebSocket.
     pub(crate) fn uncount(&mut self) {
-        self.permit = None;
+        (self.permit, self.guard) = (None, None);
     }
 
     /// Takes out the permit for the WebSocket that the connection becomes, and counts it for `counted_for`. The worker
