@@ -1,6 +1,7 @@
 //! Responses of the application whose body comes from a subscription.
 
 use std::convert::Infallible;
+use std::io::ErrorKind;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -8,6 +9,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::routing::get;
 use bytes::Bytes;
+use futures_util::stream::{StreamExt as _, poll_fn, select_all};
 use http_body::Frame;
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -29,6 +31,15 @@ impl<F: FnMut(&mut Context<'_>) -> Poll<Option<String>> + Unpin> http_body::Body
         let event = |name| format!("data: {}\n\n", json!({ "topic": "t", "event": name, "payload": {} }));
         (self.0)(cx).map(|name| name.map(|name| Ok(Frame::data(event(name).into()))))
     }
+}
+
+/// The names of the events of a response that must end with an error.
+#[track_caller]
+fn until_cut(reader: &mut Reader) -> Vec<String> {
+    let end = std::iter::repeat_with(|| reader.read()).find(|read| !matches!(read, Ok(true))).unwrap();
+    let error = end.expect_err("the response must not look complete");
+    assert!(matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::Other), "{error:?}");
+    reader.parser.events.drain(..).map(|it| it.event).collect()
 }
 
 #[test]
@@ -58,9 +69,53 @@ fn a_drain_ends_a_response_from_a_subscription_but_neither_other_responses_nor_t
 
     let draining = std::thread::spawn(move || block_on(running.drain(Drain::default().with_within(HOUR))));
     for mut reader in readers {
-        assert_eq!(reader.rest(), ["t before {}"]);
+        assert_eq!(until_cut(&mut reader), ["before"]);
     }
     handle.broadcast("last", "during", json!({})).unwrap();
     assert_eq!(finite.rest(), ["t during {}"]);
+    draining.join().unwrap();
+}
+
+#[test]
+fn a_drain_cuts_off_a_response_from_several_subscriptions() {
+    let endpoint = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1));
+    let handle = endpoint.handle();
+    let all = async move || {
+        let mut all = select_all(["a", "b"].map(|topic| {
+            let mut subscription = handle.subscribe(topic);
+            poll_fn(move |cx| subscription.poll_recv(cx).map(|next| Some(next.ok()?.event().to_owned())))
+        }));
+        Body::new(Events(move |cx: &mut Context<'_>| all.poll_next_unpin(cx)))
+    };
+    let mut running = endpoint.start(Router::new().route("/", get(all))).unwrap();
+    let readers =
+        [Reader::http1(running.local_addr(), &reader::get("/", "")), Reader::http2(running.local_addr(), "/")];
+    let draining = std::thread::spawn(move || block_on(running.drain(Drain::default().with_within(HOUR))));
+    for mut reader in readers {
+        assert_eq!(until_cut(&mut reader), [""; 0]);
+    }
+    draining.join().unwrap();
+}
+
+#[test]
+fn a_response_is_cut_off_only_after_its_data_is_written() {
+    // This is more than the window of an HTTP/2 client.
+    const BYTES: usize = 200_000;
+    let endpoint = Endpoint::new(Config::new().with_listen(([127, 0, 0, 1], 0).into()).with_threads(1));
+    let (handle, of_route) = (endpoint.handle(), endpoint.handle());
+    let job = async move || {
+        let mut subscription = of_route.subscribe("t");
+        Body::new(Events(move |cx: &mut Context<'_>| subscription.poll_recv(cx).map(|_| Some("x".repeat(BYTES)))))
+    };
+    let mut running = endpoint.start(Router::new().route("/", get(job))).unwrap();
+    let readers =
+        [Reader::http1(running.local_addr(), &reader::get("/", "")), Reader::http2(running.local_addr(), "/")];
+    handle.broadcast("t", "step", json!({})).unwrap();
+    let workers = running.workers().clone();
+    let draining = std::thread::spawn(move || block_on(running.drain(Drain::default().with_within(HOUR))));
+    block_on(workers.closed());
+    for mut reader in readers {
+        assert_eq!(Vec::from_iter(until_cut(&mut reader).iter().map(String::len)), [BYTES]);
+    }
     draining.join().unwrap();
 }

@@ -45,7 +45,7 @@ impl Application {
 }
 
 /// The error of a response's body. With a bare [`BoxError`], the compiler cannot prove that hyper's futures are `Send`.
-pub(crate) struct BodyFailure(BoxError);
+pub(crate) struct BodyFailure(pub(super) BoxError);
 
 impl From<BodyFailure> for BoxError {
     fn from(failure: BodyFailure) -> Self {
