@@ -94,7 +94,15 @@ impl Streams {
 
     /// Reads a request for a stream. The error is the response to any other request.
     fn check(&self, request: &Request) -> Result<(Params, Query), Box<Response>> {
-        if !self.opener.allows(None, request) {
+        // A browser sends no `Origin` for an `<img>` or the like. Such a page counts as one that hides its origin (RFC 6454 §7.3).
+        let headers = &request.head.headers;
+        let is_foreign = headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site" || site == "same-site");
+        let hidden = (is_foreign && !headers.contains_key(http::header::ORIGIN)).then(|| {
+            let mut request = request.clone();
+            request.head.headers.insert(http::header::ORIGIN, http::HeaderValue::from_static("null"));
+            request
+        });
+        if !self.opener.allows(None, hidden.as_ref().unwrap_or(request)) {
             return Err(answer::failed(StatusCode::FORBIDDEN, "the origin is not allowed").into());
         }
         match &request.head.method {

@@ -150,6 +150,23 @@ fn only_allowed_origins_get_a_stream_or_a_preflight() {
 }
 
 #[test]
+fn a_page_of_another_origin_that_sends_no_origin_is_refused_unless_any_origin_is_allowed() {
+    let list = CheckOrigin::List(vec!["https://good.example".parse().unwrap()]);
+    for (check, foreign) in [(list, 403), (CheckOrigin::Any, 200)] {
+        let site = Site::with(Way::Http11, |setup| setup.options.check_origin = check);
+        for (from, status) in [("cross-site", foreign), ("same-site", foreign), ("same-origin", 200), ("none", 200)] {
+            let more = format!("Sec-Fetch-Site: {from}\r\n");
+            assert_eq!(site.open_with("topic=a", &more).status, status, "{from}");
+            assert_eq!(
+                site.open_with("topic=a", &format!("{more}Origin: https://good.example\r\n")).status,
+                200,
+                "{from}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_cookie_needs_its_csrf_token_and_a_bearer_token_needs_the_option() {
     for takes_tokens in [false, true] {
         let site = Site::with(Way::Http11, |setup| {
