@@ -55,6 +55,7 @@ impl Serializer for OneLineJson {
         let start = output.len();
         match *outgoing {
             Outgoing::Push { topic, event, payload, .. } | Outgoing::Broadcast { topic, event, payload } => {
+                payload.require_object()?;
                 write_event(topic, event, payload, position, output);
             }
             Outgoing::Reply { ref message_ref, topic, status, payload, .. } => {
@@ -74,7 +75,7 @@ impl Serializer for OneLineJson {
 fn write_event(topic: &str, event: &str, payload: &Payload, position: &Ref<'_>, output: &mut Vec<u8>) {
     let (kind, detail): (_, Cow<'_, str>) = match event {
         events::ASK => (Kind::Question, payload.parse::<Question>().unwrap_or_default().id.to_string().into()),
-        events::EXPIRING => (Kind::Hidden, "".into()),
+        events::EXPIRING | events::REPLY => (Kind::Hidden, "".into()),
         events::CLOSE | events::ERROR => (Kind::Last, "".into()),
         events::HISTORY => {
             let Place { at, state } = payload.parse().unwrap_or_default();

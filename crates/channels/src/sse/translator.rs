@@ -110,7 +110,8 @@ impl Translator {
     /// Translates the next bytes of the messages, which may end anywhere. Returns how many of them it has used.
     pub(super) fn handle_input(&mut self, input: &[u8]) -> usize {
         // Enough for most events, which then need one allocation.
-        self.output.reserve(PIECE_BYTES.min(input.len() * 3 / 2 + 32 * self.topics.len()));
+        let expected = self.output.len() + input.len() * 3 / 2 + 32 * self.topics.len();
+        self.output.reserve_exact(expected.min(PIECE_BYTES + 1).saturating_sub(self.output.len()));
         let mut rest = input;
         while !rest.is_empty() && self.has_space() {
             match self.current {
@@ -294,6 +295,14 @@ mod tests {
         let answer = json!(["0", "phx_answer", "a", "phx_answer", { "id": 7, "status": "error", "response": reason }]);
         let answers = Vec::from_iter(answers.iter().map(|answer| serde_json::from_str::<Value>(answer).unwrap()));
         assert_eq!((&*output, answers), ("", vec![answer]));
+    }
+
+    #[test]
+    fn a_push_cannot_look_like_bytes_or_like_the_reply_to_a_join() {
+        let (topic, payload) = ("a", &Payload::json(&"AQID").unwrap());
+        let push = Outgoing::Push { join_ref: Ref::NULL, topic, event: "e", payload };
+        assert!(OneLineJson.encode(&push, &mut Vec::new()).is_err());
+        assert_eq!(translate(&[event(topic, events::REPLY, &json!({}), &Value::Null)], 1000).0, "");
     }
 
     #[test]
