@@ -9,6 +9,9 @@ use crate::connection::{Connection, Phase, Volume};
 
 /// The time for each queue in a batch that has little else to do.
 const MIN_SHARE: Duration = Duration::from_millis(2);
+/// While the queues are empty, a batch makes this many reads of uploads at once. A few clients with large messages get more
+/// throughput in that order.
+const PROMPT_READS: usize = 32;
 /// With this many waiting handshakes, the worker accepts no more connections. They wait in the listener's backlog instead,
 /// where their handshake timeout has not begun.
 const MAX_HANDSHAKES: usize = 256;
@@ -39,7 +42,11 @@ impl Costly {
 
 /// Indices of connections, oldest first. As in the lists of `TurnState`, a connection may be gone when its turn comes.
 #[derive(Default)]
-pub(crate) struct ReadQueues([VecDeque<u32>; Costly::ALL.len()]);
+pub(crate) struct ReadQueues {
+    queues: [VecDeque<u32>; Costly::ALL.len()],
+    /// How many of the [`PROMPT_READS`] this batch has left.
+    prompt_reads: usize,
+}
 
 impl ReadQueues {
     /// The time for each queue in a batch. A busy worker gives a queue as long as the batch has taken so far, so that
@@ -48,26 +55,35 @@ impl ReadQueues {
         now.saturating_duration_since(begun).max(MIN_SHARE)
     }
 
+    #[inline]
+    pub(crate) fn begin_batch(&mut self) {
+        self.prompt_reads = if self.is_empty() { PROMPT_READS } else { 0 };
+    }
+
     /// Queues the connection if its input is costly, unless it waits already. Returns `false` if the caller must read it.
     #[inline]
     pub(crate) fn defer(&mut self, index: u32, connection: &mut Connection) -> bool {
         let Some(kind) = Costly::of(connection) else { return false };
+        if kind != Costly::Handshake && self.prompt_reads > 0 {
+            self.prompt_reads -= 1;
+            return false;
+        }
         if !std::mem::replace(&mut connection.is_queued, true) {
-            self.0[kind as usize].push_back(index);
+            self.queues[kind as usize].push_back(index);
         }
         true
     }
 
     /// The caller must clear the connection's `is_queued`.
     pub(crate) fn pop(&mut self, kind: Costly) -> Option<u32> {
-        self.0[kind as usize].pop_front()
+        self.queues[kind as usize].pop_front()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.iter().all(VecDeque::is_empty)
+        self.queues.iter().all(VecDeque::is_empty)
     }
 
     pub(crate) fn has_space_for_handshakes(&self) -> bool {
-        self.0[Costly::Handshake as usize].len() < MAX_HANDSHAKES
+        self.queues[Costly::Handshake as usize].len() < MAX_HANDSHAKES
     }
 }
