@@ -95,7 +95,8 @@ fn count(words: &[&str]) -> usize {
 }
 
 /// Warnings that other tests of this file cause.
-const IN_OTHER_TESTS: [&str; 3] = ["exceeded a limit", "refused a page of another origin", "but the handler has no"];
+const IN_OTHER_TESTS: [&str; 4] =
+    ["exceeded a limit", "client_log client:", "refused a page of another origin", "but the handler has no"];
 
 /// Runs a session with `secret` in all places where a secret may be. A worker or hyper reads the requests.
 fn say(secret: &str, through_hyper: bool) {
