@@ -201,8 +201,8 @@ impl EventLoop {
         let _in_turn = InTurn::enter(&self.inbox);
         self.turn.watchdog.begin();
         self.turn.state.renew_allowance();
-        self.waiting.begin_batch();
         let begun = clock::now();
+        self.waiting.begin_batch(begun);
         if let Some(pauses) = &self.pauses {
             self.turn.state.deadlines.skip(pauses.begin_batch(begun));
         }

@@ -5,13 +5,14 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use crate::clock;
 use crate::connection::{Connection, Phase, Volume};
 
 /// The time for each queue in a batch that has little else to do.
 const MIN_SHARE: Duration = Duration::from_millis(2);
-/// While the queues are empty, a batch makes this many reads of uploads at once. A few clients with large messages get more
+/// A batch that begins with empty queues reads uploads at once for this long. A few clients with large messages get more
 /// throughput in that order.
-const PROMPT_READS: usize = 32;
+const PROMPT_TIME: Duration = Duration::from_millis(6);
 /// With this many waiting handshakes, the worker accepts no more connections. They wait in the listener's backlog instead,
 /// where their handshake timeout has not begun.
 const MAX_HANDSHAKES: usize = 256;
@@ -44,8 +45,8 @@ impl Costly {
 #[derive(Default)]
 pub(crate) struct ReadQueues {
     queues: [VecDeque<u32>; Costly::ALL.len()],
-    /// How many of the [`PROMPT_READS`] this batch has left.
-    prompt_reads: usize,
+    /// When the batch began, if the queues were empty then.
+    prompt_since: Option<Instant>,
 }
 
 impl ReadQueues {
@@ -56,16 +57,15 @@ impl ReadQueues {
     }
 
     #[inline]
-    pub(crate) fn begin_batch(&mut self) {
-        self.prompt_reads = if self.is_empty() { PROMPT_READS } else { 0 };
+    pub(crate) fn begin_batch(&mut self, begun: Instant) {
+        self.prompt_since = self.is_empty().then_some(begun);
     }
 
     /// Queues the connection if its input is costly, unless it waits already. Returns `false` if the caller must read it.
     #[inline]
     pub(crate) fn defer(&mut self, index: u32, connection: &mut Connection) -> bool {
         let Some(kind) = Costly::of(connection) else { return false };
-        if kind != Costly::Handshake && self.prompt_reads > 0 {
-            self.prompt_reads -= 1;
+        if kind != Costly::Handshake && self.prompt_since.is_some_and(|begun| clock::now() < begun + PROMPT_TIME) {
             return false;
         }
         if !std::mem::replace(&mut connection.is_queued, true) {
