@@ -262,9 +262,9 @@ impl EventLoop {
     /// Reads the connections of each queue, until its share of the batch that began at `begun` is over.
     fn serve_waiting(&mut self, begun: Instant) {
         let mut now = clock::now();
-        let share = ReadQueues::share(begun, now);
+        let taken = now.saturating_duration_since(begun);
         for kind in Costly::ALL {
-            let until = now + share;
+            let until = now + ReadQueues::share(kind, taken);
             while now < until
                 && let Some(index) = self.waiting.pop(kind)
             {

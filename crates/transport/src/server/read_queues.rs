@@ -10,9 +10,9 @@ use crate::connection::{Connection, Phase, Volume};
 
 /// The time for each queue in a batch that has little else to do.
 const MIN_SHARE: Duration = Duration::from_millis(2);
-/// A batch that begins with empty queues reads uploads at once for this long. A few clients with large messages get more
-/// throughput in that order.
-const PROMPT_TIME: Duration = Duration::from_millis(6);
+/// The longest time for a queue of uploads in a batch. A batch that begins with empty queues also reads uploads at once for
+/// this long, because a few clients with large messages get more throughput in that order.
+const UPLOAD_TIME: Duration = Duration::from_millis(6);
 /// With this many waiting handshakes, the worker accepts no more connections. They wait in the listener's backlog instead,
 /// where their handshake timeout has not begun.
 const MAX_HANDSHAKES: usize = 256;
@@ -50,10 +50,10 @@ pub(crate) struct ReadQueues {
 }
 
 impl ReadQueues {
-    /// The time for each queue in a batch. A busy worker gives a queue as long as the batch has taken so far, so that
-    /// new clients still get in, and uploads still proceed.
-    pub(crate) fn share(begun: Instant, now: Instant) -> Duration {
-        now.saturating_duration_since(begun).max(MIN_SHARE)
+    /// The time for a queue in a batch that has `taken` this long for the other connections. A busy worker gives the queue
+    /// as much, so that new clients still get in, and uploads still proceed.
+    pub(crate) fn share(kind: Costly, taken: Duration) -> Duration {
+        if kind == Costly::Handshake { taken.max(MIN_SHARE) } else { taken.clamp(MIN_SHARE, UPLOAD_TIME) }
     }
 
     #[inline]
@@ -65,7 +65,7 @@ impl ReadQueues {
     #[inline]
     pub(crate) fn defer(&mut self, index: u32, connection: &mut Connection) -> bool {
         let Some(kind) = Costly::of(connection) else { return false };
-        if kind != Costly::Handshake && self.prompt_since.is_some_and(|begun| clock::now() < begun + PROMPT_TIME) {
+        if kind != Costly::Handshake && self.prompt_since.is_some_and(|begun| clock::now() < begun + UPLOAD_TIME) {
             return false;
         }
         if !std::mem::replace(&mut connection.is_queued, true) {
