@@ -259,9 +259,10 @@ impl Driver {
     }
 
     /// Whether the handlers of questions must pause until the server has read more. They pause when the output is half
-    /// full, which leaves space for pushes: a push cannot wait, and its failure makes the channel join again.
+    /// full, which leaves space for pushes: a push cannot wait, and its failure makes the channel join again. They
+    /// do not pause while the driver waits for a reader of events, because that reader may wait for a handler.
     fn must_answers_wait(&self) -> bool {
-        let ConnectionState::Open(connection) = &self.connection else { return false };
+        let (ConnectionState::Open(connection), None) = (&self.connection, &self.pause) else { return false };
         !self.dispatcher.handlers.is_empty() && connection.waiting_bytes() > self.options.max_buffered_bytes / 2
     }
 
