@@ -1,4 +1,4 @@
-//! What long polling and server-sent events share. Each of their clients is a normal connection of a worker, whose
+//! The shared code of long polling and server-sent events. Each of their clients is a normal connection of a worker, whose
 //! stream is in memory.
 
 pub(crate) mod cors;

@@ -7,7 +7,7 @@
 /// Ends the head. JSON escapes this byte in the topic.
 pub(super) const END_OF_HEAD: u8 = b'\t';
 
-/// What a message means for its stream.
+/// The meaning of a message for its stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// A push or a broadcast. The detail is its position, if it has one.

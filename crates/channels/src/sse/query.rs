@@ -1,4 +1,4 @@
-//! What a request asks for: its topics, and where to begin in each.
+//! The topics of a request, and where to begin in each.
 
 use http::HeaderValue;
 use serde_json::json;

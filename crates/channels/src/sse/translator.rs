@@ -54,7 +54,7 @@ enum Stage {
     Placed,
 }
 
-/// What a stream waits for before its response begins.
+/// The messages that a stream waits for before its response begins.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Awaited {
     #[default]
