@@ -92,32 +92,37 @@ async function strayInk(found, word) {
       for (const one of all) one.style.setProperty("-webkit-text-fill-color", colour);
     }, colour);
   const pictures = [];
-  for (const colour of ["transparent", "magenta"]) {
+  for (const colour of ["lime", "magenta"]) {
     await paint(colour);
     pictures.push((await page.screenshot({ animations: "disabled", scale: "css" })).toString("base64"));
   }
   await paint("");
-  const rows = await page.evaluate(changedRows, pictures);
+  const rows = await page.evaluate(rowsWithInk, pictures);
   const lines = await rectangles(found, word);
   if (rows.length === 0) return ["the text has no ink"];
   const stray = rows.filter((y) => lines.every(({ top, height }) => y < top - MARGIN || y > top + height + MARGIN));
   return stray.length === 0 ? [] : [`there is ink in the rows ${stray}`];
 }
 
-/** Runs in the page. Returns the rows of pixels in which two PNG files differ. @param {string[]} pictures as base64 */
-async function changedRows(pictures) {
+/**
+ * Runs in the page. Returns the rows in which a pixel has moved from lime towards magenta. Other changes are no ink: when
+ * Chromium paints a part of the page again, the edge of a round shape near the text can get lighter or darker.
+ * @param {string[]} pictures two PNG files as base64
+ */
+async function rowsWithInk(pictures) {
   const decode = async (/** @type {string} */ picture) => {
     const image = await createImageBitmap(new Blob([Uint8Array.from(atob(picture), (byte) => byte.charCodeAt(0))]));
     const canvas = /** @type {OffscreenCanvasRenderingContext2D} */ (new OffscreenCanvas(image.width, image.height).getContext("2d"));
     canvas.drawImage(image, 0, 0);
     return canvas.getImageData(0, 0, image.width, image.height);
   };
-  const [one, other] = [await decode(pictures[0] ?? ""), await decode(pictures[1] ?? "")];
+  const [lime, magenta] = [await decode(pictures[0] ?? ""), await decode(pictures[1] ?? "")];
   /** @type {Set<number>} */
   const rows = new Set();
-  for (let at = 0; at < one.data.length; at += 1) {
-    // A rounded corner that is painted again can differ by 1 of 255.
-    if (Math.abs((one.data[at] ?? 0) - (other.data[at] ?? 0)) > 16) rows.add(Math.floor(at / 4 / one.width));
+  const rise = (/** @type {number} */ at) => (magenta.data[at] ?? 0) - (lime.data[at] ?? 0);
+  for (let at = 0; at < lime.data.length; at += 4) {
+    const [red, green, blue] = [rise(at), rise(at + 1), rise(at + 2)];
+    if (Math.min(red, -green, blue) > 16) rows.add(Math.floor(at / 4 / lime.width));
   }
   return [...rows];
 }
