@@ -10,13 +10,15 @@ const SHELLS: &[&str] = &["", "sh", "bash", "console"];
 /// A Markdown file: the anchors that others can link to, and its own references.
 #[derive(Default)]
 pub(super) struct Document {
-    /// The anchors that GitHub gives its headings.
+    /// The anchors that GitHub gives its headings, and those written as `<a id="..">`.
     pub(super) anchors: BTreeSet<String>,
     /// Each reference with its line.
     pub(super) references: Vec<(usize, Reference)>,
     pub(super) rust_blocks: Vec<RustBlock>,
     /// The number of words, with those in code. Marks such as the bars of a table do not count.
     pub(super) words: usize,
+    /// Whether the file only keeps an old address, and names the page that has its text now.
+    pub(super) is_stub: bool,
 }
 
 pub(super) struct RustBlock {
@@ -49,7 +51,8 @@ impl Document {
             None
         };
         let words = text.split_whitespace().filter(|word| word.contains(char::is_alphanumeric)).count();
-        let mut document = Self { words, rust_blocks: rust_blocks(text), ..Self::default() };
+        let is_stub = text.lines().nth(2).is_some_and(|line| line.starts_with("This page has moved to ["));
+        let mut document = Self { words, is_stub, rust_blocks: rust_blocks(text), ..Self::default() };
         let (mut heading, mut is_in_block, mut is_shell) = (String::new(), false, false);
         let parser = Parser::new_with_broken_link_callback(text, Options::ENABLE_TABLES, Some(&mut undefined));
         for (event, range) in parser.into_offset_iter() {
@@ -73,6 +76,10 @@ impl Document {
                     document.references.extend(lines.map(|(i, text)| (line + i, Reference::Shell(text.to_owned()))));
                 }
                 Event::Text(text) => heading.push_str(&text),
+                Event::InlineHtml(tag) => {
+                    let id = tag.strip_prefix("<a id=\"").and_then(|rest| rest.strip_suffix("\">"));
+                    document.anchors.extend(id.map(str::to_owned));
+                }
                 Event::Code(code) => {
                     heading.push_str(&code);
                     document.references.push((line, Reference::Code(code.to_string())));

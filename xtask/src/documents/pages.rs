@@ -3,8 +3,12 @@
 use super::markdown::{Document, Reference, RustBlock};
 use super::{Fault, GUIDE, Project, fault};
 
-/// About ten minutes of reading. Code counts, too.
-const MAX_WORDS: usize = 2_000;
+/// About fifteen minutes of reading. Code counts, too.
+const MAX_WORDS: usize = 3_000;
+
+/// Pages on which readers look up one section. Each has `MAX_REFERENCE_WORDS` as its limit.
+const LONG_REFERENCES: [&str; 3] = ["guarantees.md", "protocol.md", "troubleshooting.md"];
+const MAX_REFERENCE_WORDS: usize = 5_000;
 
 const SUMMARY: &str = "docs/guide/SUMMARY.md";
 
@@ -17,12 +21,13 @@ impl Project<'_> {
     pub(super) fn page(&self, path: &str, document: &Document) -> Vec<(usize, Fault)> {
         let mut faults = Vec::new();
         if let Some(name) = path.strip_prefix(GUIDE).filter(|_| path != SUMMARY) {
-            if !self.is_in_summary(name) {
+            if !document.is_stub && !self.is_in_summary(name) {
                 faults.push((1, fault(&format!("a link to this page in {SUMMARY}"), "none")));
             }
-            if document.words > MAX_WORDS {
+            let max_words = if LONG_REFERENCES.contains(&name) { MAX_REFERENCE_WORDS } else { MAX_WORDS };
+            if document.words > max_words {
                 let found = format!("{}; split the page", document.words);
-                faults.push((1, fault(&format!("at most {MAX_WORDS} words"), &found)));
+                faults.push((1, fault(&format!("at most {max_words} words"), &found)));
             }
         }
         for block in &document.rust_blocks {
@@ -65,9 +70,13 @@ mod tests {
         let (longest, too_long) = ("word | ".repeat(MAX_WORDS), "word ".repeat(MAX_WORDS + 1));
         for (path, text, expected) in [
             ("docs/guide/a.md", &*longest, None),
-            ("docs/guide/a.md", &too_long, Some("1: expected at most 2000 words, found 2001")),
+            ("docs/guide/a.md", &too_long, Some("1: expected at most 3000 words, found 3001")),
             ("ARCHITECTURE.md", &too_long, None),
+            ("docs/guide/protocol.md", &too_long, Some("1: expected a link to this page")),
             ("docs/guide/b.md", "", Some("1: expected a link to this page")),
+            ("docs/guide/b.md", "# B\n\nThis page has moved to [A](a.md).", None),
+            ("docs/guide/b.md", "# B\n\nThis page has moved to [B](b.md).", Some("3: expected a link to a page that")),
+            ("docs/guide/a.md", "<a id=\"term\"></a>A [term](#term).", None),
             ("docs/guide/a.md", "```rust,no_run\n#[a]\n```\n```toml\n# comment\n```", None),
             ("docs/guide/a.md", "```rust\na\n    # use b;\n```", Some("3: expected no hidden line")),
             ("README.md", "- a\n  ```rust src/main.rs\n  #\n  ```", Some("3: expected no hidden line")),
