@@ -34,7 +34,7 @@ export async function client(name) {
   return { name, misses: known.misses, Socket, LongPoll, Presence };
 }
 
-const guide = await readFile(new URL("../../docs/guide/history-clients.md", import.meta.url), "utf8");
+const guide = await readFile(new URL("../../docs/guide/history.md", import.meta.url), "utf8");
 const block = guide.split("```").find((block) => block.includes("export function keepPlace")) ?? "";
 
 /**

@@ -1,6 +1,6 @@
-// Tests the configurations in docs/guide/deploy.md and its two further pages: the variables, the systemd unit, nginx and
-// haproxy. Two nodes are replaced one after the other, and clients miss nothing. The test uses the code blocks of the
-// pages, and replaces only secrets, addresses, ports and paths in them; it finds these by their text.
+// Tests the configurations in docs/guide/deploy.md: the variables, the systemd unit, nginx and haproxy. Two nodes are
+// replaced one after the other, and clients miss nothing. The test uses the code blocks of the page, and replaces only
+// secrets, addresses, ports and paths in them; it finds these by their text.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
@@ -17,24 +17,25 @@ import { variable } from "../kit/program.js";
 import { eventually } from "../kit/wait.js";
 import { Listener } from "./fleet.js";
 
-const read = (name) => readFile(new URL(`../../docs/guide/${name}.md`, import.meta.url), "utf8");
-const [deployed, proxied, rolling] = await Promise.all(["deploy", "deploy-proxy", "deploy-restart"].map(read));
+const guide = await readFile(new URL("../../docs/guide/deploy.md", import.meta.url), "utf8");
 
-/** Returns the first code block in this language. @param {string} text @param {string} language */
-function block(text, language) {
-  const [, code] = text.split(`\`\`\`${language}\n`);
-  return code.split("```")[0];
+/** Returns the only code block that has this text. @param {string} text */
+function block(text) {
+  const blocks = Array.from(guide.matchAll(/^```\w+\n(.*?)^```$/gms), ([, code]) => code);
+  const found = blocks.filter((code) => code.includes(text));
+  assert.equal(found.length, 1, `expected one block with ${text}`);
+  return found[0];
 }
 
 const WINGBEAT = variable("WINGBEAT_BINARY");
-const settings = block(deployed, "ini").replaceAll("=SECRET", `=${"5e".repeat(32)}`);
+const settings = block("WINGBEAT_JWT_SECRET=").replaceAll("=SECRET", `=${"5e".repeat(32)}`);
 const env = Object.fromEntries(settings.trim().split("\n").map((line) => line.split("=")));
 
 /** A node with the options of the systemd unit. */
 class Unit {
   /** @param {number} port @param {string} nats */
   constructor(port, nats) {
-    this.text = block(rolling, "ini").replaceAll("%i", `${port}`).replace("nats://127.0.0.1", nats);
+    this.text = block("ExecStartPost=").replaceAll("%i", `${port}`).replace("nats://127.0.0.1", nats);
   }
 
   /** @param {string} key */
@@ -62,16 +63,16 @@ class Unit {
 const PROXIES = {
   nginx: {
     text: (port) => {
-      const server = block(proxied, "nginx")
+      const server = block("listen 443 ssl")
         .replace("listen 443 ssl", `listen 127.0.0.1:${port}`)
         .replace("http://unix:/run/wingbeat/http.sock", "http://nodes");
-      const http = `access_log off;\n${block(rolling, "nginx")}${server}`;
+      const http = `access_log off;\n${block("upstream nodes")}${server}`;
       return `daemon off; master_process off; pid nginx.pid; error_log /dev/null; events {}\nhttp {\n${http}}\n`;
     },
     options: (folder, file) => ["-p", folder, "-c", file],
   },
   haproxy: {
-    text: (port) => block(rolling, "haproxy").replace("bind :80", `bind 127.0.0.1:${port}`),
+    text: (port) => block("bind :80").replace("bind :80", `bind 127.0.0.1:${port}`),
     options: (_, file) => ["-db", "-q", "-f", file],
   },
 };

@@ -1,4 +1,4 @@
-// Runs the code for React and Vue in docs/guide/browser-frameworks.md: in Chromium, served by Vite, with the installed
+// Runs the code for React and Vue in docs/guide/browser-client.md: in Chromium, served by Vite, with the installed
 // package and the real server. Also with their renderers for servers, which Next.js and Nuxt use.
 
 import assert from "node:assert/strict";
@@ -70,7 +70,7 @@ let vite;
 
 before(async () => {
   [home, server] = await Promise.all([installFolder(), startReferenceApp()]);
-  const guide = await readFile(beside("../../docs/guide/browser-frameworks.md"), "utf8");
+  const guide = await readFile(beside("../../docs/guide/browser-client.md"), "utf8");
   for (const [, name, code] of guide.matchAll(/^```js (\S+)\n(.*?)^```/gms)) await writeFile(join(home, name), code);
   await writeFile(join(home, "app.js"), APP);
   await writeFile(join(home, "renderer.js"), RENDERER);

@@ -1,4 +1,4 @@
-// Follows the pages of a tutorial as a reader does: saves their files, and runs their commands in bash.
+// Follows a tutorial as a reader does: saves its files, and runs its commands in bash.
 
 import assert from "node:assert/strict";
 import { appendFileSync, readFileSync } from "node:fs";
@@ -14,13 +14,13 @@ export class Reader {
   /**
    * @param {import("node:test").TestContext} t the commands stop when this test ends
    * @param {string} folder where the commands run
-   * @param {string[]} pages files in docs/guide
+   * @param {string} page a file in docs/guide
    * @param {Record<string, number>} numbers replaces numbers in the code, such as ports
    */
-  constructor(t, folder, pages, numbers) {
+  constructor(t, folder, page, numbers) {
     this.#t = t;
     this.folder = folder;
-    const text = pages.map((page) => readFileSync(new URL(`../../docs/guide/${page}`, import.meta.url), "utf8")).join("");
+    const text = readFileSync(new URL(`../../docs/guide/${page}`, import.meta.url), "utf8");
     this.unused = Array.from(text.matchAll(/^```(.*)\n([\s\S]*?)^```$/gm), ([, info = "", code = ""]) => ({
       info,
       code: code.replace(/\b\d+\b/g, (number) => `${numbers[number] ?? number}`),
@@ -29,9 +29,15 @@ export class Reader {
 
   /** Saves the blocks that name this file, one after the other. @param {string} file */
   save(file) {
+    appendFileSync(join(this.folder, file), this.takeFile(file));
+  }
+
+  /** Returns the text of the unused blocks that name this file. @param {string} file */
+  takeFile(file) {
     const blocks = this.unused.filter(({ info }) => info.endsWith(` ${file}`));
-    for (const { code } of blocks) appendFileSync(join(this.folder, file), code);
+    assert.ok(blocks.length > 0, `expected a block for ${file}`);
     this.unused = this.unused.filter((block) => !blocks.includes(block));
+    return blocks.map(({ code }) => code).join("");
   }
 
   /** Returns the first unused block of commands that has this text. @param {string} text */

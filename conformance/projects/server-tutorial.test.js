@@ -39,7 +39,13 @@ async function setUp(t, { language, file, install, start }) {
   mkdirSync(folder);
   copyFileSync(archive, join(folder, basename(archive)));
   const ports = { 4000: await holdPort(), 8000: await holdPort() };
-  const reader = new Reader(t, folder, ["server-tutorial.md", `server-tutorial-${language}.md`], ports);
+  const reader = new Reader(t, folder, "server-tutorial.md", ports);
+  // A reader skips the other languages.
+  for (const other of BACKENDS.filter((backend) => backend.language !== language)) {
+    reader.take(other.install);
+    reader.takeFile(other.file);
+    reader.take(other.start);
+  }
 
   await reader.run(reader.take("tar "));
   await reader.run(reader.take("openssl"));

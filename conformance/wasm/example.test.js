@@ -46,7 +46,7 @@ test("two pages of the example see each other's messages, also after a lost conn
 });
 
 test("the example is as small as the guide says", async (t) => {
-  const guide = String(await read("../../docs/guide/wasm-client.md"));
+  const guide = String(await read("../../docs/guide/channels-client.md"));
   const promised = Number(/less than (\d+) KiB with `gzip -9`/.exec(guide)?.[1]);
   const size = gzipSync(await read("example/pkg/example_bg.wasm"), { level: 9 }).length / 1024;
   t.diagnostic(`${size.toFixed(1)} KiB`);

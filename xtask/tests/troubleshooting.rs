@@ -6,8 +6,7 @@
 use std::fs;
 use std::path::Path;
 
-const PAGES: [&str; 5] =
-    ["troubleshooting.md", "troubleshooting-messages.md", "troubleshooting-server.md", "limits.md", "observing.md"];
+const PAGES: [&str; 3] = ["troubleshooting.md", "limits.md", "observing.md"];
 
 const LEVELS: [&str; 4] = ["DEBUG", "INFO", "WARN", "ERROR"];
 

@@ -27,14 +27,10 @@ mod pages {
     struct Clients;
     #[doc = include_str!("../../guide/coming-from-phoenix.md")]
     struct ComingFromPhoenix;
-    #[doc = include_str!("../../guide/connection-client.md")]
-    struct ConnectionClient;
     #[doc = include_str!("../../guide/deploy.md")]
     struct Deploy;
     #[doc = include_str!("../../guide/handlers.md")]
     struct Handlers;
-    #[doc = include_str!("../../guide/history-clients.md")]
-    struct HistoryClients;
     #[doc = include_str!("../../guide/history.md")]
     struct History;
     #[doc = include_str!("../../guide/inspecting.md")]
@@ -53,8 +49,6 @@ mod pages {
     struct Observing;
     #[doc = include_str!("../../guide/online.md")]
     struct Online;
-    #[doc = include_str!("../../guide/phoenix-presence.md")]
-    struct PhoenixPresence;
     #[doc = include_str!("../../guide/postgres.md")]
     struct Postgres;
     #[doc = include_str!("../../guide/presence.md")]
@@ -63,24 +57,14 @@ mod pages {
     struct Publishing;
     #[doc = include_str!("../../guide/redis.md")]
     struct Redis;
-    #[doc = include_str!("../../guide/room-members.md")]
-    struct RoomMembers;
-    #[doc = include_str!("../../guide/room-nodes.md")]
-    struct RoomNodes;
     #[doc = include_str!("../../guide/room-recipes.md")]
     struct RoomRecipes;
-    #[doc = include_str!("../../guide/room-saving.md")]
-    struct RoomSaving;
     #[doc = include_str!("../../guide/room-tasks.md")]
     struct RoomTasks;
-    #[doc = include_str!("../../guide/room-testing.md")]
-    struct RoomTesting;
     #[doc = include_str!("../../guide/rooms.md")]
     struct Rooms;
     #[doc = include_str!("../../guide/sending.md")]
     struct Sending;
-    #[doc = include_str!("../../guide/sessions.md")]
-    struct Sessions;
     #[doc = include_str!("../../guide/slow-clients.md")]
     struct SlowClients;
     #[doc = include_str!("../../guide/sse.md")]
@@ -91,8 +75,8 @@ mod pages {
     struct Testing;
     #[doc = include_str!("../../guide/tokens.md")]
     struct Tokens;
-    #[doc = include_str!("../../guide/troubleshooting-server.md")]
-    struct TroubleshootingServer;
+    #[doc = include_str!("../../guide/troubleshooting.md")]
+    struct Troubleshooting;
     #[doc = include_str!("../../guide/types.md")]
     struct Types;
 }
