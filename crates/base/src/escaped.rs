@@ -2,8 +2,10 @@
 
 use core::fmt::{self, Display, Write};
 
-/// Displays a value on one line, with each character that [controls the display](controls_display) escaped. Use it in
-/// the message of a log line or of a panic. A field needs no help if it is a string, which subscribers escape.
+/// Displays a value on one line, with each character that [controls the display](controls_display) escaped.
+///
+/// Use it in the message of a log line or of a panic. A string field of a log line does not need it, because the
+/// subscribers of `tracing` escape such fields.
 #[derive(Debug)]
 pub struct Escaped<T>(pub T);
 
@@ -13,7 +15,7 @@ impl<T: Display> Display for Escaped<T> {
     }
 }
 
-/// Passes text on as [`Escaped`] displays it.
+/// A writer that escapes its text as [`Escaped`] does, and passes it to the inner writer.
 #[derive(Debug)]
 pub struct EscapingWriter<W>(pub W);
 

@@ -1,5 +1,5 @@
-//! Timeouts on tokio's clock that first look at what has arrived: a [grace period](crate::grace_period) follows each
-//! deadline.
+//! Timeouts on tokio's clock that let the process read waiting input before they fail: a [grace
+//! period](crate::grace_period) follows each deadline.
 
 use std::boxed::Box;
 use std::pin::{Pin, pin};
@@ -75,7 +75,8 @@ pub fn timeout_at<F: Future>(deadline: Instant, work: F) -> Timeout<F> {
     Timeout { work: Box::pin(work), timer: Box::pin(sleep_until(deadline)), deadline, grace: Grace::default() }
 }
 
-/// The future of [`timeout`]. An `async fn` would hold several copies of its work, and nested ones overflow the stack.
+/// The future of [`timeout`]. It is a struct because an `async fn` would hold several copies of the inner future, and
+/// nested timeouts would overflow the stack.
 pub struct Timeout<F> {
     work: Pin<Box<F>>,
     timer: Pin<Box<Sleep>>,
@@ -101,7 +102,7 @@ impl<F: Future> Future for Timeout<F> {
     }
 }
 
-/// Runs `work` until nothing has happened for `limit`. `latest` says when something last happened.
+/// Runs `work`, and fails if there is no activity for `limit`. `latest` returns the time of the last activity.
 pub async fn idle_timeout<T>(
     limit: Duration,
     latest: impl Fn() -> Instant,

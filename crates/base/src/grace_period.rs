@@ -6,13 +6,15 @@
 
 use core::time::Duration;
 
-/// Enough for the runtime to poll its sockets, and for the tasks between a socket and the caller to run.
+/// The shortest grace period. It is enough for the runtime to poll its TCP sockets, and to run the tasks that pass the
+/// input to the caller.
 pub const MIN_GRACE: Duration = Duration::from_millis(10);
-/// Enough for a round trip, if the request was only written after the pause.
+/// The longest grace period. It is enough for a round trip, in case the request was only written after the process had
+/// been paused.
 const MAX_GRACE: Duration = Duration::from_secs(5);
-/// A grace period that ends this late was interrupted by another pause, and another one follows.
+/// If the process wakes this late from a grace period, it was paused again, and gets another grace period.
 const PAUSE: Duration = Duration::from_millis(100);
-/// A process that is always late must still detect a dead server.
+/// The maximum number of grace periods of one timeout. A process that is always late must still detect a dead server.
 const MAX_PERIODS: u8 = 3;
 
 /// Returns the length of the next grace period of a timeout that has had `periods` of them, or `None` if the time is

@@ -18,7 +18,7 @@ const MAX_KEYS: usize = 64;
 pub struct LogThrottle {
     period: Duration,
     first_at: OnceLock<Instant>,
-    /// When the next line may be logged, in nanoseconds after the first.
+    /// When the next line may be logged, in nanoseconds after `first_at`.
     next_at: AtomicU64,
     suppressed: AtomicU64,
 }

@@ -1,5 +1,7 @@
-//! Finds certificates and keys in PEM (RFC 7468) as editors, shells and environment variables leave it, and writes them
-//! in the strict form that TLS libraries read. No error contains a part of the input, which may be a key.
+//! Finds certificates and keys in PEM text (RFC 7468), and writes them in the strict form that TLS libraries read.
+//!
+//! An editor, a shell or an environment variable may have changed the text's encoding or line ends. No error contains a
+//! part of the input, which may be a key.
 
 use alloc::format;
 use alloc::string::String;
@@ -25,7 +27,7 @@ pub enum PemError {
     /// The key needs a password.
     #[error("an encrypted key; remove its password with `openssl pkey -in FILE -out NEW_FILE`")]
     Encrypted,
-    /// A section does not end.
+    /// A section has a BEGIN line, but no matching END line.
     #[error("a BEGIN line without its END line; copy the whole file again")]
     Cut,
     /// A section has other characters than base64, or too few.
@@ -97,7 +99,8 @@ pub fn text(input: &[u8]) -> String {
     letters.collect()
 }
 
-/// Returns how a message names the file at `path`. Users pass the content of a key in place of its path by mistake.
+/// Returns the name of the file at `path` for error messages. If a user has passed the content of a key in place of its
+/// path, this returns a description, so that the key is not shown.
 #[must_use]
 pub fn file_name(path: &str) -> &str {
     if path.contains(BEGIN) || is_encoded(path) { "the PEM text that was given in place of a file name" } else { path }

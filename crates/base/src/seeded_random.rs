@@ -52,7 +52,7 @@ impl SeededRandom {
     }
 }
 
-/// Uses the upper 53 bits, which is as many as an `f64` holds exactly.
+/// Converts random bits to a number from 0 to 1. It uses the upper 53 bits, which is as many as an `f64` holds exactly.
 #[inline]
 pub(crate) fn to_fraction(bits: u64) -> f64 {
     (bits >> 11) as f64 / (1_u64 << 53) as f64

@@ -36,7 +36,8 @@ impl Encoding {
             [1..=0x7F, 0, 1..=0x7F, 0, ..] => (LITTLE, 0),
             [0, 1..=0x7F, 0, 1..=0x7F, ..] => (BIG, 0),
             _ if is_all => (Self::Utf8, 0),
-            // This may still become one of the encodings above. A complete line does not wait for more input.
+            // These beginnings may still turn out to be UTF-16 or a byte order mark, so more bytes are needed. A
+            // complete line counts as UTF-8 at once, because a terminal may send nothing more.
             [] | [0 | 0xEF | 0xFE | 0xFF] | [0xEF, 0xBB] | [0, 1..=0x7F] | [0, 1..=0x7F, 0] => return None,
             [b'\n', ..] | [_, 0, b'\n'] => (Self::Utf8, 0),
             [1..=0x7F] | [1..=0x7F, 0] | [1..=0x7F, 0, 1..=0x7F] => return None,
@@ -79,11 +80,11 @@ fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16, is_all: bool, text: &mut
 pub struct TextReader<R> {
     inner: R,
     encoding: Option<Encoding>,
-    /// Whether text without a byte order mark is UTF-8.
+    /// Whether only text with a byte order mark is read as UTF-16.
     needs_mark: bool,
     /// Bytes that are not decoded yet.
     raw: Vec<u8>,
-    /// Decoded text, and how much of it was returned.
+    /// The decoded text. `taken` is the number of its bytes that the caller has read.
     text: Vec<u8>,
     taken: usize,
     has_ended: bool,
@@ -219,7 +220,7 @@ mod tests {
 
     #[test]
     fn a_line_is_read_before_the_next_one_has_come() {
-        /// A reader that panics if more than one line is requested, where a user would have to wait for input.
+        /// A reader that panics if it is read beyond its one line. On a terminal, that read would block.
         struct OneLine<'b>(&'b [u8]);
         impl Read for OneLine<'_> {
             fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {

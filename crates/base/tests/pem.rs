@@ -1,4 +1,4 @@
-//! Tests that PEM is read as editors, shells and environment variables leave it.
+//! Tests that PEM is still read after an editor, a shell or an environment variable has changed its form.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -54,9 +54,9 @@ pub struct Settings {
 
 /// An adapter for the broker `B`.
 pub struct BrokerAdapter<B: Broker> {
-    /// Changes have no effect once the link exists.
+    /// The settings that every broker has. Changing them has no effect once the adapter has created its `Link`.
     pub settings: Settings,
-    /// Changes have no effect once the link exists.
+    /// The settings of this kind of broker. Changing them has no effect once the adapter has created its `Link`.
     pub broker: B,
     linked: OnceLock<Linked<B::Engine>>,
 }
@@ -81,7 +81,8 @@ impl<B: Broker> BrokerAdapter<B> {
         Self { settings, broker, linked: OnceLock::new() }
     }
 
-    /// Creates the link at the first call. If the settings are wrong, [`Adapter::start`] reports this error.
+    /// Returns the link, and creates it at the first call. If the settings are wrong, [`Adapter::start`] reports the
+    /// error.
     fn linked(&self) -> Result<&Linked<B::Engine>, Fault> {
         if let Some(linked) = self.linked.get() {
             return Ok(linked);
@@ -90,12 +91,14 @@ impl<B: Broker> BrokerAdapter<B> {
         Ok(self.linked.get_or_init(|| Linked { bridge: B::bridge(&link), link }))
     }
 
-    /// The link, for calls that it must remember. An adapter with wrong settings counts as closed.
+    /// Returns the link, and creates it if needed, so that it can record a subscription before the start. An adapter
+    /// with wrong settings counts as closed.
     fn link(&self) -> Result<&Link<B::Engine>, AdapterError> {
         self.linked().map(|linked| &*linked.link).map_err(|_| AdapterError::Closed)
     }
 
-    /// The link if it exists. A mere question must not create the link, because that would freeze the settings.
+    /// Returns the link if it exists. A query such as `is_connected` must not create the link, because later changes of
+    /// the settings would then have no effect.
     fn existing_link(&self) -> Option<&Link<B::Engine>> {
         self.linked.get().map(|linked| &*linked.link)
     }

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use wingbeat_base::backoff;
 
-/// Maximum delay after a lasting connection was lost. It doubles with the first failed attempt, and with each one after
-/// [`QUICK_ATTEMPTS`].
+/// The maximum delay before the first attempt to reconnect, after a lasting connection was lost. It doubles after the
+/// first failed attempt, and again after each failure beyond [`QUICK_ATTEMPTS`].
 const FIRST: Duration = Duration::from_millis(250);
 
-/// So many attempts take about 9 s. A node that is not back by then has lost its rooms, so it must not wait long before.
+/// The number of attempts with a short delay; together they take about 9 s. A node that has not reconnected by then has
+/// lost its rooms, so it retries quickly until then.
 const QUICK_ATTEMPTS: u32 = 24;
 
 /// Maximum delay, however many attempts have failed. It leaves time to subscribe to all topics within 5 s

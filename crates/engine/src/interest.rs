@@ -1,26 +1,27 @@
-//! Counts the members and subscribers of each topic on this node, and decides which subscriptions the broker must add
-//! and remove. This file does no IO.
+//! Counts the users of each topic on this node, which are its members and subscribers. Decides which subscriptions the
+//! broker must add and remove. This file does no IO.
 //!
-//! Changes go to the broker in numbered rounds, one at a time. A round has the difference between the topics in use and
-//! those that the broker has. So a join and a leave between two rounds cancel each other, and no queue grows. A topic
-//! that the broker has refused enters a round again only with a new user, or with a retry.
+//! Changes go to the broker in numbered rounds, one round at a time. A round contains the difference between the topics
+//! in use and the broker's subscriptions. So a join and a leave between two rounds cancel each other, and no queue
+//! grows. If the broker refuses a topic, the topic is requested again only for a new user, or by a retry.
 
 use std::collections::{HashMap, HashSet};
 use std::mem;
 
 use crate::routing::{TopicChanges, TopicKey};
 
-/// The topics of one node.
+/// The topics that one node uses, and the state of their subscriptions at the broker.
 #[derive(Debug, Default)]
 pub(crate) struct Interest {
     topics: HashMap<TopicKey, Topic>,
-    /// The topics that have users and no round, or a round and no users. A refused topic is left out.
+    /// The topics that the next round must change: those with users but no subscription, and those with a subscription
+    /// but no users. A topic that the broker has refused is left out.
     changed: HashSet<TopicKey>,
-    /// The number of the latest round.
+    /// The number of the latest round of subscription changes that has begun.
     begun: u64,
     /// The number of the latest round that the broker has confirmed, or that has failed.
     ended: u64,
-    /// Joins wait for their round only while the broker is connected.
+    /// Whether the broker is connected. Only then does a join wait until the broker has its subscription.
     is_connected: bool,
     /// The number of subscriptions that the broker has ended by itself.
     lost: usize,
@@ -31,14 +32,15 @@ pub(crate) struct Interest {
 #[derive(Debug, Default)]
 struct Topic {
     users: usize,
-    /// The round that has subscribed to the topic.
+    /// The round of changes that has subscribed to the topic. `None` if the topic is not subscribed.
     round: Option<u64>,
     /// The latest round in which the broker has refused the topic.
     refused_in: Option<u64>,
 }
 
 impl Interest {
-    /// Adds a user of a topic. Returns the round that the user must wait for.
+    /// Adds a member or subscriber of a topic. Returns the round of changes that will subscribe to the topic, or `None`
+    /// if there is no need to wait.
     pub(crate) fn add(&mut self, key: TopicKey) -> Option<u64> {
         let topic = self.topics.entry(key).or_default();
         topic.users += 1;
@@ -59,7 +61,8 @@ impl Interest {
         }
     }
 
-    /// The broker has no subscription to this topic. If the node has asked for that, nothing changes.
+    /// Handles the broker's report that it has ended the subscription to a topic. If this node has unsubscribed itself,
+    /// nothing changes.
     pub(crate) fn handle_unsubscribed(&mut self, key: TopicKey) {
         if let Some(topic) = self.topics.get_mut(&key)
             && topic.round.take().is_some()
@@ -69,8 +72,8 @@ impl Interest {
         }
     }
 
-    /// The broker has no subscription to the topics that `is_lost` selects. They do not count as lost, because the
-    /// adapter logs the cause.
+    /// Handles the end of the subscriptions to all topics that `is_lost` selects. `take_lost` does not count them,
+    /// because the adapter already logs the cause.
     pub(crate) fn handle_unsubscribed_if(&mut self, is_lost: impl Fn(TopicKey) -> bool) {
         let (keys, lost) = (Vec::from_iter(self.topics.keys().copied().filter(|key| is_lost(*key))), self.lost);
         for key in keys {
@@ -104,7 +107,7 @@ impl Interest {
         self.changed.extend(self.topics.iter().filter(|(_, topic)| topic.round.is_none()).map(|(key, _)| *key));
     }
 
-    /// A new connection begins, which has no subscriptions.
+    /// Handles a new connection, which has no subscriptions: the next round subscribes to all topics in use.
     pub(crate) fn handle_new_connection(&mut self) {
         self.topics.retain(|_, topic| {
             topic.round = None;
@@ -114,19 +117,20 @@ impl Interest {
         (self.lost, self.refusals) = (0, 0);
     }
 
-    /// Joins wait for their rounds from here on.
+    /// Records that the broker is connected. From now on, a join waits until the broker has its subscription.
     pub(crate) fn handle_connected(&mut self) {
         self.is_connected = true;
     }
 
-    /// Ends the running round and the next one, because joins wait for both. Returns the number of the latter.
+    /// Handles a lost connection. Ends the running round and the next round, because joins may wait for either. Returns
+    /// the number of the next round.
     pub(crate) fn handle_disconnected(&mut self) -> u64 {
         self.is_connected = false;
         self.begun += 1;
         self.end_round()
     }
 
-    /// Begins a round. The one before must have ended.
+    /// Begins a round, and returns its changes of subscriptions. The previous round must have ended.
     pub(crate) fn begin_round(&mut self) -> TopicChanges {
         self.begun += 1;
         let mut changes = TopicChanges::default();
@@ -166,7 +170,8 @@ impl Interest {
         (self.is_connected && round > self.ended).then_some(round)
     }
 
-    /// Notes whether the next round must change a topic, and forgets a topic that neither side has.
+    /// Records whether the next round must subscribe or unsubscribe a topic. Forgets a topic that has neither users nor
+    /// a subscription.
     fn update(&mut self, key: TopicKey) {
         let Some(topic) = self.topics.get(&key) else { return };
         let (is_used, is_subscribed) = (topic.users > 0, topic.round.is_some());

@@ -51,7 +51,7 @@ const NO_ROUTING: &str = "this adapter cannot route by topic";
 /// client uses TLS: rustls panics if a program contains several providers and has selected none.
 pub fn prepare_tls() {
     if rustls::crypto::CryptoProvider::get_default().is_none() {
-        // This fails if another thread selects a provider at the same moment. Then that one is used.
+        // This fails only if another thread has just selected a provider. rustls then uses that provider.
         let _ = rustls::crypto::ring::default_provider().install_default();
     }
 }

@@ -48,7 +48,7 @@ pub(crate) struct OpenConnection<C> {
 }
 
 impl<C> OpenConnection<C> {
-    /// Must be called in the connection's runtime.
+    /// Must be called in the connection's runtime, because it stores the handle of the current runtime.
     pub(crate) fn new(connection: C) -> Self {
         Self { connection, runtime: Handle::current() }
     }
@@ -60,7 +60,8 @@ impl<E: Engine> LinkState<E> {
         if !is_open && let Some(subscriptions) = &self.subscriptions {
             subscriptions.handle_disconnected();
         }
-        // Before the queue opens, because `flush` does not wait if there is no connection.
+        // Set the connection before the queue opens. Otherwise `flush` could see no connection, and would not wait for
+        // a broadcast that is already queued.
         self.current.send_replace(current);
         self.outbox.set_open(is_open);
     }
@@ -128,7 +129,7 @@ impl<E: Engine> Link<E> {
         self.route(topic).is_some_and(|key| self.shared.is_down(key))
     }
 
-    /// The key of a topic whose broadcasts are not for all nodes.
+    /// The routing key of `topic`. `None` if its broadcasts go to all nodes.
     fn route(&self, topic: &str) -> Option<TopicKey> {
         (self.shared.engine.routing() == Routing::ByTopic).then(|| TopicKey::of(topic))
     }
@@ -177,7 +178,7 @@ impl<E: Engine> Link<E> {
     /// Whether the broker is connected. Unless the link is closed, it then accepts broadcasts.
     #[must_use]
     pub fn is_connected(&self) -> bool {
-        // The queue opens after the connection is set.
+        // Both checks are needed, because `set_current` sets the connection before it opens the queue.
         self.shared.outbox.state() != State::Disconnected && self.shared.current.borrow().is_some()
     }
 
@@ -196,7 +197,8 @@ impl<E: Engine> Link<E> {
         }
     }
 
-    /// Makes later sessions open a connection for leases.
+    /// Records that the node uses leases, so that the engine opens a separate connection for them whenever it connects
+    /// from now on.
     pub(crate) fn expect_leases(&self) {
         self.shared.has_leases.store(true, Ordering::Relaxed);
     }
@@ -218,7 +220,8 @@ impl<E: Engine> Drop for Link<E> {
 #[derive(Debug)]
 pub struct Calls<E: Engine>(Arc<LinkState<E>>);
 
-// The locks of `parking_lot` lack these traits, and programs may depend on them.
+// The locks of `parking_lot` do not implement the traits for unwind safety, but programs may depend on a `Link` having
+// them.
 impl<E: Engine> std::panic::RefUnwindSafe for LinkState<E> {}
 impl<E: Engine> std::panic::RefUnwindSafe for Link<E> {}
 impl<E: Engine> std::panic::UnwindSafe for Link<E> {}
@@ -301,7 +304,7 @@ pub(crate) mod tests {
     #[tokio::test]
     async fn a_connected_link_accepts_broadcasts() {
         let link = Link::new(NoEngine, QueueLimits::default());
-        // The two steps of `set_current`.
+        // Performs the two steps of `set_current` separately, to check the state between them.
         link.shared.current.send_replace(Some(OpenConnection::new(())));
         assert!(link.send(message()).is_err() && !link.is_connected());
         link.shared.outbox.set_open(true);

@@ -1,5 +1,7 @@
-//! The shared log of a node that subscribes by topic. A broadcast to a topic with history may be a question whose answer
-//! comes in a plain topic, so it must not overtake the subscription to that topic.
+//! The shared log of a node that subscribes by topic: each append waits for the node's earlier subscriptions.
+//!
+//! A broadcast to a topic with history may be a request whose answer comes in a topic without history. If the request
+//! overtook the subscription to that second topic, the answer would be lost.
 
 use std::sync::Arc;
 
@@ -8,7 +10,8 @@ use wingbeat_channels::pubsub::{AdapterError, BoxFuture, LogBounds, LogEntry, Lo
 
 use crate::subscriptions::Subscriptions;
 
-/// See the [module](self). It must forward every method, also those with a default.
+/// A shared log whose appends wait for earlier subscriptions; see the [module](self). It must forward every method of
+/// `SharedLog`, also those with a default.
 pub(crate) struct OrderedLog {
     pub(crate) log: Arc<dyn SharedLog>,
     pub(crate) subscriptions: Arc<Subscriptions>,

@@ -12,7 +12,8 @@ use wingbeat_channels::pubsub::AdapterError;
 use crate::packet::{Outgoing, Packet, pack};
 use crate::routing::TopicKey;
 
-/// The most bytes of a batch with several messages. So no batch takes longer on a slow link than the largest broadcast.
+/// The size limit of a batch with several messages, in bytes. On a slow link, a batch then takes no longer than the
+/// largest single broadcast.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// Limits of the queue to the broker. A broadcast beyond either limit is refused with [`AdapterError::Full`].
@@ -69,9 +70,9 @@ impl QueueUsage {
 enum Item {
     /// A broadcast. With a key, it is only for the nodes that have subscribed to that key.
     Message(Option<TopicKey>, Outgoing),
-    /// A packet for servers of another kind.
+    /// A packet for servers of another kind, such as Phoenix.
     Foreign(Bytes),
-    /// A flush: the sender is dropped once everything before it was sent.
+    /// A flush: the sender is dropped once all earlier items were sent.
     Flush(oneshot::Sender<()>),
     /// The end of the queue.
     End,
@@ -98,7 +99,7 @@ impl Outbox {
         let _ = self.state.compare_exchange(from as u8, to as u8, Ordering::AcqRel, Ordering::Relaxed);
     }
 
-    /// Refuses new broadcasts for good. Those in the queue can still be sent.
+    /// Refuses new broadcasts for good. The broadcasts in the queue can still be sent.
     pub(crate) fn close(&self) {
         if self.state.swap(State::Closed as u8, Ordering::AcqRel) != State::Closed as u8 {
             let _ = self.queue.send(Item::End);
@@ -126,7 +127,8 @@ impl Outbox {
             State::Disconnected => return Err(AdapterError::Engine(Box::new(NotConnected(broker)))),
             State::Closed => return Err(AdapterError::Closed),
         }
-        // Added before the check: otherwise several threads could exceed the limits together.
+        // The counters are raised before the check. Otherwise several threads could pass the check at once, and exceed
+        // the limits together.
         let messages = self.usage.messages.fetch_add(1, Ordering::Relaxed);
         let bytes = self.usage.bytes.fetch_add(size, Ordering::Relaxed);
         if messages >= self.limits.max_messages || bytes.saturating_add(size) > self.limits.max_bytes {
@@ -136,8 +138,8 @@ impl Outbox {
         self.queue.send(item).map_err(|_| AdapterError::Closed)
     }
 
-    /// Returns a receiver that ends once everything that is queued now was sent or lost. `None` if the queue has ended:
-    /// its last messages are sent when the connection ends.
+    /// Returns a receiver that completes once all queued items are sent or lost. Returns `None` if the queue is closed.
+    /// The caller must then wait for the end of the connection, which first sends the last messages.
     pub(crate) fn flush(&self) -> Option<oneshot::Receiver<()>> {
         let (sender, flushed) = oneshot::channel();
         self.queue.send(Item::Flush(sender)).ok()?;
@@ -154,14 +156,15 @@ pub(crate) struct OutboxReceiver {
     usage: Arc<QueueUsage>,
 }
 
-/// Messages that are sent together. Drop it only after sending: that makes space in the queue and ends the flushes that
-/// wait for it.
+/// Messages that are sent together. Drop the batch only after sending it: the drop frees its space in the queue, and
+/// completes the flushes that wait for it.
 #[derive(Debug)]
 pub(crate) struct Batch {
     pub(crate) messages: Vec<Outgoing>,
-    /// The key of each message.
+    /// The routing key of each message in `messages`. `None` for a message that is not routed by topic.
     keys: Vec<Option<TopicKey>>,
-    /// The packets for servers of another kind. No receiver gets these and the messages, so they need no common order.
+    /// The packets for servers of another kind, such as Phoenix. No server receives both these packets and `messages`,
+    /// so the two lists need no common order.
     pub(crate) foreign: Vec<Bytes>,
     bytes: usize,
     /// Flushes that end when this batch is dropped.
@@ -189,7 +192,7 @@ impl Batch {
         packets
     }
 
-    /// Whether a message is only for the subscribers of its topic.
+    /// Whether any message of the batch is routed by topic.
     pub(crate) fn has_keys(&self) -> bool {
         self.keys.iter().any(Option::is_some)
     }
@@ -211,8 +214,8 @@ impl Item {
 }
 
 impl OutboxReceiver {
-    /// Waits for a message, and takes the queued ones behind it, up to [`BATCH_BYTES`]. The link cancels this when a
-    /// connection ends. Nothing is lost then, because it waits only for the first item.
+    /// Waits for a message, and takes the queued messages behind it, up to [`BATCH_BYTES`]. Cancel-safe, because it
+    /// waits only for the first item. The link cancels it when a connection ends.
     pub(crate) async fn next_batch(&mut self) -> Batch {
         let mut next = if self.left_over.is_some() { self.left_over.take() } else { self.items.recv().await };
         let (is_last, usage) = (next.is_none(), self.usage.clone());
@@ -231,8 +234,8 @@ impl OutboxReceiver {
                 }
                 Item::Foreign(packet) => batch.foreign.push(packet),
                 Item::Flush(sender) => batch.flushed.push(sender),
-                // Another thread may have seen the queue open and add a broadcast only now. This refuses it, or `recv`
-                // returns it before `None`.
+                // Another thread may have seen the queue open, and add its broadcast only now. Closing the channel
+                // leaves two cases: that `push` fails, or `recv` returns the broadcast before `None`.
                 Item::End => self.items.close(),
             }
             next = self.items.try_recv().ok();
@@ -322,7 +325,7 @@ mod tests {
     async fn a_broadcast_that_is_accepted_while_it_closes_is_sent() {
         let (outbox, mut receiver) = open(10, 100);
         outbox.close();
-        // The second half of a `push` that has seen the queue open.
+        // Imitates the second half of a `push` that has seen the queue open just before `close`.
         let push = || outbox.queue.send(Item::Message(None, message(1)));
         push().unwrap();
         assert_eq!(receiver.next_batch().await.messages.len(), 1);

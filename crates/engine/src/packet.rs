@@ -1,5 +1,5 @@
-//! Packs several broadcasts into one message of the broker. Brokers and their clients need the same time for each
-//! message, however small it is, so this saves most of it under load.
+//! Packs several broadcasts into one message of the broker. Brokers and their clients spend a fixed time on each
+//! message, however small it is. Under load, packing saves most of that time.
 //!
 //! A packet is the byte [`VERSION`], then each envelope after its length, a `u32` in little-endian order. During an
 //! update, nodes of different releases exchange packets. So another format needs another version: a node drops packets
@@ -21,7 +21,7 @@ const MAX_BYTES: usize = 32 << 10;
 /// A broadcast on its way to the broker.
 #[derive(Clone, Debug)]
 pub struct Outgoing {
-    /// The node that receives it. `None`: all nodes.
+    /// The node that receives the broadcast. `None`: all nodes.
     pub node: Option<Box<str>>,
     /// The encoded broadcast.
     pub envelope: Bytes,
@@ -30,9 +30,10 @@ pub struct Outgoing {
 /// One message of the broker, with one or more broadcasts.
 #[derive(Clone, Debug)]
 pub struct Packet {
-    /// The node that receives it. `None`: all nodes.
+    /// The node that receives the packet. `None`: all nodes.
     pub node: Option<Box<str>>,
-    /// Brokers carry it unchanged. It is at most five bytes larger than the largest envelope, or than 32 KiB.
+    /// The encoded broadcasts, which brokers carry unchanged. The size is at most five bytes more than the largest
+    /// envelope, or than 32 KiB.
     pub payload: Bytes,
 }
 

@@ -43,10 +43,11 @@ impl FromStr for Routing {
     }
 }
 
-/// Stands for a topic in the broker, whose names cannot hold every topic: the first 8 bytes of the topic's SHA-256. It
-/// is displayed as 16 hex digits. Nodes of different releases meet on it, so it must stay the same.
+/// The key that stands for a topic in the broker: the first 8 bytes of the topic's SHA-256, displayed as 16 hex digits.
 ///
-/// Topics with the same key share a subscription. That is harmless, because each envelope names its topic.
+/// A broker's own names cannot hold every topic. Nodes of different releases must compute the same key, so the hash
+/// must not change. Topics with the same key share a subscription. That is harmless, because each envelope names its
+/// topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TopicKey(pub u64);
 

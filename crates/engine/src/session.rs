@@ -69,14 +69,14 @@ impl Session {
         let _ = self.inbound.deliver_all(unpack(payload).filter_map(|envelope| envelope.map_err(log).ok()));
     }
 
-    /// The receiver of messages that are no packets. `None` once the link is closed.
+    /// The endpoint's receiver, for messages that do not arrive in a `Packet`. `None` once the link is closed.
     #[doc(hidden)]
     #[must_use]
     pub fn inbound(&self) -> Option<&Inbound> {
         (!(self.is_closed)()).then_some(&self.inbound)
     }
 
-    /// Whether the node keeps leases. They need a connection of their own, so that no broadcast delays a renewal.
+    /// Whether the node uses leases. Leases need a connection of their own, so that no broadcast delays a renewal.
     #[doc(hidden)]
     #[must_use]
     pub fn has_leases(&self) -> bool {
@@ -107,7 +107,8 @@ impl Session {
         }
     }
 
-    /// Reports that the connection is lost or unusable. The link then reconnects. The first reason stays.
+    /// Reports that the connection is lost or unusable. The link then reconnects. If this is called several times, the
+    /// first reason is kept.
     pub fn end(&self, reason: impl fmt::Display) {
         self.end.send_if_modified(|end| {
             let is_first = end.is_none();
@@ -133,8 +134,9 @@ pub(crate) struct Driver<E: Engine> {
 }
 
 impl<E: Engine> Driver<E> {
-    /// `attempted` is called after each attempt to connect. If it succeeds, the queue is open by then:
-    /// [`Link::start`](crate::Link::start) returns, and the endpoint may broadcast at once.
+    /// Connects and sends until the link is closed. `attempted` is called after each attempt to connect. After a
+    /// successful attempt, the queue is already open at that call, so the endpoint may broadcast as soon as
+    /// [`Link::start`](crate::Link::start) returns.
     pub(crate) fn run(mut self, attempted: impl Fn()) {
         while self.shared.outbox.state() != State::Closed {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -232,8 +234,8 @@ impl<E: Engine> Driver<E> {
             }
         };
         tokio::select! {
-            // A forbidden subscription also ends the session, but only its own error says that it was refused. The
-            // queue is last, because it can be busy all the time.
+            // The order of the branches matters. A forbidden subscription also ends the session, but only the error of
+            // `subscribe` shows that the broker has refused it. `send` is last, because it can be busy all the time.
             biased;
             error = subscribe => Some(error),
             reason = session.ended() => Some(ConnectError::Unreachable(reason.into())),
@@ -259,7 +261,7 @@ async fn send_batch<E: Engine>(engine: &E, connection: &E::Connection, batch: &B
     if batch.is_awaited() { engine.confirm(connection).await } else { Ok(()) }
 }
 
-/// After a panic, nothing sends the queue any more. So it must refuse broadcasts.
+/// Closes the queue if the link's thread panics. Nothing would send further broadcasts, so they must be refused.
 impl<E: Engine> Drop for Driver<E> {
     fn drop(&mut self) {
         if std::thread::panicking() {
@@ -276,7 +278,8 @@ impl<E: Engine> Drop for Driver<E> {
 pub(crate) struct Outage {
     since: Option<Instant>,
     unreachable: OutageCauses,
-    /// These are apart, so that the first refusal is logged at once: it lasts until somebody changes a setting.
+    /// The causes of refusals. They are separate from `unreachable`, so that the first refusal is logged at once: a
+    /// refusal lasts until somebody changes a setting.
     refusals: OutageCauses,
     /// Number of attempts in a row that gave no lasting connection.
     failures: u32,
@@ -314,8 +317,8 @@ impl Outage {
         self.connected_at = Some(Instant::now());
     }
 
-    /// Handles a lost connection. One that did not last counts as a failed attempt: if a broker accepts connections and
-    /// closes them at once, the node must not reconnect without a delay.
+    /// Handles a lost connection. A short-lived connection counts as a failed attempt: if a broker accepts connections
+    /// and closes them at once, the node must not reconnect without a delay.
     fn count_lost_connection(&mut self) {
         let has_lasted = self.connected_at.take().is_some_and(|since| since.elapsed() > MIN_LASTING);
         self.failures = if has_lasted { 0 } else { self.failures.saturating_add(1) };
@@ -326,7 +329,7 @@ impl Outage {
         self.failures
     }
 
-    /// The delay before the next attempt. `None` before the first one.
+    /// The delay before the next attempt to connect. `None` before the first attempt.
     fn delay(&self) -> Option<Duration> {
         self.since.map(|_| backoff::delay(self.failures, random_fraction()))
     }

@@ -9,9 +9,10 @@
 //!      |<------------------------- LEASE_SERVES ------------------------->|
 //! ```
 //!
-//! A false alarm loses broadcasts, so a node waits as long as this allows. Connecting takes longer if the broker is far
-//! away, so the timeout must then be shorter. Only the connection of the leases gets the shorter one: on the others, a
-//! large message may be on its way. If any connection is given up, the whole session ends.
+//! Giving up a healthy connection loses broadcasts, so the timeout is as long as the lease allows. Connecting takes
+//! longer if the broker is far away, so the timeout must then be shorter. Only the connection for leases gets the
+//! shorter timeout, because the other connections may be busy with a large message. If any connection is given up, the
+//! whole session ends.
 
 use std::time::Duration;
 
@@ -22,29 +23,33 @@ use wingbeat_channels::hooks::{LEASE_DURATION, LEASE_RENEWAL_INTERVAL, LEASE_SER
 /// The time between two checks that an idle connection still answers.
 pub const CHECK_INTERVAL: Duration = LEASE_RENEWAL_INTERVAL;
 
-/// How long a connection may be silent while the node waits for an answer. It is also the time for opening one.
+/// How long a connection may be silent while the node waits for an answer. It is also the timeout for opening a
+/// connection.
 pub const TIMEOUT: Duration = BUDGET.saturating_sub(NEAR_RECONNECT);
 
-/// The shortest timeout. It is as long as the lease's own margin for delays.
+/// The shortest timeout. It equals the lease's margin for delays: the time between the moment at which a node stops
+/// serving its rooms, and the expiry of the lease.
 pub const MIN_TIMEOUT: Duration = LEASE_DURATION.saturating_sub(LEASE_SERVES);
 
-/// The time for noticing the silence and connecting again.
+/// The time that a node has to detect a silent connection and to connect again, without losing its lease.
 const BUDGET: Duration = LEASE_SERVES.saturating_sub(LEASE_RENEWAL_INTERVAL).saturating_sub(DELAYS);
 
-/// For the delays before a check, before the next attempt to connect, and before the next attempt to renew.
+/// The time that is reserved for three delays: before a check of the connection, before the next attempt to connect,
+/// and before the next attempt to renew the lease.
 const DELAYS: Duration = Duration::from_secs(1);
 
 /// The time for connecting to a broker that is near.
 const NEAR_RECONNECT: Duration = Duration::from_secs(1);
 
-/// The round trips for a new session with TLS and a password, and for a renewal.
+/// The number of round trips that it takes to connect with TLS and a password, and then to renew the lease.
 const RECONNECT_ROUND_TRIPS: u32 = 16;
 
-/// The round trip to the broker: the fastest answer of the last seconds. Slower ones have waited for something else.
+/// Estimates the round trip to the broker as the time of the fastest answer in the last seconds. Slower answers also
+/// include time in a queue.
 #[derive(Debug, Default)]
 pub struct RoundTrip(Mutex<[Option<Period>; 3]>);
 
-/// The answers of one [`CHECK_INTERVAL`].
+/// The fastest answer of the broker within one [`CHECK_INTERVAL`].
 #[derive(Clone, Copy, Debug)]
 struct Period {
     began_at: Instant,
@@ -52,7 +57,7 @@ struct Period {
 }
 
 impl RoundTrip {
-    /// Notes the answer to a request that was sent at `sent_at`, also in the metrics.
+    /// Records the delay of the answer to a request that was sent at `sent_at`. Also reports the delay to the metrics.
     pub fn handle_answer(&self, sent_at: Instant) {
         note_broker_delay(sent_at.elapsed());
         let (mut periods, now) = (self.0.lock(), Instant::now());
@@ -75,7 +80,7 @@ impl RoundTrip {
     }
 }
 
-/// The reason for giving up a connection.
+/// The error text for a connection that is given up after `timeout` without an answer.
 #[must_use]
 pub fn no_answer(timeout: Duration) -> String {
     format!("no answer within {} s", timeout.as_secs_f32().round())

@@ -28,13 +28,15 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) struct Subscriptions {
     interest: Mutex<Interest>,
     changed: Notify,
-    /// The number of the latest round that has ended.
+    /// The number of the latest round of subscription changes that has ended.
     ended: watch::Sender<u64>,
-    /// The latest round with a subscription that nobody waits for.
+    /// The latest round of changes with a subscription whose subscriber is not waiting for it. Later broadcasts wait
+    /// for this round.
     unawaited: AtomicU64,
 }
 
-/// A user's wait for a round. If the user does not wait to the end, later broadcasts wait in its place.
+/// A guard for one subscriber's wait until the broker has its subscription. If the guard is dropped before that, later
+/// broadcasts wait for the subscription instead.
 struct Waiting {
     subscriptions: Weak<Subscriptions>,
     round: u64,
@@ -102,9 +104,10 @@ impl Subscriptions {
         }
     }
 
-    /// Waits until the broker has the subscriptions that nobody else waits for, or is unreachable. Call this before a
-    /// broadcast is sent: code that subscribes and then broadcasts expects the answer. A join waits for its own
-    /// subscription, so joins delay no broadcast.
+    /// Waits until the broker has the subscriptions whose subscribers do not wait for them, or until it is unreachable.
+    ///
+    /// Call this before a broadcast is sent: code that subscribes and then broadcasts a request must not miss the
+    /// answer. A join waits for its own subscription, so joins delay no broadcast.
     pub(crate) async fn wait_for_unawaited(&self) {
         let round = self.unawaited.load(Ordering::Relaxed);
         if round > *self.ended.borrow() {
@@ -115,8 +118,8 @@ impl Subscriptions {
     /// Subscribes a new connection to all topics.
     pub(crate) async fn restore<E: Engine>(&self, engine: &E, connection: &E::Connection) -> Result<(), ConnectError> {
         self.lock().handle_new_connection();
-        // Joins do not wait for the first round: it can be long, and may fail at each attempt. The second round has
-        // their topics.
+        // There are two rounds of changes. Joins do not wait for the first round, because it can be long, and may fail
+        // at each attempt. The second round subscribes to the topics that were joined meanwhile.
         for is_last in [false, true] {
             if is_last {
                 self.lock().handle_connected();
@@ -128,7 +131,7 @@ impl Subscriptions {
         Ok(())
     }
 
-    /// Passes changes to the broker until that fails.
+    /// Passes each change of the subscriptions to the broker. Returns only if the broker fails, with the error.
     pub(crate) async fn follow<E: Engine>(&self, engine: &E, connection: &E::Connection) -> ConnectError {
         let (mut retry_at, mut log_at) = (None, Instant::now());
         loop {
@@ -179,7 +182,7 @@ impl Subscriptions {
         self.ended.send_replace(round);
     }
 
-    /// Changes the topics, and wakes the link's thread if it needs to begin a round.
+    /// Applies `change` to the topics in use. Wakes the link's thread if the broker's subscriptions now need an update.
     fn change<T>(&self, change: impl FnOnce(&mut Interest) -> T) -> T {
         let mut interest = self.lock();
         let had_changes = interest.has_changes();

@@ -5,9 +5,10 @@ use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases, LogBound
 
 use crate::Fault;
 
-/// A shared log whose functions all return the adapter's error. The endpoint asks for it before it starts the adapter.
-/// Without one it would report that the adapter has none; with this one, the start reports the real error. It stands
-/// in for the leases of such an adapter, too.
+/// The shared log and the leases of an adapter that cannot start. All its functions return the adapter's error.
+///
+/// The endpoint asks for the shared log before it starts the adapter. If it got none, it would report that the adapter
+/// has no shared log. With this type, the start reports the real error.
 #[derive(Debug)]
 pub struct UnusableLog(String);
 

@@ -2,7 +2,7 @@
 
 use crate::Fault;
 
-/// What to do about a password that breaks its URL.
+/// The advice in the error for a URL whose password may contain special characters.
 const HINT: &str = "percent-encode special characters in a password: / as %2F, ? as %3F, # as %23, a comma as %2C";
 
 /// Calls `parse` with each of the URLs, which are separated by commas.

@@ -1,4 +1,4 @@
-//! What the callbacks of a room have ordered for later: tasks, the timer, and the end. Most rooms have no agenda.
+//! The agenda of a room: the tasks, the timer and the end that its callbacks have requested. Most rooms have no agenda.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -8,25 +8,26 @@ use tokio::task::AbortHandle;
 use crate::Map;
 use crate::request::Attendee;
 
-/// Dropping it cancels the tasks.
+/// The work that a room's callbacks have left for later. Dropping the agenda cancels its tasks.
 #[derive(Default)]
 pub(crate) struct Agenda {
     /// The tasks that run, by their ids.
     pub(crate) tasks: Map<u64, AbortHandle>,
     pub(crate) timer: Option<Instant>,
-    /// How many requests still go before the timer. They were waiting when it had used up its turn, and a timer that
-    /// overruns would otherwise starve them.
+    /// How many requests must still run before the timer runs again. These requests were waiting when the timer reached
+    /// its limit of runs in a row. Without this count, a timer that is always due would starve them.
     pub(crate) ahead_of_timer: usize,
-    /// The node has too many rooms, so the timer does not hold this one until its next use.
+    /// Whether the node is unloading the room early, because it has too many rooms. The timer then does not keep the
+    /// room in memory. The next use of the room clears this flag.
     pub(crate) is_evicted: bool,
     /// The members that the room has removed, and whose `handle_leave` is still to run.
     pub(crate) kicked: Vec<Arc<Attendee>>,
-    /// The room ends after the current callback.
+    /// Whether the room has called `RoomContext::end`, and so ends after the current callback.
     pub(crate) is_finished: bool,
 }
 
 impl Agenda {
-    /// Whether the room waits for something, so that it stays in memory without members.
+    /// Whether a task or the timer keeps the room in memory, even without members.
     pub(crate) fn holds_room(&self) -> bool {
         !self.tasks.is_empty() || self.timer.is_some() && !self.is_evicted
     }

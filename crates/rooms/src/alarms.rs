@@ -1,5 +1,5 @@
-//! The deadlines of all rooms of one worker, with one task for all of them. A task for each room would double the memory
-//! of an idle one.
+//! The deadlines of all rooms of one worker. One task waits for all these deadlines, because a task for each room would
+//! double the memory of an idle room.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tokio::time::timeout_at;
 
-/// After this many alarms in a row, the worker does other things.
+/// After this many alarms in a row, the alarm task yields, so that the worker can do other work.
 const ALARMS_PER_TURN: usize = 64;
 
-/// Values that wait for a time. A number tells those with the same time apart.
+/// Values that each wait for a deadline. A key is the deadline, and a number that distinguishes equal deadlines.
 pub(crate) struct Alarms<T> {
     waiting: Mutex<BTreeMap<(Instant, u64), Arc<T>>>,
-    /// There is a new first alarm.
+    /// Wakes the alarm task when a new alarm is earlier than all others.
     changed: Notify,
 }
 
@@ -37,7 +37,7 @@ impl<T> Alarms<T> {
         self.waiting.lock().remove(&key);
     }
 
-    /// Calls `ring` with each value whose time has come, for ever.
+    /// Calls `ring` with each value when its deadline has passed. Never returns.
     pub(crate) async fn run(&self, ring: impl Fn(&T)) {
         loop {
             for _ in 0..ALARMS_PER_TURN {

@@ -18,21 +18,23 @@ use crate::member::Member;
 use crate::refused::Refused;
 use crate::request::{Address, Attendee, Place, Reply};
 
-/// The part of a room's context that does not depend on its type.
+/// The part of a `RoomContext` that does not depend on the room's type, such as its members, its agenda and its lease.
 pub(crate) struct Audience {
     pub(crate) endpoint: EndpointHandle,
     pub(crate) address: Arc<dyn Address>,
     pub(crate) agenda: Option<Box<Agenda>>,
-    /// The generation of the load, by which other nodes know the room.
+    /// The generation with which the room was loaded. Messages to other nodes carry this number.
     pub(crate) generation: u64,
-    /// Added to the generation for the store, because a failed save may still land after the next one. Generations are
-    /// times in microseconds, so that of the next load is greater all the same.
+    /// The number of failed saves. The store gets the generation plus this number, so that it can refuse a failed save
+    /// that arrives after its retry. Generations are times in microseconds, so the next load still gets a greater one.
     pub(crate) failed_saves: u32,
-    /// In a cluster: the lease under which this node owns the room, and the way to other nodes.
+    /// In a cluster: the lease under which this node owns the room, and the sessions with other nodes.
     pub(crate) cluster: Option<(Arc<Lease>, Arc<Wire>)>,
-    /// A `handle_*` callback runs or was cancelled, and has not called `skip_save`.
+    /// Whether a `handle_*` callback may have changed the room: it is running or was cancelled, and has not called
+    /// `skip_save`.
     pub(crate) is_changing: bool,
-    /// Once a message was withheld, the room stays silent, even if its lease is renewed after all.
+    /// Whether the room has stopped sending. Once it has dropped a message for lack of a lease, it sends nothing more,
+    /// even if a late renewal succeeds. Its members would otherwise miss that message.
     is_silent: bool,
     attendees: Map<u64, Arc<Attendee>>,
     /// The number of members on each other node.
@@ -86,11 +88,13 @@ impl Audience {
         self.attendees.len() > self.guests.values().sum()
     }
 
-    /// Adds a member. The place of its snapshot goes the same way as broadcasts, between the earlier and the later ones.
-    /// A member that is refused here leaves as any other.
+    /// Adds a member. Its node learns of the snapshot through the same queue as of broadcasts, so the member gets
+    /// exactly the broadcasts that are made after the snapshot. If this function refuses the join, the member stays in
+    /// the list until its leave arrives.
     ///
-    /// Returns the reply to the join. A member on another node needs one only if it is refused, or if the snapshot
-    /// `is_unsaved`: its node then has to fetch the snapshot, and the reply lets it have it.
+    /// Returns the reply that the caller must send. A member on another node needs a reply in only two cases: the join
+    /// is refused, or the snapshot `is_unsaved`. The guest must fetch an unsaved snapshot, and gets it only when the
+    /// reply is sent, after the save.
     pub(crate) fn add(&mut self, attendee: Arc<Attendee>, snapshot: Payload, is_unsaved: bool) -> Option<Reply> {
         let (id, generation) = (attendee.member.id, self.generation);
         self.attendees.insert(id, attendee.clone());
@@ -111,7 +115,7 @@ impl Audience {
         is_unsaved.then_some(Reply::HeldSnapshot)
     }
 
-    /// Removes a member that has left or, with `stop`, that the room dismisses.
+    /// Removes a member from the list. `stop` is the reason if the room has dismissed the member for good.
     pub(crate) fn remove(&mut self, id: u64, stop: Option<Dismissal>) -> Option<Arc<Attendee>> {
         let attendee = self.attendees.remove(&id)?;
         if let Place::Guest(session) = attendee.place {
@@ -125,8 +129,8 @@ impl Audience {
         Some(attendee)
     }
 
-    /// Removes a member, and ends its channel. Without a dismissal, its client joins again. The runner then calls
-    /// `handle_leave`.
+    /// Removes a member, and ends its channel. If `stop` is `None`, the client gets `phx_error` and joins again. The
+    /// runner calls `handle_leave` afterwards.
     pub(crate) fn kick(&mut self, id: u64, stop: Option<Dismissal>) {
         let Some(attendee) = self.remove(id, stop) else { return };
         match &attendee.place {
@@ -183,7 +187,7 @@ impl Audience {
         self.end_members(None);
     }
 
-    /// Ends the channels of all members. Without a dismissal, their clients join again.
+    /// Ends the channels of all members. If `stop` is `None`, their clients get `phx_error` and join again.
     pub(crate) fn end_members(&mut self, stop: Option<Dismissal>) {
         self.end_members_here(stop);
         for id in std::mem::take(&mut self.attendees).into_keys() {
@@ -214,7 +218,8 @@ impl Audience {
         }
     }
 
-    /// Returns `false` if the message is not sent. If it is lost later, the guest notices the hole and ends its members.
+    /// Sends a message to a guest, and returns `false` if that fails. If the message is lost later, the guest detects
+    /// the missing sequence number, and ends the channels of its members.
     fn send(&self, session: SessionId, message: &Message<'_>, body: Option<&Payload>) -> bool {
         self.cluster.as_ref().is_some_and(|(_, wire)| wire.send(session, Lane::of(self.address.topic()), message, body))
     }

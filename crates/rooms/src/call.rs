@@ -18,12 +18,13 @@ pub(crate) enum Call {
 }
 
 impl Call {
-    /// A call for a room on this node. With `serializes`, it arrives as it would from another one.
+    /// Creates a call for a room on this node. If `serializes` is set, the call is serialized as if it came from
+    /// another node.
     pub(crate) fn new<T: Serialize + Send + 'static>(value: T, serializes: bool) -> Result<Self, PayloadError> {
         if serializes { serialize(&value, true).map(Self::Serialized) } else { Ok(Self::Value(Box::new(value))) }
     }
 
-    /// `T` must be the type that the call was made with.
+    /// Returns the value of the call. `T` must be the type that the call was made with.
     pub(crate) fn into_value<T: DeserializeOwned + 'static>(self) -> Result<T, PayloadError> {
         match self {
             Self::Value(value) => Ok(*value.downcast().expect("the caller has checked the type of the room")),
@@ -63,7 +64,8 @@ fn binary_to_json(input: &[u8]) -> Result<Payload, PayloadError> {
     Payload::json(&Event { event, payload })
 }
 
-/// Nodes of earlier releases read only JSON, in which bytes are an array of numbers.
+/// Serializes a call for another node. `may_be_binary` must be `false` for a node of an earlier release: such a node
+/// reads only JSON, in which bytes are an array of numbers.
 pub(crate) fn serialize(call: &impl Serialize, may_be_binary: bool) -> Result<Payload, PayloadError> {
     if !may_be_binary {
         return Payload::json(call);
@@ -89,7 +91,7 @@ struct BinaryEvent<'a> {
     payload: [u8; 0],
 }
 
-/// Collects the bytes in a value, and writes empty arrays in their places.
+/// A JSON formatter that collects the byte strings of a value, and writes an empty array in place of each.
 struct WithoutBytes<'a>(&'a mut Vec<Vec<u8>>);
 
 impl serde_json::ser::Formatter for WithoutBytes<'_> {

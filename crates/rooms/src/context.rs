@@ -210,7 +210,7 @@ impl<R: Room> RoomContext<R> {
         self.audience.agenda().is_finished = true;
     }
 
-    /// Says that the current callback changes nothing that [`save`](Room::save) stores, as when a cursor moves.
+    /// Declares that the current callback changes nothing that [`save`](Room::save) stores, as when a cursor moves.
     pub fn skip_save(&mut self) {
         self.audience.is_changing = false;
     }

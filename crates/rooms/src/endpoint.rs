@@ -113,8 +113,8 @@ impl Extension for Node {
     }
 }
 
-/// Keeps the rooms and their tasks for as long as the workers exist, which end together. Tasks of the application
-/// may call a room until then.
+/// Keeps the rooms and their background tasks alive until the workers end, which they do together. Tasks of the
+/// application may call a room until then.
 struct Started {
     node: Arc<Node>,
     _tasks: JoinSet<()>,
@@ -135,15 +135,16 @@ async fn keep_lease(node: Arc<Node>) {
     }
 }
 
-/// The last quarter of the time that a drain has left for rooms is for their saves.
+/// Cancels the tasks of rooms after three quarters of the time that a drain has left once the connections are closed.
+/// The last quarter is reserved for saving these rooms.
 async fn limit_tasks_in_drain(node: Arc<Node>, workers: Workers) {
     workers.closed().await;
     tokio::time::sleep(workers.time_left() / 4 * 3).await;
     node.stop_waiting_for_tasks();
 }
 
-/// Rooms serve members of other nodes while the drain closes the connections, and while they have tasks. Then they are
-/// saved and handed over.
+/// Ends the rooms in a drain. A room still serves members on other nodes while the drain closes the connections, and
+/// while the room has tasks. Then the room is saved, and another node can claim it.
 async fn drain(node: Arc<Node>, workers: Workers) {
     workers.closed().await;
     node.drain();

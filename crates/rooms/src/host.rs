@@ -1,5 +1,5 @@
-//! Handles all messages of other nodes, in one task. Their joins and calls go to the rooms here; all else is for the
-//! members here, and goes to the guest.
+//! Handles all messages from other nodes, in one task. Joins, calls and leaves go to the rooms of this node. Messages
+//! from the owners of other rooms go to `cluster::guest`.
 
 use std::sync::Arc;
 
@@ -20,7 +20,8 @@ use crate::request::{Attendee, Caller, Origin, Place, Request};
 use crate::runner::Runner;
 use crate::slot::{Offered, Slot};
 
-/// Runs until the workers end. Returns at once if there is no cluster.
+/// Handles messages from other nodes and sends heartbeats, until the workers end. Returns at once if there is no
+/// cluster.
 pub(crate) async fn serve(node: Arc<Node>) {
     let Some(cluster) = node.cluster.get() else { return };
     let Some(mut inbox) = cluster.take_inbox() else { return };
@@ -44,9 +45,9 @@ pub(crate) async fn serve(node: Arc<Node>) {
 struct Host<'a> {
     node: &'a Arc<Node>,
     cluster: &'a Cluster,
-    /// For each session, the topics of its members by their ids. They leave when it ends.
+    /// For each session, the topics of its members by their ids. These members leave their rooms when the session ends.
     members: Map<SessionId, Map<u64, Topic>>,
-    /// The requests that may still wait for their rooms, each with the end of its time.
+    /// The requests of other nodes that may still be in the queue of a room, each with its deadline.
     queued: Vec<(Instant, Arc<Slot>, Ticket)>,
 }
 
@@ -107,8 +108,10 @@ impl Host<'_> {
         }
     }
 
-    /// Loads the room if it is not here: the broker has named this node, perhaps because a release still waits. A node
-    /// that drains loads none, but its rooms with tasks still serve. Returns whether the room has taken the request.
+    /// Passes a request to the room of `topic`, and returns whether the room has accepted it.
+    ///
+    /// If the room is not in memory, this loads it. The broker has named this node as the owner, perhaps because the
+    /// room's release is still queued. A draining node loads no room, but its rooms with tasks still accept requests.
     fn open(&mut self, topic: &Topic, request: Request) -> bool {
         let (offered, slot) = if let Some(slot) = self.node.find(topic) {
             (slot.post(request), slot)
@@ -128,7 +131,7 @@ impl Host<'_> {
         }
     }
 
-    /// Drops the requests that have waited for their whole time: their callers have given up.
+    /// Drops the queued requests whose deadline has passed, because their callers have given up.
     fn drop_late_requests(&mut self) {
         let now = Instant::now();
         self.queued.retain(|(deadline, slot, ticket)| {

@@ -20,7 +20,7 @@ use crate::options::RoomOptions;
 use crate::room::{Room, RoomError};
 use crate::task::Update;
 
-/// The rooms of one pattern.
+/// What all rooms of one topic pattern share: their type, their options and their counters.
 pub(crate) struct Kind {
     pub(crate) pattern: TopicPattern,
     pub(crate) options: RoomOptions,
@@ -28,11 +28,12 @@ pub(crate) struct Kind {
     pub(crate) type_name: &'static str,
     /// The number of rooms that are loading or loaded.
     pub(crate) rooms: AtomicUsize,
-    /// When the rooms without members were last unloaded to get below the limit, and whether there were any.
+    /// When the node last looked for rooms without members to get below `max_rooms`, and whether it found any.
     pub(crate) swept: Mutex<Option<(Instant, bool)>>,
-    /// Clients retry, so the lines about limits have a limit.
+    /// Throttles the log lines about exceeded limits, because refused clients retry.
     pub(crate) limit_log: LogThrottle,
-    /// Calls for rooms on this node take the form that they have between nodes, so that tests show what it loses.
+    /// Whether calls are serialized even for a room on this node. A test on one node then shows which fields the
+    /// serialization loses.
     pub(crate) serializes_calls: AtomicBool,
     pub(crate) new: Box<dyn Fn(Audience) -> Box<dyn Instance> + Send + Sync>,
 }
@@ -66,7 +67,7 @@ pub(crate) trait Instance: Send {
     fn handle_timer(&mut self) -> BoxFuture<'_, ()>;
     fn update(&mut self, update: Box<dyn Any + Send>) -> BoxFuture<'_, ()>;
     fn save(&mut self) -> BoxFuture<'_, Result<(), RoomError>>;
-    /// Drops the room, which may panic.
+    /// Drops the application's room. Its `Drop` may panic.
     fn unload(&mut self);
 }
 
@@ -114,7 +115,7 @@ impl<R: Room> Instance for Typed<R> {
         Box::pin(async move {
             let call: R::In = match call.into_value() {
                 Ok(call) => call,
-                // The other node may run another version of the application.
+                // The call may come from a node that runs another version of the application.
                 Err(error) => {
                     let (room, error) = (type_name::<R>(), error.outline());
                     warn_throttled!(

@@ -72,7 +72,8 @@
 // Only `worker/post.rs` of the channels crate hands work to a worker, see `clippy.toml`.
 #![deny(clippy::disallowed_methods)]
 
-/// Whether the simulation breaks a rule on purpose here, to show that it notices. Always `false` outside of its tests.
+/// Whether the simulation has switched on this deliberate bug, to test that it detects the bug. Always `false` outside
+/// of the simulation's tests.
 macro_rules! planted {
     ($fault:ident) => {{
         #[cfg(test)]
@@ -131,7 +132,7 @@ type Map<K, V> = std::collections::HashMap<K, V>;
 #[cfg(test)]
 type Map<K, V> = std::collections::HashMap<K, V, std::hash::BuildHasherDefault<std::hash::DefaultHasher>>;
 
-/// A random number of 52 bits. JavaScript reads it exactly, also after much has been added to it.
+/// A random number of 52 bits. JavaScript reads integers of 53 bits exactly, so a counter can start at this number.
 fn random_id() -> u64 {
     #[cfg(test)]
     if let Some(id) = simulation::seeded_id() {

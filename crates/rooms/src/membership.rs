@@ -1,4 +1,4 @@
-//! A channel's stay in a room: it enters, calls, and leaves when the channel is dropped.
+//! A channel's membership in a room: the channel enters the room and calls it, and leaves when the channel is dropped.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use crate::slot::{Offered, Pending, Slot};
 /// snapshot, which must be the reply to the join. [`Membership`] has an example.
 ///
 /// The client then gets each later broadcast of the room once and in order, also if `join` waits for something else
-/// before it returns. If that is not possible, or the room ends, the channel ends with `phx_error`.
+/// before it returns. If that is not possible, or the server ends the room, the channel ends with `phx_error`.
 ///
 /// This function does not compile for a channel that [intercepts](Channel::INTERCEPT) broadcasts, because intercepting
 /// would change their order. Use [`RoomContext::push`](crate::RoomContext::push) for messages that only some members
@@ -59,7 +59,8 @@ fn recipient<C: Channel>(cx: &Context<C>) -> Recipient {
     hooks::recipient(cx).expect("a channel enters its room in join, because the snapshot is the reply")
 }
 
-/// Each attempt is another member, which leaves if the attempt fails or is dropped.
+/// Tries to join the room until a node admits or refuses the member. Each attempt uses a new member id, and that member
+/// leaves if the attempt fails or is dropped.
 async fn join(mut search: Search, mut member: Member, recipient: &Recipient) -> Result<(Payload, Stay), Refusal> {
     loop {
         let id = search.node.next_id();
@@ -137,7 +138,8 @@ async fn join(mut search: Search, mut member: Member, recipient: &Recipient) -> 
 #[must_use = "the channel must keep its membership, or it leaves the room"]
 pub struct Membership<R> {
     stay: Stay,
-    /// If the room ends before the join has its reply, only the recipient knows it.
+    /// The handle through which the room reaches the client. If the room ends before the join has its reply, only this
+    /// handle shows that the membership is over.
     recipient: Recipient,
     room: PhantomData<fn() -> R>,
 }
@@ -197,7 +199,8 @@ impl<R: Room> Membership<R> {
         let has_hole = match &answer {
             Some(Answer::Miss { .. }) => true,
             Some(Answer::Outcome(outcome)) => !kind.options.has_own_call_limit && Refused::Busy.is(outcome),
-            // The call runs, the member is removed when it is withdrawn, or the room has ended with its members.
+            // Without an answer, the channel need not end here. Either the call has begun, or the room removes the
+            // member when it drops the call, or the room has ended the channels of all its members.
             None | Some(Answer::Entered(..)) => false,
         };
         if has_hole {
@@ -211,12 +214,13 @@ fn not_serializable(error: &PayloadError) -> ! {
     panic!("a call cannot be serialized, so it could not reach a room on another node: {error}")
 }
 
-/// The answer, if this thread has given it already.
+/// Returns the answer if the request was handled on this thread at once, without waiting in the room's queue.
 fn answered_here(offered: Offered, answer: &mut oneshot::Receiver<Answer>) -> Option<Answer> {
     if matches!(offered, Offered::Queued(_)) { None } else { answer.try_recv().ok() }
 }
 
-/// Waits for the answer to a call. One that has not begun within its time misses the room.
+/// Waits for the answer to a call on this node. If the call is still queued at its timeout, this withdraws it and
+/// returns `Answer::Miss`.
 async fn wait_here(slot: &Slot, offered: Offered, answer: oneshot::Receiver<Answer>) -> Option<Answer> {
     let mut pending = Pending::new(slot, offered);
     match as_task(timeout(slot.kind.options.timeout, answer)).await {
@@ -225,9 +229,10 @@ async fn wait_here(slot: &Slot, offered: Offered, answer: oneshot::Receiver<Answ
     }
 }
 
-/// Waits for an answer from another thread, whose broadcasts may still be in the inbox of this worker. So this makes
-/// the channel's callback a task, even if the answer is there at once: the result of a task goes through the inbox,
-/// too.
+/// Waits for an answer from another thread, and yields at least once, so that the channel's callback becomes a task.
+///
+/// The broadcasts of the call may still be in this worker's inbox. The result of a task goes through the same inbox, so
+/// the reply cannot overtake them.
 async fn as_task<T>(answer: impl Future<Output = T>) -> T {
     tokio::join!(answer, yield_now()).0
 }

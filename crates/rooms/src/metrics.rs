@@ -1,10 +1,11 @@
-//! The metrics of rooms. Dashboards and alerts of users depend on the names and labels. None of them is counted for
-//! each call, so they go directly to the recorder.
+//! The metrics of rooms. Dashboards and alerts of users depend on the names and labels.
+//!
+//! No metric changes with every call, so updates are rare enough to go directly to the recorder of the `metrics` crate.
 
 #[cfg(feature = "metrics")]
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 
-/// Each counter with its label and the values of that.
+/// The name of each counter, the name of its label, and the values of that label.
 #[cfg(feature = "metrics")]
 const SERIES: [(&str, &str, &[&str]); 5] = [
     ("wingbeat_rooms_loads_total", "result", &["ok", "failed", "refused"]),
@@ -43,14 +44,14 @@ pub(crate) fn describe() {
     }
 }
 
-/// Counts one event.
+/// Adds 1 to the counter `name` with this label.
 #[cfg_attr(not(feature = "metrics"), expect(unused_variables))]
 pub(crate) fn count(name: &'static str, label: &'static str, value: &'static str) {
     #[cfg(feature = "metrics")]
     counter!(name, label => value).increment(1);
 }
 
-/// Changes the number of rooms in memory.
+/// Adds `rooms` to the gauge of the rooms in memory.
 #[cfg_attr(not(feature = "metrics"), expect(unused_variables))]
 pub(crate) fn add_loaded(rooms: i8) {
     #[cfg(feature = "metrics")]

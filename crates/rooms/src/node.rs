@@ -1,4 +1,5 @@
-//! All rooms of one endpoint: their kinds, the directory of those that are here, and the way to other nodes.
+//! All rooms of one endpoint: their registered patterns, the rooms that are in memory, and the connection to the
+//! cluster.
 
 use std::any::{TypeId, type_name};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -22,14 +23,14 @@ use crate::slot::{Offered, Slot, Start, Work};
 use crate::summary::Summary;
 use crate::{Map, random_id};
 
-/// The least time between two searches for rooms without members, which look at all rooms.
+/// The shortest time between two searches for rooms without members. Each search looks at all rooms.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The rooms of one endpoint.
 pub(crate) struct Node {
     pub(crate) endpoint: EndpointHandle,
     pub(crate) kinds: Mutex<Vec<Arc<Kind>>>,
-    /// Set before the start, if the endpoint has an adapter.
+    /// The parts that share rooms with other nodes. Set before the endpoint starts, if it has an adapter.
     pub(crate) cluster: OnceLock<Cluster>,
     pub(crate) summary: Summary,
     rooms: Mutex<Map<Topic, Arc<Slot>>>,
@@ -40,7 +41,8 @@ pub(crate) struct Node {
     is_drain_late: AtomicBool,
     /// The last id of a member, a call or a slot. It starts at a random number, so that nodes do not share ids.
     id: AtomicU64,
-    /// The last generation, if there is no cluster.
+    /// The last generation that a room was loaded with. Only used without a cluster, where no broker assigns
+    /// generations.
     generation: Mutex<u64>,
 }
 
@@ -61,7 +63,8 @@ impl Node {
         }
     }
 
-    /// The rooms of `endpoint` and the kind of `topic`, which must be `R`.
+    /// Returns the rooms of `endpoint`, and the `Kind` whose pattern matches `topic`. Fails unless its room type is
+    /// `R`.
     pub(crate) fn of<R: Room>(endpoint: &EndpointHandle, topic: &str) -> Result<(Arc<Self>, Arc<Kind>), Refusal> {
         let node = hooks::extension::<Self>(endpoint);
         let kind = node.as_ref().and_then(|node| node.kind(topic));
@@ -85,7 +88,8 @@ impl Node {
         self.id.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// The time in microseconds, as a broker gives it, so that the generations of the next process are greater.
+    /// Returns a generation for a node without a cluster. Like a broker's, it is the time in microseconds, so that
+    /// generations keep growing after a restart.
     pub(crate) fn next_generation(&self) -> u64 {
         let (mut last, now) = (self.generation.lock(), SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
         *last = (now.as_micros() as u64).max(*last + 1);
@@ -96,8 +100,8 @@ impl Node {
         self.rooms.lock().get(topic).cloned()
     }
 
-    /// [Offers](Slot::offer) a request to the room of `topic`. If this node lacks it, a new room claims the topic and is
-    /// loaded.
+    /// [Offers](Slot::offer) a request to the room of `topic`. If this node has no such room, it creates one, which
+    /// claims the topic and is loaded.
     pub(crate) fn offer(
         self: &Arc<Self>,
         topic: &Topic,
@@ -140,12 +144,14 @@ impl Node {
         let Some((cluster, workers)) = self.cluster.get().zip(self.endpoint.workers()) else { return };
         let release = cluster.keeper.clone().release(slot.topic.clone(), tenure.generation, tenure.lease.clone());
         let guard = guard.clone();
-        // If the worker has ended, the room is free when the lease ends.
+        // If the worker has ended, the broker frees the topic when the lease ends.
         let _ = hooks::post_job(workers, slot.worker, move |_| guard.spawn(release));
     }
 
-    /// Unloads the rooms of `kind` that have no members, because the node has as many as it may. A client that joins and
-    /// leaves one topic after the other could otherwise take all places. Returns whether places will be free soon.
+    /// Unloads the rooms of `kind` that have no members, because the node has reached `max_rooms`. Returns whether a
+    /// room is being unloaded.
+    ///
+    /// Without this, a client that joins and leaves one topic after the other could use up the limit.
     pub(crate) fn unload_empty_rooms(&self, kind: &Arc<Kind>) -> bool {
         let mut swept = kind.swept.lock();
         if let Some((_, has_found)) = swept.filter(|(at, _)| at.elapsed() < SWEEP_INTERVAL) {
@@ -170,7 +176,7 @@ impl Node {
         self.is_drain_late.load(Ordering::Relaxed)
     }
 
-    /// Ends the rooms that have stayed for their tasks.
+    /// Ends the rooms that a drain has kept in memory because their tasks still run.
     pub(crate) fn stop_waiting_for_tasks(&self) {
         self.is_drain_late.store(true, Ordering::Relaxed);
         self.for_each(Slot::wake);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Longer times are cut to this, so that they can be added to the clock.
+/// The upper bound of all durations in the options, so that adding one to an `Instant` cannot overflow.
 pub(crate) const FOREVER: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
 
 /// The options of the rooms that match one pattern.
@@ -24,7 +24,8 @@ pub struct RoomOptions {
     pub(crate) timeout: Duration,
     pub(crate) max_rooms: usize,
     pub(crate) max_waiting_calls: usize,
-    /// The application has set `max_waiting_calls`, so it expects refusals.
+    /// Whether the application has set `max_waiting_calls`. It then expects refusals, so a member stays in the room
+    /// after a refused call.
     pub(crate) has_own_call_limit: bool,
     pub(crate) max_snapshot_bytes: usize,
 }

@@ -1,20 +1,20 @@
-//! The requests that wait for one room. Each has a ticket, with which a caller that gives up takes it out again.
+//! The requests that wait for one room. Each request has a ticket, with which a caller that gives up can withdraw it.
 //!
-//! So the call of a channel or a route on this node stays only as long as its caller, whose own limits count it. The
-//! requests of other nodes have a limit in bytes here.
+//! A call of a channel or a route on this node therefore stays only as long as its caller waits, and the caller's own
+//! limits bound its memory. Only the requests of other nodes need a limit in bytes in this queue.
 
 use std::collections::VecDeque;
 
 use crate::request::Request;
 
-/// The size of the requests of other nodes that may wait for one room, in bytes. One of any size may always wait.
+/// The total size of the requests of other nodes that may wait for one room, in bytes. A single request may be larger.
 const MAX_BYTES: usize = 32 << 20;
 
 /// The place of a request in its queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ticket(u64);
 
-/// An empty queue has no memory of its own, because most rooms are idle.
+/// The requests that wait for one room. An empty queue has no allocation, because most rooms are idle.
 #[derive(Default)]
 pub(crate) struct Queue {
     /// The ticket of the first request.
@@ -35,8 +35,8 @@ impl Queue {
         self.waiting.iter().flat_map(|waiting| &waiting.requests)
     }
 
-    /// Returns the request if `max_requests` or too many bytes wait. Requests without a caller are always taken: a member
-    /// leaves once, and a task waits for its update.
+    /// Queues a request, or returns it if `max_requests` or too many bytes already wait. Only joins and calls are
+    /// refused. The other requests are bounded anyway: a member leaves only once, and a task waits for its update.
     pub(crate) fn push(&mut self, request: Request, max_requests: usize) -> Result<Ticket, Request> {
         let (Waiting { requests, bytes, of_tasks }, more) =
             (&mut **self.waiting.get_or_insert_default(), request.bytes());
@@ -66,7 +66,8 @@ impl Queue {
         ticket.0 >= self.first
     }
 
-    /// Takes a request out, unless the room has taken it. [`Request::Withdrawn`] keeps its place.
+    /// Takes a join or a call out of the queue, unless the room has already begun it. A [`Request::Withdrawn`] stays at
+    /// its position.
     pub(crate) fn withdraw(&mut self, ticket: Ticket) -> Option<Request> {
         let waiting = self.waiting.as_mut()?;
         let request = waiting.requests.get_mut(ticket.0.checked_sub(self.first)? as usize)?;

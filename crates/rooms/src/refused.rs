@@ -1,15 +1,17 @@
-//! The reasons with which the server itself refuses a join or a call. Clients compare their texts, so these must stay.
-//! `sse/answer.rs` of the channels crate lists those after which a client of server-sent events tries again.
+//! The reasons with which the server itself refuses a join or a call. Clients compare their texts, so the texts must
+//! not change. `sse/answer.rs` of the channels crate lists the reasons after which a client of server-sent events
+//! retries.
 
 use wingbeat_channels::{Outcome, Refusal, hooks};
 use wingbeat_transport::{count_limit, note_limit};
 
 use crate::metrics;
 
-/// The reason in the answer to a call that must not load its room. It stays between the nodes, and is not counted.
+/// The reason with which `call_if_loaded` is refused if the room is not loaded. That function turns it into `None`, so
+/// the application never sees this text, and no metric counts it.
 pub(crate) const NOT_LOADED: &str = "wingbeat: room not loaded";
 
-/// Why the room has not answered.
+/// Why the server, and not the room, refuses a join or a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refused {
     TooManyRooms,
@@ -17,15 +19,15 @@ pub(crate) enum Refused {
     SnapshotTooLarge,
     /// No node serves the room now, or the room that the member has entered is gone. The call has not run.
     Unavailable,
-    /// The call may have run.
+    /// No answer has arrived. The call may have run.
     NoAnswer,
     Crashed,
-    /// Saves fail. A call has run all the same.
+    /// The room cannot be saved at the moment. A call that gets this refusal has still run.
     NotSaved,
 }
 
 impl Refused {
-    /// Whether `outcome` is this refusal. Other nodes send nothing but its reply.
+    /// Whether `outcome` is this refusal. It compares the reason in the reply, because other nodes send only the reply.
     pub(crate) fn is(self, outcome: &Outcome) -> bool {
         matches!(outcome, Outcome::Reply(reply) if hooks::has_reason(reply, self.reason()))
     }
@@ -43,14 +45,14 @@ impl Refused {
     }
 }
 
-/// Counts the refusal, too, and logs it if it is due to a limit.
+/// The conversion also counts the refusal in the metrics, and logs it if a limit is the cause.
 impl From<Refused> for Refusal {
     fn from(refused: Refused) -> Self {
         metrics::count("wingbeat_rooms_refusals_total", "reason", refused.reason());
         match refused {
             Refused::TooManyRooms => note_limit("rooms", None),
             Refused::Busy => note_limit("waiting_calls", None),
-            // The owner logs it, with the size.
+            // Only counted here: the room's owner logs this refusal, with the size of the snapshot.
             Refused::SnapshotTooLarge => _ = count_limit("snapshot_size"),
             _ => {}
         }

@@ -1,4 +1,4 @@
-//! The requests in the queue of a room, and the way of their answers back to a caller on this node or another.
+//! The requests in the queue of a room, and how their answers reach a caller on this node or on another.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::cluster::wire::{SessionId, Wire};
 use crate::member::Member;
 use crate::refused::Refused;
 
-/// The way to a room from its own context and tasks, which need not know how it is run.
+/// Lets a room's context and tasks send requests to their own room, without depending on the code that runs it.
 pub(crate) trait Address: Send + Sync {
     fn topic(&self) -> &Topic;
     fn send(&self, request: Request);
@@ -30,17 +30,18 @@ pub(crate) enum Request {
     Update(Box<dyn Any + Send>),
     /// The task with this id has ended.
     TaskEnd(u64, TaskEnd),
-    /// The place of a request whose caller has given up. If it was the call of a member, this has its id.
+    /// The placeholder of a request whose caller has given up. If a member has made that call, this holds the member's
+    /// id.
     Withdrawn(Option<u64>),
 }
 
 /// How a task has ended.
 #[derive(Clone, Copy)]
 pub(crate) enum TaskEnd {
-    /// It has finished, or the room has cancelled it.
+    /// The task has finished, or the room has cancelled it.
     Normal,
     Panic,
-    /// It was cancelled because another node may soon have the room.
+    /// The task was cancelled because the lease has ended, so another node may soon own the room.
     LeaseLost,
 }
 
@@ -60,7 +61,7 @@ impl Origin {
     }
 }
 
-/// A member, and the way to its client.
+/// A member as its room stores it, with the destination of the messages to its client.
 pub(crate) struct Attendee {
     pub(crate) member: Member,
     pub(crate) place: Place,
@@ -87,16 +88,18 @@ pub(crate) enum Caller {
 /// A room's answer to a caller. It may have to wait for a save.
 pub(crate) enum Reply {
     Outcome(Outcome),
-    /// The caller is a guest that joins, and may now have its snapshot.
+    /// The reply to a guest's join whose snapshot has waited for a save. The guest may now fetch the snapshot.
     HeldSnapshot,
 }
 
 /// The answer to a join or a call. A join that was admitted has its snapshot as an `ok` reply.
 pub(crate) enum Answer {
     Outcome(Outcome),
-    /// Another node has admitted the member. The guest must fetch its snapshot; the number is its size in bytes.
+    /// Another node has admitted the member, and the guest must fetch the snapshot. The number is the snapshot's size
+    /// in bytes.
     Entered(BodyKind, usize),
-    /// The request has not reached the room, so it may be made again: at `owner`, if that is known.
+    /// The request has not reached the room, so the caller may repeat it. `owner` is the node to ask next, if it is
+    /// known.
     Miss {
         owner: Option<Arc<str>>,
         call: Option<Call>,
@@ -108,14 +111,14 @@ impl Answer {
 }
 
 impl Request {
-    /// Answers without the room.
+    /// Answers a join or a call with `outcome`, without running a callback of the room.
     pub(crate) fn refuse(self, outcome: impl Into<Outcome>) {
         if let Self::Join(_, caller) | Self::Call(_, _, caller) = self {
             caller.answer(outcome);
         }
     }
 
-    /// Tells the caller that the room is not here.
+    /// Answers that this node cannot run the request, so that the caller looks for the room again.
     pub(crate) fn miss(self, owner: Option<Arc<str>>) {
         let (caller, call) = match self {
             Self::Join(_, caller) => (caller, None),
@@ -128,22 +131,22 @@ impl Request {
         }
     }
 
-    /// Whether it is a join or a call. Only these are refused if too many wait, and only these can be withdrawn.
+    /// Whether the request is a join or a call. Only joins and calls are refused by a full queue, or can be withdrawn.
     pub(crate) fn has_caller(&self) -> bool {
         matches!(self, Self::Join(..) | Self::Call(..))
     }
 
-    /// Whether it comes from a task of the room, and so does not count towards the limit of the queue.
+    /// Whether the request comes from a task of the room, and so does not count towards the limit of the queue.
     pub(crate) fn is_of_task(&self) -> bool {
         matches!(self, Self::Update(_) | Self::TaskEnd(..))
     }
 
-    /// Whether it is a reason to load the room.
+    /// Whether the room must be loaded for this request.
     pub(crate) fn needs_room(&self) -> bool {
         self.has_caller() && !matches!(self, Self::Call(Origin::RouteIfLoaded, ..))
     }
 
-    /// The size of what another node has sent, in bytes.
+    /// The size of the payload in bytes, if another node has sent the request. Otherwise 0.
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Join(attendee, Caller::Guest { .. }) => attendee.member.meta.borrow().len(),
@@ -152,8 +155,8 @@ impl Request {
         }
     }
 
-    /// Whether its caller has given up, so that the room can skip it. This is for the request that loads a room, which
-    /// is in no queue.
+    /// Whether the caller has given up, so that the room can skip the request. This check is for the request that loads
+    /// a room: that request is in no queue, so its caller cannot withdraw it.
     pub(crate) fn is_abandoned(&self) -> bool {
         matches!(self, Self::Join(_, Caller::Here(sender)) | Self::Call(Origin::Route | Origin::RouteIfLoaded, _, Caller::Here(sender)) if sender.is_closed())
     }
@@ -187,7 +190,7 @@ impl Caller {
         }
     }
 
-    /// Answers a guest that fetches its snapshot. A session without a window gets only the next part.
+    /// Answers a guest that fetches its snapshot. A session without flow control gets only the next part.
     pub(crate) fn send_snapshot(self) {
         let Self::Guest { wire, session, lane, id } = self else { return };
         let (lane, max_bytes) = (lane.for_snapshots(), if wire.is_paced(session) { usize::MAX } else { PART_BYTES });

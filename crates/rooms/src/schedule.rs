@@ -9,12 +9,12 @@ const MAX_RETRY: Duration = Duration::from_secs(8);
 /// The deadlines of one room.
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
-    /// The last tick, and the next one.
+    /// The times of the last tick and of the next tick.
     ticks: Option<(Instant, Instant)>,
-    /// Set while the room has unsaved changes.
+    /// When the next save is due. `None` if the room has no unsaved changes.
     save_at: Option<Instant>,
     failed_saves: u32,
-    /// Set while nothing holds the room in memory.
+    /// When the room is unloaded. `None` while members, tasks or the timer keep it in memory.
     unload_at: Option<Instant>,
 }
 
@@ -23,14 +23,15 @@ impl Schedule {
         Self { ticks: tick.map(|interval| (now, now + interval)), ..Self::default() }
     }
 
-    /// The next deadline. A room with unsaved changes is unloaded only after its save, so it waits for that.
+    /// The next deadline. The time of the unload does not count while saves fail, because a room is unloaded only after
+    /// its changes are saved.
     pub(crate) fn next(&self) -> Option<Instant> {
         let unload_at = self.unload_at.filter(|_| self.failed_saves == 0);
         [self.ticks.map(|(_, next)| next), self.save_at, unload_at].into_iter().flatten().min()
     }
 
-    /// Returns the time since the last tick, if the next one is due. Ticks keep their rhythm, and missed ones are left
-    /// out.
+    /// If a tick is due, returns the time since the last tick. Ticks stay on multiples of `interval`, and missed ticks
+    /// are skipped.
     pub(crate) fn take_tick(&mut self, interval: Duration, now: Instant) -> Option<Duration> {
         let (last, due) = self.ticks.filter(|(_, due)| *due <= now)?;
         let late = Duration::from_nanos(((now - due).as_nanos() % interval.as_nanos()) as u64);
@@ -60,7 +61,7 @@ impl Schedule {
         (self.save_at, self.failed_saves) = (None, 0);
     }
 
-    /// Returns the delay until the next attempt.
+    /// Records a failed save, and returns the delay until the next attempt.
     pub(crate) fn note_failed_save(&mut self, now: Instant) -> Duration {
         let delay = FIRST_RETRY.saturating_mul(2_u32.saturating_pow(self.failed_saves)).min(MAX_RETRY);
         (self.save_at, self.failed_saves) = (Some(now + delay), self.failed_saves.saturating_add(1));

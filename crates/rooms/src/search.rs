@@ -1,7 +1,7 @@
-//! Finds a room for a join or for the call of a route, and follows it if it moves.
+//! Finds the node that owns a room, for a join or for the call of a route. The search continues if the room moves.
 //!
-//! A request that has missed the room has not run, so it is made again until its time is over. One that may have run is
-//! never repeated.
+//! A request that has not reached the room (a *miss*) has not run, so it is repeated until its timeout. A request that
+//! may have run is never repeated.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,8 @@ use crate::room::Room;
 use crate::runner::Runner;
 use crate::slot::Pending;
 
-/// The delay after the first miss. It doubles with each further one, up to [`MAX_DELAY`].
+/// The delay after the first attempt that has not reached the room. It doubles with each further one, up to
+/// [`MAX_DELAY`].
 const FIRST_DELAY: Duration = Duration::from_millis(5);
 const MAX_DELAY: Duration = Duration::from_millis(500);
 
@@ -100,9 +101,10 @@ pub(crate) struct Search {
     pub(crate) node: Arc<Node>,
     pub(crate) kind: Arc<Kind>,
     pub(crate) topic: Topic,
-    /// The node to ask next. `None` is this one, which asks the broker.
+    /// The node to ask next. `None` stands for this node, which asks the broker if it does not have the room.
     owner: Option<Arc<str>>,
-    /// The silent node about which this search now asks the broker, for all others that wait for it.
+    /// An owner that does not answer, while this search asks the broker about it on behalf of all searches that wait
+    /// for that owner.
     absent: Option<Arc<str>>,
     delay: Duration,
 }
@@ -114,15 +116,17 @@ impl Search {
         Ok(Self { node, kind, topic, owner, absent: None, delay: FIRST_DELAY })
     }
 
-    /// The session with the node to ask, if that is another one and it is not silent.
+    /// The session with the presumed owner. `None` if that is this node, or a node that does not answer.
     pub(crate) fn guest(&self) -> Option<(&Cluster, SessionId)> {
         let cluster = self.node.cluster.get()?;
         Some((cluster, cluster.wire.session_with(self.owner.as_ref()?)?))
     }
 
-    /// Prepares the next attempt. It waits unless there is another node to ask.
+    /// Prepares the next attempt after one has not reached the room. Waits first, unless `owner` is another node that
+    /// answers.
     pub(crate) async fn note_miss(&mut self, owner: Option<Arc<str>>) {
-        // The broker names this node if an earlier lease or process of it still has the room.
+        // The broker names this node as the owner if the room still belongs to an earlier lease of this node, or to an
+        // earlier process with the same name.
         self.owner = owner.filter(|owner| **owner != *self.node.endpoint.node_name());
         let is_reachable = self.guest().is_some();
         let absent = self.owner.take_if(|_| !is_reachable);
@@ -145,7 +149,8 @@ impl Search {
         }
     }
 
-    /// `unanswered` always has the reason to give if the time is over now.
+    /// Repeats the call until it reaches the room. Keeps `unanswered` set to the refusal that the caller must report if
+    /// its timeout cancels this future.
     async fn call<R: Room>(
         &mut self,
         origin: Origin,
@@ -183,7 +188,8 @@ impl Search {
     }
 }
 
-/// A search that ends right after its question has usually got its room.
+/// Lets the other searches that wait for the same silent owner continue. If a search ends right after it has asked the
+/// broker, that owner's lease has usually ended.
 impl Drop for Search {
     fn drop(&mut self) {
         self.forget_absent();

@@ -1,7 +1,7 @@
-//! The place of one room on this node: the requests that wait for it, and its runner while it is idle.
+//! The entry of one room on this node: the requests that wait for the room, and its runner while the room is idle.
 //!
-//! An idle room has no task. Whoever posts a request takes the runner out of the slot and starts it. The runner puts
-//! itself back when no work is left, so only one callback runs at a time.
+//! An idle room has no task. The code that posts a request takes the runner out of the slot and starts it. The runner
+//! puts itself back when no work is left, so only one callback runs at a time.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -23,7 +23,7 @@ pub(crate) struct Slot {
     pub(crate) kind: Arc<Kind>,
     /// The worker that runs the room for its deadlines, and for callers that are not on a worker.
     pub(crate) worker: WorkerId,
-    /// 0 until this node owns the room.
+    /// The generation of the room. It is 0 until the broker has granted this node's claim.
     pub(crate) generation: AtomicU64,
     /// Another node has a newer generation of the room.
     is_superseded: AtomicBool,
@@ -38,7 +38,8 @@ struct State {
     has_ended: bool,
 }
 
-/// [`Runner::start_here`] for channels, which are on a worker already, or [`Runner::start_on_worker`].
+/// How to start an idle room: [`Runner::start_here`] for channels, which are on a worker already, or else
+/// [`Runner::start_on_worker`].
 pub(crate) type Start = fn(Box<Runner>, Work);
 
 /// The result of offering a request.
@@ -46,11 +47,11 @@ pub(crate) type Start = fn(Box<Runner>, Work);
 pub(crate) enum Offered {
     Started,
     Queued(Ticket),
-    /// Its caller has the answer.
+    /// The room has ended, or its queue is full. The caller has already been answered.
     Refused,
 }
 
-/// Withdraws a request when its caller is gone.
+/// A guard that withdraws a queued request when it is dropped, because the caller no longer waits.
 pub(crate) struct Pending<'a>(&'a Slot, Option<Ticket>);
 
 impl<'a> Pending<'a> {
@@ -58,7 +59,7 @@ impl<'a> Pending<'a> {
         Self(slot, if let Offered::Queued(ticket) = offered { Some(ticket) } else { None })
     }
 
-    /// Returns whether the request was still in the queue, so that it will never run.
+    /// Withdraws the request. Returns `true` if it was still in the queue, so that it will never run.
     pub(crate) fn give_up(&mut self) -> bool {
         self.1.take().and_then(|ticket| self.0.withdraw(ticket)).is_some()
     }
@@ -72,7 +73,7 @@ impl Drop for Pending<'_> {
 
 /// The next thing that a runner does.
 pub(crate) enum Work {
-    /// Looks at the deadlines, the lease and the drain.
+    /// Checks the room's deadlines and its lease, and whether the node drains.
     Wake,
     Request(Request),
 }
@@ -90,7 +91,7 @@ impl Slot {
         Self { id, topic, kind, worker, generation, is_superseded, state }
     }
 
-    /// Hands a request to the room. If the room is idle, it runs on its worker.
+    /// Hands a request to the room. An idle room is started on its own worker.
     pub(crate) fn post(&self, request: Request) -> Offered {
         self.offer(request, Runner::start_on_worker)
     }
@@ -113,14 +114,14 @@ impl Slot {
         queued.map_err(|request| request.refuse(Refused::Busy)).map_or(Offered::Refused, Offered::Queued)
     }
 
-    /// Makes the room look at its deadlines, before any request that waits.
+    /// Makes the room check its deadlines, before it handles the next waiting request.
     pub(crate) fn wake(&self) {
         if let Some(runner) = self.take_or_note_wake() {
             runner.start_on_worker(Work::Wake);
         }
     }
 
-    /// As [`wake`](Self::wake), in a task on a worker.
+    /// As [`wake`](Self::wake), but runs an idle room on the calling thread. Call it only from a task on a worker.
     pub(crate) fn wake_here(&self) {
         if let Some(runner) = self.take_or_note_wake() {
             runner.start_here(Work::Wake);
@@ -175,7 +176,7 @@ impl Slot {
         runner.map(|runner| runner.start_on_worker(Work::Wake)).is_some()
     }
 
-    /// Returns the requests that wait. Later ones miss the room.
+    /// Closes the queue, and returns the requests that still wait. Later requests get `Answer::Miss`.
     pub(crate) fn end(&self) -> Vec<Request> {
         let mut state = self.state.lock();
         state.has_ended = true;
@@ -188,8 +189,8 @@ impl Slot {
         drop(runner);
     }
 
-    /// Returns whether this node owns the room. If so, and another node has used a newer `generation`, the room ends:
-    /// the broker has lost its data, and has given the room away.
+    /// Returns whether this node owns the room. If it does, but another node has used a newer `generation`, this ends
+    /// the room: the broker has lost its data, and has given the room to that node.
     pub(crate) fn is_owned_despite(&self, generation: u64) -> bool {
         let own = self.generation.load(Ordering::Relaxed);
         if own != 0 && own < generation && !self.is_superseded.swap(true, Ordering::Relaxed) {

@@ -1,5 +1,6 @@
-//! Keeps the log short when something happens to many rooms at once, as in an outage. The first rooms get a line each.
-//! The others get one only at the level `debug`, and a line with their number follows.
+//! Keeps the log short when something happens to many rooms at once, as in an outage. In each period, the first rooms
+//! get a log line each. Further rooms are logged only at the level `debug`, and one line at the end of the period
+//! counts them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -7,12 +8,13 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-/// The number of lines for each event in one period.
+/// How many rooms get their own log line in one period, for each kind of event.
 const MAX_LINES: u64 = 10;
 
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// Writes the line about one room at `$level`, unless the summary counts the room instead.
+/// Logs a line about one room at `$level`. If too many rooms have had this event in the current period, it logs at the
+/// level `debug`.
 macro_rules! report {
     ($summary:expr, $event:ident, $level:ident, $($line:tt)+) => {
         if $summary.admit($crate::summary::Event::$event) {
@@ -62,7 +64,7 @@ impl Summary {
         earlier < MAX_LINES
     }
 
-    /// Ends each period, for ever.
+    /// Ends each period `PERIOD` after its first event. Never returns.
     pub(crate) async fn run(&self) {
         loop {
             self.begun.notified().await;
@@ -94,7 +96,7 @@ impl Summary {
     }
 }
 
-/// Rooms that a drain cancels end after the task that ends the periods.
+/// Logs the last counts. Rooms that a drain cancels end later than the task that normally logs them.
 impl Drop for Summary {
     fn drop(&mut self) {
         self.end_period();

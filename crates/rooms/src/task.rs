@@ -101,7 +101,8 @@ where
     let running = tokio::spawn(async move {
         let mut notice = notice;
         let Some(lease) = lease else { return task.await };
-        // The runner cannot cancel the task while it waits for `load` or `save`, which may outlast the lease.
+        // The task watches the lease itself. The runner cannot cancel the task while the runner waits for `load` or
+        // `save`, and these may take longer than the lease lasts.
         tokio::select! {
             biased;
             () = lease.lost() => notice.end = TaskEnd::LeaseLost,
@@ -112,7 +113,7 @@ where
     RoomTask { abort: running.abort_handle(), is_cancelled }
 }
 
-/// Tells the room when its task has finished, was cancelled or has panicked.
+/// A guard that sends `Request::TaskEnd` to the room when a task has finished, was cancelled or has panicked.
 struct EndNotice {
     address: Arc<dyn Address>,
     id: u64,

@@ -42,7 +42,7 @@ fn a_member_that_is_kicked_gets_nothing_more_and_the_others_stay() {
     });
 }
 
-/// A large snapshot is fetched from the other node, after the room has dismissed its member.
+/// The guest fetches a large snapshot from the owner only after the room has already dismissed the member.
 #[test]
 fn a_member_that_is_dismissed_during_its_join_gets_the_snapshot_and_the_last_broadcast() {
     for (other, snapshot_bytes) in [("closer", 10), ("closer", 300_000), ("usurper", 10), ("usurper", 300_000)] {

@@ -194,7 +194,7 @@ fn an_owner_that_is_cut_off_saves_and_stops_before_another_node_has_the_room() {
     });
 }
 
-/// The broker may have lost the leases of other nodes, too, and these serve until their next renewal.
+/// The broker may have lost the leases of other nodes, too, and those nodes serve their rooms until their next renewal.
 #[test]
 fn a_node_whose_lease_the_broker_has_lost_saves_and_claims_nothing_for_the_time_of_a_lease() {
     two_nodes(RoomOptions::new().with_save_after(3600 * SECOND), async |(owner, link), _, store| {
@@ -286,7 +286,8 @@ fn a_release_that_fails_is_repeated() {
         sleep(20 * SECOND).await;
         link.traffic().fails_releases = false;
         sleep(SECOND).await;
-        // Otherwise the broker would name the former owner.
+        // With the owner cut off, the call succeeds only if the room was released. Otherwise the broker would still
+        // name that owner.
         link.cut(true);
         guest.call(Edit::Members).await.unwrap();
         assert_eq!(store.get().loads.len(), 2);

@@ -231,7 +231,7 @@ fn a_node_refuses_more_rooms_than_its_limit_until_one_is_unloaded() {
 #[test]
 fn a_room_channel_needs_no_code() {
     alone(RoomOptions::new(), async |node, _| {
-        // The room would refuse this name, so it does not get the payload.
+        // The room refuses this name. The join succeeds, which shows that `RoomChannel` does not pass its payload on.
         let (snapshot, channel) = node.try_join("list:plain", json!({ "name": "banned" })).await.unwrap();
         assert_eq!(snapshot["items"], json!([]));
         let added = channel.push("add", json!({ "n": 4 }));

@@ -11,7 +11,7 @@ use wingbeat_rooms::{RoomOptions, call};
 
 use crate::app::*;
 
-/// Two nodes whose links can be cut. The first has the job.
+/// Two nodes whose links can be cut. `owner` has loaded the room `JOB`.
 struct Pair {
     owner: Node,
     guest: Node,
@@ -43,7 +43,8 @@ async fn rejoin(channel: &TestChannel, name: &str) -> Result<TestChannel, String
     panic!("the room stays unavailable")
 }
 
-/// The refusal stops the client's attempts. A join that its user asks for is up to `handle_join`.
+/// Asserts that the client's automatic rejoin is refused with `kicked`, which stops its attempts. A later join, as the
+/// user might request, succeeds, because only `handle_join` decides about it.
 async fn assert_kept_out(bob: &TestChannel, node: &Node, others: usize) {
     assert_eq!(rejoin(bob, "bob").await.unwrap_err(), "kicked");
     sleep(SECOND).await;
@@ -128,7 +129,8 @@ fn a_kick_of_a_member_whose_call_has_timed_out_keeps_the_client_out() {
     });
 }
 
-/// Many rooms let a user's new tab replace the old one. The old member may be that of the same client.
+/// Many rooms kick a user's old member when a new tab joins. After an outage, the old member may belong to the same
+/// client, and that kick would then end the new join.
 #[test]
 fn a_client_that_joins_again_does_not_meet_its_own_earlier_member() {
     with_pair(async |Pair { owner, guest, links: [link, to_owner] }| {

@@ -164,7 +164,7 @@ fn a_drain_tries_a_save_again_and_serves_the_last_calls_of_tasks() {
         });
         node.0.drain(Drain::default()).await;
         assert_eq!(store.list(), Some(vec![1, 2]));
-        // The tasks of the worker end with the next turn of the runtime.
+        // The worker's tasks end only when the runtime runs again.
         sleep(MS).await;
         assert_eq!(node.call(Edit::Members).await, Err("room unavailable".into()));
     });

@@ -93,7 +93,7 @@ fn a_crowd_on_a_slow_link_delays_neither_the_members_of_its_room_nor_other_rooms
         assert!(begun.elapsed() < 3 * SECOND, "{:?}", begun.elapsed());
         let joined = join_all(crowd).await.into_iter().filter(|joined| matches!(joined, Ok(true))).count();
         assert!((14..60).contains(&joined), "{joined}");
-        // The snapshots of those that have given up are not sent.
+        // The owner stops sending the snapshots of the joins that have timed out.
         sleep(3 * SECOND).await;
         link.requests.store(0, Ordering::Relaxed);
         refute_push!(member, "phx_error", within = 5 * SECOND);
@@ -163,7 +163,7 @@ fn a_session_without_acknowledgements_carries_large_snapshots_and_calls() {
         for (snapshot, _) in join_all((0..10).map(|_| guest.join())).await {
             assert_eq!(snapshot["items"][49_999], 49_999);
         }
-        // Two parts of 128 KiB.
+        // At most two parts of 128 KiB wait for the link, which takes under 300 ms at 1 MB/s.
         assert!(links[0].traffic().longest_wait < 300 * MS);
         let answer = guest.call(Edit::Echo { text: "x".repeat(2_000_000), bytes: 2_000_000 }).await.unwrap();
         assert_eq!((&answer["got"], answer["text"].as_str().map(str::len)), (&json!(2_000_000), Some(2_000_000)));

@@ -47,7 +47,7 @@ fn a_join_waits_for_the_save_of_its_snapshot_and_misses_no_later_broadcast() {
             node.call(Edit::Fill { count: items }).await.unwrap();
             store.get().delay = SECOND;
             let join = async |params| (node.try_join("list:1", params).await, store.list().unwrap().last().copied());
-            // All three wait behind this call, and then share a save.
+            // Both joins and the later call wait behind this slow call, and then share one save.
             let busy = node.call(Edit::Slow { n: 6, ms: 100 });
             let later = async {
                 sleep(50 * MS).await;

@@ -90,7 +90,7 @@ fn each_lasting_cause_of_a_missing_lease_is_one_line(log: &LogBuffer) {
     assert_eq!(counts, [1, 0, 1], "{lines}");
 }
 
-/// Not a test of its own, because a process has one log.
+/// This check is not a separate test, because a process can have only one global log subscriber.
 fn an_outage_writes_a_few_lines_with_counts(log: &LogBuffer) {
     two_nodes(RoomOptions::new(), async |(owner, link), _, store| {
         let call =

@@ -105,10 +105,10 @@ fn a_client_that_is_still_reading_a_large_snapshot_gets_the_next_change() {
     call(Edit::Fill { count: 2_000_000 });
     let mut client = Client::connect(&running);
     client.push("phx_join", json!({}));
-    // The reply has begun, and most of it cannot be written.
+    // Waits for the first bytes of the reply. The server cannot write most of it, because the client does not read.
     client.0.peek_frame();
     call(Edit::Add { n: 7 });
-    // The worker lists its clients after the broadcast.
+    // This request is queued behind the broadcast, so its answer shows that the worker has handled the broadcast.
     assert_eq!(runtime.block_on(handle.list_sockets()).len(), 1);
     assert_eq!(client.read().1["response"]["items"][1_999_999], 1_999_999);
     assert_eq!(client.read(), ("added".into(), json!({ "n": 7 })));

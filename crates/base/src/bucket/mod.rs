@@ -22,7 +22,7 @@ pub struct Refill {
     pub interval: u64,
     /// The time in which an empty bucket becomes full.
     pub capacity: u64,
-    /// For how long a full bucket goes on filling.
+    /// For how long a full bucket keeps gaining tokens. These saved tokens allow a larger burst after an idle time.
     pub saved: u64,
 }
 
@@ -35,8 +35,7 @@ impl Refill {
     }
 }
 
-/// A token bucket, stored as the time when it is full again. A full bucket is the same as a new one, so nobody has to
-/// keep it.
+/// A token bucket, stored as the time when it is full again. A full bucket equals a new one, so a table can drop it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bucket(u64);
 
@@ -74,7 +73,8 @@ impl Bucket {
         self.0.saturating_sub(now).saturating_sub(refill.capacity)
     }
 
-    /// Takes `count` tokens. The bucket owes those that it does not have, so the next caller waits longer.
+    /// Takes `count` tokens, even if the bucket has too few. The missing tokens are a debt, so the next caller waits
+    /// longer.
     #[inline]
     pub fn charge(&mut self, refill: Refill, count: usize, now: u64) {
         let cost = refill.interval.saturating_mul(count as u64);
@@ -109,7 +109,7 @@ mod tests {
 
     const SECOND: u64 = 1_000_000_000;
 
-    /// How many of `tries` at `now` are let through.
+    /// Tries to take one token `tries` times at `now`, and returns how many tries succeed.
     fn taken(bucket: &mut Bucket, refill: Refill, now: u64, tries: u32) -> u32 {
         (0..tries).map(|_| u32::from(bucket.take(refill, 1, now).is_ok())).sum()
     }

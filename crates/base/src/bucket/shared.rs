@@ -9,8 +9,8 @@ use super::{Bucket, Refill};
 pub struct SharedBucket(AtomicU64);
 
 impl SharedBucket {
-    /// Creates a full bucket that has [saved](Refill::saved) nothing yet. Otherwise each new connection could begin
-    /// with a flood.
+    /// Creates a full bucket that has [saved](Refill::saved) no extra tokens yet. With saved tokens, each new
+    /// connection could begin with a flood.
     #[must_use]
     pub const fn new(now: u64) -> Self {
         Self(AtomicU64::new(now))

@@ -8,8 +8,10 @@ use parking_lot::Mutex;
 
 use super::{Bucket, Refill, nanos};
 
-/// A [`Bucket`] for each key. When the table is full, it removes the buckets that are full. If none are, it does not
-/// limit further keys, so a wider limit must hold for all keys together.
+/// A [`Bucket`] for each key.
+///
+/// At its limit of keys, the table removes the buckets that have refilled completely. If there are none, new keys are
+/// not rate limited, so the caller also needs a limit for all keys together.
 #[derive(Debug)]
 pub struct BucketTable<K> {
     max_keys: usize,

@@ -51,7 +51,7 @@ impl Kind {
                 if !folder.join("PG_VERSION").exists() {
                     initdb(program, folder);
                 }
-                // The test waits for a line in English.
+                // `LC_ALL=C` keeps the server's log in English, because the test waits for an English line.
                 command.arg("-D").arg(folder).env("LC_ALL", "C")
             }
             Self::PgBouncer => {
@@ -87,8 +87,8 @@ impl Kind {
         let folder = folder.display();
         match self {
             Self::Nats => format!("listen: \"127.0.0.1:{port}\"\njetstream {{ store_dir: \"{folder}\" }}\n"),
-            // Redis and PostgreSQL write before they answer, which is enough if only their process dies. An `fsync`
-            // would block them for as long as other programs keep the disk busy.
+            // `fsync` is off. Redis and PostgreSQL write before they answer, which is enough if only their process
+            // dies. An `fsync` would block them for as long as other programs keep the disk busy.
             Self::Redis => {
                 format!("bind 127.0.0.1\nport {port}\ndir \"{folder}\"\nsave \"\"\nappendonly yes\nappendfsync no\n")
             }

@@ -72,7 +72,8 @@ pub async fn a_log_keeps_its_order<A: Adapter>(connect: impl Fn() -> A) {
     assert_eq!(read(&others, 0, 302).await.first().map(|(offset, _)| *offset), Some(first));
 }
 
-/// Turns the log over with a busy topic, beside a node with lower limits, and then replaces all nodes.
+/// Fills the shared log with a busy topic until the broker drops its oldest entries, and then replaces all nodes. One
+/// of the two old nodes has lower limits than the other.
 ///
 /// # Panics
 /// If the new node lacks a message of a quiet topic, or reads the log in small pieces.
@@ -99,7 +100,7 @@ pub async fn histories_outlive_their_nodes<A: Adapter>(connect: impl Fn() -> A) 
     for _ in 0..100 {
         send("log:busy", 256 << 10).await;
     }
-    // Each has an entry of its own, so the new node reads many small ones.
+    // Each of these messages gets its own entry in the shared log, so the new node has to read many small entries.
     for _ in 0..INBOXES {
         send("log:busy", 1).await;
     }

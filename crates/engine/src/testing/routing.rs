@@ -42,7 +42,8 @@ pub async fn a_node_receives_only_its_topics<A: Adapter>(connect: impl Fn(Routin
     both_hear_each_broadcast_once([&switching, &one]).await;
 }
 
-/// Many questions are under way at once, so that subscriptions wait for the round before them.
+/// One node subscribes to the topic of an answer, and at once broadcasts the request. Many requests run at once, so
+/// that a subscription has to wait for earlier ones.
 async fn an_answer_does_not_overtake_its_subscription<A: Adapter>(asking: &Node<A>, answering: &Node<A>) {
     const QUESTIONS: u64 = 500;
     let mut questions = answering.subscribe("questions").await;
@@ -66,7 +67,8 @@ async fn an_answer_does_not_overtake_its_subscription<A: Adapter>(asking: &Node<
     tokio::join!(answer, ask);
 }
 
-/// Sends to a topic and to one node in turns. Only a broker with one way for all broadcasts passes this.
+/// Sends broadcasts alternately to a topic and to one node. Only a broker that carries all broadcasts in one ordered
+/// stream passes this test.
 ///
 /// # Panics
 /// If a broadcast overtakes another.
@@ -133,7 +135,8 @@ fn nothing_is_lost_after_a_join<A: Adapter>(sender: &Node<A>, receiver: &Node<A>
 }
 
 async fn a_topic_without_users_is_not_received<A: Adapter>(sender: &Node<A>, receiver: &Node<A>) {
-    // The endpoint keeps its subscriber, which shows what the adapter delivers.
+    // Only the adapter unsubscribes. The endpoint keeps its subscriber, which would receive any broadcast that the
+    // adapter still delivers.
     let mut subscription = receiver.subscribe(TOPIC).await;
     receiver.adapter.unsubscribe(TOPIC);
     receiver.adapter.flush().await;

@@ -79,7 +79,7 @@ impl Server {
         Some(server)
     }
 
-    /// Holds further ports that the configuration names, until this is dropped.
+    /// Keeps further ports reserved that the configuration names, until the server is dropped.
     #[doc(hidden)]
     #[must_use]
     pub fn holding(mut self, ports: impl IntoIterator<Item = HeldPort>) -> Self {
@@ -103,8 +103,9 @@ impl Server {
     pub fn kill(&mut self) {
         let Some(child) = &mut self.child else { return };
         if matches!(self.kind, Kind::Postgres) {
-            // After `KILL`, its other processes and its shared memory would stay. `QUIT` ends them without writing
-            // anything, so the next start recovers as from a crash. `CONT` wakes a server that a test has paused.
+            // After `KILL`, PostgreSQL's other processes and its shared memory would stay. `QUIT` ends them without
+            // writing anything, so the next start recovers as from a crash. `CONT` wakes a server that a test has
+            // paused.
             self.signal("CONT");
             self.signal("QUIT");
         } else {
@@ -126,7 +127,7 @@ impl Server {
         let id = self.child.as_ref().expect("the server runs").id();
         let status = Command::new("sh").arg("-c").arg(format!("kill -{name} {id}")).status();
         assert!(status.is_ok_and(|status| status.success()), "the signal {name} cannot be sent");
-        // The other threads of a process run on until one of them has received the signal.
+        // Waits until all threads have stopped. They keep running until one of them has received the signal.
         while name == "STOP" && has_running_thread(id) {
             thread::yield_now();
         }

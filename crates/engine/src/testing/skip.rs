@@ -23,7 +23,7 @@ pub fn skip(reason: &str) {
     if IS_SKIPPED.replace(true) {
         return;
     }
-    // A single write keeps the lines of tests apart that run at the same time.
+    // The line is written in one call, so that the lines of concurrent tests do not mix.
     let line = format!("{}: {reason}\n", thread::current().name().unwrap_or("unnamed"));
     let written = match env::var_os("SKIPPED_TESTS").filter(|path| !path.is_empty()) {
         Some(path) => {

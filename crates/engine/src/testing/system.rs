@@ -15,7 +15,7 @@ use tokio::net::TcpSocket;
 #[derive(Clone, Debug)]
 pub struct HeldPort {
     address: SocketAddr,
-    /// It is bound and never listens.
+    /// The TCP socket that reserves the port. It is bound, and never listens.
     _socket: Option<Arc<TcpSocket>>,
 }
 
@@ -59,7 +59,8 @@ pub(super) fn unprivileged_command(program: &Path, folder: &Path) -> Command {
     command
 }
 
-/// Whether a thread of the process has neither stopped nor ended. Only Linux tells; elsewhere this is `false`.
+/// Whether a thread of the process has neither stopped nor ended. Only Linux reports this; elsewhere the result is
+/// `false`.
 pub(super) fn has_running_thread(process: u32) -> bool {
     let threads = std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
     let mut states = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("stat")).ok());

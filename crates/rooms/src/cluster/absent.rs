@@ -1,5 +1,7 @@
-//! The nodes that still own rooms, but do not answer. All searches for their rooms wait for the same thing, the end of
-//! one lease. So only one of them asks the broker at a time, and the others follow when it has got its room.
+//! The absent nodes: they still own rooms, but do not answer.
+//!
+//! Every search for a room of such a node must wait until that node's lease ends. So only one search at a time asks the
+//! broker. The other searches continue when the broker no longer names the absent node as the owner.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,10 +10,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-/// The time between two questions to the broker about one node.
+/// The time between two requests that ask the broker whether an absent node still owns a room.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// A node that nobody has waited for this long is forgotten.
+/// An absent node is removed from the list if no search has asked the broker about it for this long.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 /// For each absent node: when a search has last asked the broker about it.
@@ -19,7 +21,8 @@ const FORGET_AFTER: Duration = Duration::from_secs(60);
 pub(crate) struct Absent(Mutex<BTreeMap<Arc<str>, Instant>>);
 
 impl Absent {
-    /// Call this if the broker names `node`, and that is silent. Returns when the caller may ask the broker again.
+    /// Waits until the caller may ask the broker again. Call this if the broker names `node` as the owner of a room,
+    /// but `node` does not answer.
     pub(crate) async fn wait(&self, node: &Arc<str>) {
         self.note(node);
         loop {
@@ -32,7 +35,8 @@ impl Absent {
         }
     }
 
-    /// Call this if the broker no longer names `node`, or the node answers again.
+    /// Lets all searches that wait for `node` continue. Call this if the broker no longer names `node` as an owner, or
+    /// if `node` answers again.
     pub(crate) fn forget(&self, node: &str) {
         self.0.lock().remove(node);
     }

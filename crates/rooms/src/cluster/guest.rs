@@ -1,7 +1,8 @@
-//! This node as a guest of others: the requests that wait for an answer, and the members here of rooms elsewhere.
+//! This node as a guest: its requests that wait for an owner's answer, and its members of rooms on other nodes.
 //!
-//! A broadcast reaches all channels of its topic on this node. So members of one topic all have the same generation from
-//! the same session, and they are ended before a broadcast of any other is delivered.
+//! A broadcast reaches all channels of its topic on this node. So all local members of a topic must have joined the
+//! same generation of the room, through the same session. Before this node delivers a broadcast of a newer generation
+//! or of another session, it ends the channels of these members.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,16 +22,17 @@ use crate::Map;
 use crate::member::Member;
 use crate::request::{Answer, Origin};
 
-/// How often a join that waits checks whether the owner is silent.
+/// How often a waiting join checks whether the owner has stopped answering.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The guest side of all sessions.
+/// This node's state as a guest, for all its sessions with the owners of rooms.
 pub(crate) struct Guest {
     wire: Arc<Wire>,
     endpoint: EndpointHandle,
-    /// Locked before the wire and the directory of rooms, never after them.
+    /// To avoid a deadlock, lock this mutex before those of `Wire` and `Node::rooms`, never while holding one of them.
     state: Mutex<State>,
-    /// The bytes of snapshots that may still be asked for in sessions without a window.
+    /// Limits how many bytes of snapshots this node fetches at once from nodes of earlier releases. Their sessions have
+    /// no flow control of their own.
     window: Semaphore,
 }
 
@@ -41,22 +43,23 @@ struct State {
     failed: FailedMembers,
 }
 
-/// A request without an answer.
+/// A request that waits for the owner's answer.
 struct Waiting {
     session: SessionId,
     sender: oneshot::Sender<Answer>,
-    /// Set for a join.
+    /// For a join: its topic, and the handle that delivers messages to its client.
     joiner: Option<(Topic, Recipient)>,
 }
 
-/// The members on this node of a room on another.
+/// The local members of one room that runs on another node.
 pub(crate) struct Mirror {
     session: SessionId,
     generation: u64,
     members: Map<u64, Recipient>,
 }
 
-/// Forgets a request when its caller is gone. A call that has not left this node by then never does.
+/// A guard that removes a request from `State::requests` when its caller stops waiting. If the request is a call that
+/// this node has not begun to send, the guard also cancels the call.
 struct Asked<'a> {
     guest: &'a Guest,
     id: u64,
@@ -76,18 +79,19 @@ impl Drop for Asked<'_> {
     }
 }
 
-/// Requests of this node.
+/// The requests that this node sends to owners.
 impl Guest {
     pub(super) fn new(wire: Arc<Wire>, endpoint: EndpointHandle) -> Self {
         Self { wire, endpoint, state: Mutex::default(), window: Semaphore::new(2 * PART_BYTES) }
     }
 
-    /// The node that has the room of `topic`, if it has members here.
+    /// The name of the node that owns the room of `topic`. `None` unless the room has members on this node.
     pub(crate) fn owner(&self, topic: &str) -> Option<Arc<str>> {
         self.wire.node(self.state.lock().mirrors.get(topic)?.session)
     }
 
-    /// A join may be repeated, so it misses whenever the owner does not answer. Call [`leave`](Self::leave) in any case.
+    /// Joins a room on another node. If the owner does not answer, this returns `Answer::Miss`, because it is safe to
+    /// repeat a join. Call [`leave`](Self::leave) later, whatever the result.
     pub(crate) async fn join(
         &self,
         session: SessionId,
@@ -108,9 +112,11 @@ impl Guest {
         }
     }
 
-    /// Fetches a snapshot. Meanwhile the member's recipient keeps the broadcasts that come after it.
+    /// Fetches a snapshot from the owner. Meanwhile the member's `Recipient` buffers the broadcasts that follow the
+    /// snapshot.
     async fn fetch(&self, session: SessionId, lane: Lane, member: u64, bytes: usize) -> Option<Vec<u8>> {
-        // For the whole snapshot: if all joins of a crowd took turns, none would end in time.
+        // The permits are held until the whole snapshot has arrived. If many joins fetched their parts alternately,
+        // none of them would finish before its timeout.
         let share = if self.wire.is_paced(session) { 0 } else { bytes.min(PART_BYTES) };
         let _window = self.window.acquire_many(share as u32).await.ok()?;
         let mut snapshot = Vec::new();
@@ -127,7 +133,7 @@ impl Guest {
         }
     }
 
-    /// Sends a request of a join, and waits for its answer until the owner is silent.
+    /// Sends a `Join` or a `Fetch`, and waits for the answer. Returns `Answer::Miss` if the owner stops answering.
     async fn request(
         &self,
         session: SessionId,
@@ -147,7 +153,8 @@ impl Guest {
         Answer::MISS
     }
 
-    /// `None` if the session has ended, so that the call may have run.
+    /// Sends a call to the owner, and waits for the answer. Returns `None` if the session ends first; the call may then
+    /// have run.
     pub(crate) async fn call(
         &self,
         session: SessionId,
@@ -188,12 +195,12 @@ impl Guest {
         self.wire.send(session, Lane::of(topic), &Message::Leave { member }, None);
     }
 
-    /// Ends the members of `topic`, if `is_due` says so.
+    /// Ends the channels of this node's members of `topic` with `phx_error`, if `is_due` returns `true`.
     pub(crate) fn end_mirror(&self, topic: &str, is_due: impl Fn(&Mirror) -> bool) {
         self.state.lock().end_mirror(topic, is_due);
     }
 
-    /// Ends the members and the requests of a session.
+    /// Handles the end of a session: drops its waiting requests, and ends the channels of its members with `phx_error`.
     pub(crate) fn end_session(&self, session: SessionId) {
         let State { requests, mirrors, failed } = &mut *self.state.lock();
         requests.retain(|_, waiting| waiting.session != session);
@@ -207,9 +214,10 @@ impl Guest {
     }
 }
 
-/// Messages of owners.
+/// The messages that this node receives from owners.
 impl Guest {
-    /// `is_owned` gets a topic and a generation of another node, and returns whether this node has that room.
+    /// Handles a message from the owner of a room. `is_owned` gets the message's topic and generation, and returns
+    /// whether this node owns that room itself. If so, a broadcast or a snapshot is dropped.
     pub(crate) fn handle_message(
         &self,
         message: Message<'_>,
@@ -231,7 +239,7 @@ impl Guest {
                 let kind = if binary { BodyKind::Binary } else { BodyKind::Json };
                 let to_fetch = bytes.map(|bytes| Answer::Entered(kind, bytes));
                 let answer = snapshot.map(|snapshot| Answer::Outcome(Outcome::ok(snapshot))).or(to_fetch);
-                // If the sender is dropped, the join misses.
+                // If a condition fails, `sender` is dropped, and the join gets `Answer::Miss`.
                 if let Some(Waiting { sender, joiner: Some((topic, recipient)), .. }) = state.requests.remove(&id)
                     && let Some(answer) = answer
                     && !is_owned(&topic, generation)
@@ -290,10 +298,12 @@ impl State {
         Some(recipient)
     }
 
-    /// Returns whether a broadcast or a snapshot may be delivered. If it does not follow what the members here have, it
-    /// is outdated, or they are.
+    /// Returns whether a broadcast or a snapshot may be delivered: `false` if it is older than the state of the local
+    /// members. If it is from a newer generation or another session, the members are outdated, and this ends their
+    /// channels first.
     fn admit(&mut self, topic: &str, session: Option<SessionId>, generation: u64) -> bool {
-        // A broadcast without a session is for other subscribers. It may come after the snapshot that has its change.
+        // A broadcast without a session was sent while the room had no members on this node. It can arrive after a
+        // snapshot that already contains its change.
         let is_outdated = |it: &Mirror| generation < it.generation || generation == it.generation && session.is_none();
         if self.mirrors.get(topic).is_some_and(is_outdated) {
             return false;
@@ -310,7 +320,7 @@ impl State {
         }
     }
 
-    /// Ends all members of this generation, or only `member`.
+    /// Ends the channel of `member`. If that is `None`, ends the channels of all local members of this generation.
     fn end_members(&mut self, topic: &str, generation: u64, member: Option<u64>, stop: Option<Dismissal>) {
         if let Some(id) = member {
             let recipient = self.remove_member(topic, id).or_else(|| self.failed.take(id));

@@ -1,7 +1,8 @@
 //! Keeps one lease for this node, and claims and releases rooms under it. An idle room costs the broker no request.
 //!
-//! Claims and releases share their connection with the renewals. So only a few are under way, and the others wait here.
-//! They wait in one queue, so that releases cannot fall behind the claims.
+//! Claims and releases use the same connection as the renewals of the lease, and must not delay them. So only a limited
+//! number run at once. The other claims and releases wait in one common queue, so that releases cannot fall behind the
+//! claims.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -22,14 +23,15 @@ use crate::{metrics, random_id};
 /// The delay after a request for the lease has failed.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// The most claims that are under way.
+/// The maximum number of claims that may wait for the broker's answer at once.
 const MAX_CLAIMS: usize = 256;
 
-/// A release counts as this many claims, so that a node that drains leaves the broker to those that take its rooms.
+/// A release counts as this many claims towards `MAX_CLAIMS`. A draining node then leaves most of the broker's capacity
+/// to the nodes that claim its rooms.
 const RELEASE_WEIGHT: u32 = 4;
 
-/// How long a node stays after its lease has ended in a drain. Others may have just learned that it owns a room, and it
-/// must tell them to ask again.
+/// How long a draining node keeps running after its lease has ended. The broker may have just named this node as the
+/// owner of a room. The guest then needs an answer that makes it ask the broker again.
 const LINGER: Duration = Duration::from_millis(250);
 
 /// This node's access to the leases of the cluster.
@@ -48,18 +50,18 @@ enum State {
     BrokerAway,
 }
 
-/// Why a lease no longer serves.
+/// Why a lease is no longer valid.
 #[derive(PartialEq, Eq)]
 enum LeaseEnd {
-    /// Its time is over, or the node has resigned.
+    /// The lease was not renewed in time, or the node has given it up in a drain.
     Over,
-    /// The broker does not have it as this node does. It may have lost the leases of other nodes, too.
+    /// The broker has lost the lease before it expired. The broker may have lost the leases of other nodes, too.
     Forgotten,
 }
 
 /// Why this node does not own a room.
 pub(crate) enum NotGranted {
-    /// The node with this name does.
+    /// The node with this name owns the room.
     Held(Arc<str>),
     /// Another attempt may soon succeed.
     NotYet,
@@ -80,7 +82,8 @@ impl Keeper {
         matches!(*self.state.lock(), State::BrokerAway)
     }
 
-    /// Holds one lease after the other, for ever. `wake_rooms` must make all rooms look at their lease.
+    /// Begins a lease, renews it, and begins a new one whenever it ends. Never returns. `wake_rooms` must make all
+    /// rooms check their lease.
     pub(crate) async fn keep(&self, wake_rooms: impl Fn()) {
         let (mut known_epoch, mut claims_from, mut has_lost_data) = (None, Instant::now(), false);
         let mut causes = OutageCauses::default();
@@ -126,7 +129,8 @@ impl Keeper {
         }
     }
 
-    /// Returns when the lease no longer serves. If that begins an outage, `causes` gets its first cause.
+    /// Renews `lease` until it is no longer valid. If the renewals have failed, this logs the last error, and records
+    /// it in `causes` as the first cause of the outage.
     async fn renew(&self, lease: &Lease, causes: &mut OutageCauses) -> LeaseEnd {
         let mut next = Instant::now() + LEASE_RENEWAL_INTERVAL;
         let mut error = "this process was paused or blocked".to_owned();
@@ -162,11 +166,12 @@ impl Keeper {
     /// Ends a lease that was given up, once its rooms are saved.
     async fn end(&self, lease: &Lease) {
         let _ = timeout_at(lease.over_at(), lease.unused()).await;
-        // If this fails, the lease ends by itself.
+        // If the request fails, the lease expires at the broker anyway.
         let _ = request(self.leases.end(lease.id)).await;
     }
 
-    /// Ends the lease in a drain, after the last room. That also frees the rooms whose releases still wait.
+    /// Ends the lease in a drain, after the last room has ended. The broker then also frees the topics whose releases
+    /// are still queued.
     pub(crate) async fn resign(&self) {
         let State::Holding(lease) = self.state.lock().clone() else { return };
         lease.unused().await;
@@ -175,7 +180,8 @@ impl Keeper {
         sleep(LINGER).await;
     }
 
-    /// Asks the broker for `topic` when its turn has come, if it `is_wanted` then.
+    /// Asks the broker to make this node the owner of `topic`. The claim first waits in the queue, and is skipped if
+    /// `is_wanted` then returns `false`.
     pub(crate) async fn claim(&self, topic: &str, is_wanted: impl FnOnce() -> bool) -> Result<Tenure, NotGranted> {
         let _turn = self.turns.acquire().await;
         let state = self.state.lock().clone();
@@ -191,7 +197,7 @@ impl Keeper {
         let (result, claimed) = match request(self.leases.claim(lease.id, topic)).await {
             Ok(Claim::Granted { generation }) => ("granted", Ok(Tenure { lease, generation, _counted: counted })),
             Ok(Claim::Held { node }) => ("held", Err(NotGranted::Held(node.into()))),
-            // The next renewal gets the same answer.
+            // The broker does not know the lease. The next renewal finds that out too, and then ends the lease.
             Ok(Claim::NoLease) => ("failed", Err(NotGranted::NotYet)),
             Err(error) => {
                 self.log_failure("claim", topic, &error);
@@ -202,7 +208,8 @@ impl Keeper {
         claimed
     }
 
-    /// Tries until the broker has released `topic`, or `lease` no longer serves: its end releases all its topics.
+    /// Asks the broker to release `topic`, and retries until that succeeds. Stops if `lease` is no longer valid,
+    /// because the end of a lease releases all its topics.
     pub(crate) async fn release(self: Arc<Self>, topic: Topic, generation: u64, lease: Arc<Lease>) {
         while let turn = self.turns.acquire_many(RELEASE_WEIGHT).await
             && lease.serves()
@@ -215,7 +222,8 @@ impl Keeper {
         }
     }
 
-    /// Claims can fail while renewals succeed, for example if the broker is full. Only this line then names the cause.
+    /// Logs a failed claim or release. These can fail while renewals succeed, for example if the broker is full. No
+    /// other log line then names the cause.
     fn log_failure(&self, request: &str, topic: &str, error: &str) {
         if let Some(suppressed) = self.log.admit() {
             tracing::warn!(topic, error, suppressed, "the {request} of a room has failed at the broker");
@@ -227,7 +235,7 @@ impl Keeper {
     }
 }
 
-/// Wakes the rooms whenever the lease comes into doubt, so that they save their changes while there is time.
+/// Wakes the rooms whenever a renewal is overdue, so that they save their changes before the lease expires.
 async fn wake_in_doubt(lease: &Lease, wake_rooms: impl Fn()) -> Infallible {
     loop {
         let from = lease.in_doubt_from();
@@ -235,7 +243,8 @@ async fn wake_in_doubt(lease: &Lease, wake_rooms: impl Fn()) -> Infallible {
         if lease.is_in_doubt() && !planted!(NoSaveInDoubt) {
             wake_rooms();
         }
-        // A slow renewal can end the doubt for only a moment, so this waits for a renewal, not for the end of the doubt.
+        // Waits for the next successful renewal. Polling `is_in_doubt` could miss it: after a slow renewal, that
+        // function is `false` for only a moment.
         while lease.in_doubt_from() == from {
             sleep(RETRY_DELAY).await;
         }

@@ -1,6 +1,8 @@
-//! Kicks that miss their members. An outage can end a member's channel with `phx_error` before the kick reaches its
-//! node, and the client then joins again. So the owner remembers its kicks, and repeats those of a session that has
-//! ended. The guest remembers the members that have failed, and so finds the client that a late kick is for.
+//! Makes sure that a kick reaches its client despite an outage.
+//!
+//! An outage can end a member's channel with `phx_error` before the kick reaches the member's node, and the client then
+//! joins again. So the owner remembers its kicks, and sends them again if their session has ended. The guest remembers
+//! the members whose channels have failed, so that it can find the client of a late kick.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -10,16 +12,18 @@ use wingbeat_channels::hooks::Recipient;
 
 use crate::Map;
 
-/// How long both sides remember, and so the longest outage that a kick outlasts.
+/// How long an owner remembers a kick, and a guest a failed member. A kick is lost if an outage lasts longer.
 const KEPT_FOR: Duration = Duration::from_secs(300);
 
-/// A guest that misses a message ends its session. If it still uses the session this much later, it has the kick.
+/// If a guest still uses its session this long after a kick, it has received the kick. A guest that misses a message
+/// ends the session.
 const ARRIVED_AFTER: Duration = Duration::from_secs(30);
 
 /// The most kicks that an owner remembers, which take 2 MiB. Beyond this, it forgets the oldest.
 const MAX_KICKS: usize = 1 << 16;
 
-/// The memory of the failed members, and what each takes beside its topic. Beyond the limit, the oldest are forgotten.
+/// The limit for the memory of all remembered failed members. Each counts as `FAILED_MEMBER_BYTES` plus its topic.
+/// Beyond the limit, the oldest are forgotten.
 const MAX_FAILED_BYTES: usize = 64 << 20;
 const FAILED_MEMBER_BYTES: usize = 256;
 
@@ -59,7 +63,7 @@ impl SentKicks {
 #[derive(Default)]
 pub(super) struct FailedMembers {
     recipients: Map<u64, Recipient>,
-    /// The oldest first.
+    /// When each member's channel has failed, the oldest failure first.
     failures: VecDeque<Failure>,
     bytes: usize,
 }

@@ -1,8 +1,9 @@
 //! The lease of this node, by its own clock.
 //!
-//! The broker counts [`LEASE_DURATION`] from the moment at which it gets a renewal. The node counts from the moment at which
-//! it has sent it, and stops earlier. So it has stopped before another node can have its rooms, even if it is paused or
-//! cut off, and if its clock is a little slower. Only saves may go on, because the store refuses an outdated generation.
+//! The broker counts [`LEASE_DURATION`] from the moment at which it receives a renewal. The node counts a shorter time,
+//! from the moment at which it sent the renewal. So the node stops serving its rooms before another node can own them.
+//! This holds even if the node is paused or cut off, or if its clock is a little slow. Only saves may continue, because
+//! the store refuses an outdated generation.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,15 +19,16 @@ const DOUBT: Duration = Duration::from_millis(2500);
 /// One lease, from its beginning until all its rooms have ended.
 pub(crate) struct Lease {
     pub(crate) id: u64,
-    /// No room may be claimed before this.
+    /// The node must not claim a room before this time. After the broker has lost its data, other nodes may serve their
+    /// rooms until then.
     pub(crate) claims_from: Instant,
     begun_at: Instant,
     /// When the last successful renewal was sent, in milliseconds after `begun_at`.
     renewed_after: AtomicU64,
     is_given_up: AtomicBool,
-    /// The number of successful saves of its rooms.
+    /// The number of successful saves of all rooms under this lease.
     pub(crate) saves: AtomicU64,
-    /// Each room holds a receiver.
+    /// Counts the rooms under this lease: each room holds one receiver of this channel.
     rooms: watch::Sender<()>,
 }
 
@@ -48,7 +50,8 @@ impl Lease {
         !self.is_given_up.load(Ordering::SeqCst) && Instant::now() < self.serves_until()
     }
 
-    /// Waits until rooms may no longer serve. If the lease is given up, this returns when it would have run out.
+    /// Waits until rooms may no longer answer and broadcast. `give_up` does not wake this future, which then returns at
+    /// the time at which the lease would have run out.
     pub(crate) async fn lost(&self) {
         while self.serves() {
             tokio::time::sleep_until(self.serves_until()).await;
@@ -81,7 +84,7 @@ impl Lease {
         self.renewed_after.store((sent_at - self.begun_at).as_millis() as u64, Ordering::Relaxed);
     }
 
-    /// Its rooms stop serving, but may still be saved.
+    /// Gives up the lease. Its rooms stop answering and broadcasting, but may still be saved.
     pub(super) fn give_up(&self) {
         self.is_given_up.store(true, Ordering::SeqCst);
     }
@@ -95,7 +98,7 @@ impl Lease {
         self.rooms.receiver_count()
     }
 
-    /// Waits until the lease has no room.
+    /// Waits until all rooms under this lease have ended.
     pub(super) async fn unused(&self) {
         self.rooms.closed().await;
     }

@@ -13,30 +13,32 @@ use wingbeat_channels::{Outcome, Payload, Reason, Reply, hooks};
 /// The first line of a message.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Head<M> {
-    /// The sessions that the message belongs to, each with its number there.
+    /// The sessions that the message belongs to: each session's id, and the message's sequence number in that session.
     pub(super) to: Vec<(u64, u64)>,
-    /// The message went to all nodes, so most of them know none of its sessions.
+    /// The message went to all nodes, so a receiver that knows none of its sessions must not answer with a `Reset`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) all: bool,
-    /// The body began in messages [`Part`](Message::Part).
+    /// The body is split: this message has its end, and earlier [`Part`](Message::Part) messages had the rest.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) split: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) body: Option<BodyKind>,
-    /// The sender wants a heartbeat with `got` at once. Earlier releases ignore this field and the next three. So a node
-    /// uses `stream` and `apart` only in a session in which the other node has sent `ack` or `got`.
+    /// The sender asks for an immediate acknowledgement: a heartbeat with the field `got`.
+    ///
+    /// Earlier releases ignore `ack`, `got`, `stream` and `apart`. So a node uses `stream` and `apart` only in a
+    /// session in which the other node has sent `ack` or `got`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) ack: bool,
-    /// The number of the last message that the sender has received in this session.
+    /// An acknowledgement: the sequence number of the last message that the sender has received in this session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) got: Option<u64>,
-    /// The parts of a body have the same number, so that other messages can come between them.
+    /// An id that all parts of one split body share, so that other messages can be sent between the parts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) stream: Option<u64>,
-    /// The sessions that get this broadcast in a message of their own.
+    /// The sessions that get this broadcast in a separate message. Their nodes must ignore this copy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) apart: Vec<u64>,
-    /// In a `Reset`: the members of that session that their rooms have kicked. Earlier releases ignore this field.
+    /// In a `Reset`: the members that were kicked in the session that has ended. Earlier releases ignore this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) kicked: Vec<u64>,
     pub(super) message: M,
@@ -56,17 +58,17 @@ pub(crate) enum BodyKind {
     Binary,
 }
 
-/// A message between nodes. An `id` connects a request with its answer; that of a join is the member's.
+/// A message between nodes. An `id` connects a request with its answer. The `id` of a join is the id of its member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Message<'a> {
     /// The first message of a session, from the guest.
     Open,
-    /// Repeats the last number of each session.
+    /// Repeats the last sequence number of each session, so that the receiver detects a lost last message.
     Heartbeat,
     /// The sender has ended the session, or does not know it.
     Reset,
-    /// The beginning of a body that is too large for one envelope.
+    /// A part of a split body. The last part is sent with the message that the body belongs to.
     Part,
 
     /// The body is the member's meta.
@@ -80,11 +82,11 @@ pub(crate) enum Message<'a> {
         id: u64,
         topic: Cow<'a, str>,
         member: Option<u64>,
-        /// The call must not load the room. Earlier releases ignore this.
+        /// The call must not load the room. Earlier releases ignore this field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         if_loaded: bool,
     },
-    /// Follows each join, even one that was refused.
+    /// Removes a member. The guest sends this message for each join, even for one that was refused.
     Leave {
         member: u64,
     },
@@ -93,7 +95,8 @@ pub(crate) enum Message<'a> {
         member: u64,
     },
 
-    /// The body is the snapshot. Without a body, the guest must fetch the snapshot, whose size is `bytes`.
+    /// The owner has admitted a join. The body is the snapshot. Without a body, the guest must fetch the snapshot,
+    /// whose size is `bytes`.
     Entered {
         id: u64,
         generation: u64,
@@ -102,13 +105,13 @@ pub(crate) enum Message<'a> {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         binary: bool,
     },
-    /// The body is the payload of the reply, if that has one.
+    /// The outcome of a request. The body is the payload of the reply, if the reply has a payload.
     Answer {
         id: u64,
         status: Option<Cow<'a, str>>,
         stop: Option<Stop>,
     },
-    /// The room is not here, and the request has not run.
+    /// The sender does not have the room, and has not run the request.
     Miss {
         id: u64,
     },
@@ -123,8 +126,8 @@ pub(crate) enum Message<'a> {
         member: u64,
         event: Cow<'a, str>,
     },
-    /// Ends the channels of all members, or only of `member`. Without `stop`, their clients join again. Earlier releases
-    /// ignore both fields.
+    /// Ends the channels of all members, or only of `member`. Without `stop`, their clients join again. Earlier
+    /// releases ignore `member` and `stop`.
     Ended {
         topic: Cow<'a, str>,
         generation: u64,
@@ -135,11 +138,11 @@ pub(crate) enum Message<'a> {
     },
 }
 
-/// Why the channel that has called must end.
+/// Why the channel that made a call must end: the reason of an `Outcome::Stop`, in its form between nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Stop {
-    /// A [`Reason`] without data, by its text.
+    /// A [`Reason`] variant without fields, sent as its `Display` text.
     Named(String),
     ShutdownFor(String),
     Other(String),
@@ -155,7 +158,7 @@ pub(crate) enum Dismissal {
 }
 
 impl Dismissal {
-    /// Ends a channel. Without a dismissal, its client joins again.
+    /// Ends a channel with this dismissal. With `None`, the client gets `phx_error` and joins again.
     pub(crate) fn apply(this: Option<Self>, recipient: &Recipient) {
         match this {
             Some(Self::Kicked) => recipient.end(&Reason::Kicked),
@@ -166,7 +169,7 @@ impl Dismissal {
 }
 
 impl Message<'_> {
-    /// A copy that can wait in a queue.
+    /// Returns a copy that owns its strings, so that it can wait in a queue.
     pub(super) fn to_static(&self) -> Message<'static> {
         let own = |text: &Cow<'_, str>| Cow::Owned(text.to_string());
         match *self {
@@ -258,7 +261,8 @@ pub(crate) fn body(payload: Option<&Payload>) -> (Option<BodyKind>, &[u8]) {
     }
 }
 
-/// The reverse of [`body`]. It checks JSON even though another node has written it, because clients get it unchanged.
+/// The reverse of [`body`]. It validates JSON even though another node has written it, because the JSON reaches clients
+/// unchanged.
 pub(super) fn payload(kind: BodyKind, body: &[u8]) -> Result<Payload, serde_json::Error> {
     Ok(match kind {
         BodyKind::Json => Payload::Json(serde_json::from_slice::<&RawValue>(body)?.to_owned()),

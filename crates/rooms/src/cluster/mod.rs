@@ -1,6 +1,8 @@
-//! Rooms on several nodes. The broker decides which node owns a room (`keeper`, `lease`). Other nodes are its guests
-//! (`guest`): they send it joins and calls, and get its broadcasts, in a session that notices every loss (`wire`).
-//! A session has a `window` of bytes on their way, for which rooms take `turns`.
+//! Rooms on several nodes. The broker decides which node owns a room (`keeper`, `lease`). Other nodes are guests
+//! (`guest`): they send joins and calls to the owner, and receive its broadcasts.
+//!
+//! Two nodes talk in a session, which detects every lost message (`wire`). A session limits its unacknowledged bytes
+//! (`window`), and shares that limit fairly between the rooms (`turns`).
 
 mod absent;
 pub(crate) mod guest;
@@ -25,7 +27,8 @@ use wingbeat_channels::pubsub::Envelope;
 use wingbeat_channels::{Adapter, EndpointHandle, hooks};
 use wire::Wire;
 
-/// The memory of the envelopes that wait to be handled, in bytes. Beyond it they are dropped, which ends their sessions.
+/// The limit for the memory of received envelopes that wait to be handled, in bytes. Further envelopes are dropped,
+/// which ends their sessions.
 const MAX_INBOX_BYTES: usize = 128 << 20;
 
 /// The memory that an envelope takes beside its payload.
@@ -46,7 +49,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// `None` if the adapter has no leases.
+    /// Returns `None` if the adapter does not support leases.
     pub(crate) fn new(adapter: &Arc<dyn Adapter>, endpoint: &EndpointHandle) -> Option<Self> {
         let keeper = Arc::new(Keeper::new(hooks::leases(endpoint)?));
         let wire = Arc::new(Wire::new(adapter.clone()));
@@ -56,7 +59,8 @@ impl Cluster {
         Some(Self { keeper, wire, guest, absent: Absent::default(), sender, inbox, inbox_bytes })
     }
 
-    /// Only queues the envelope: an adapter may deliver it in the thread of the sender, which holds its own locks.
+    /// Queues an envelope from another node. Handling it here could deadlock: an adapter may call this function on the
+    /// thread of the sender, which holds its own locks.
     pub(crate) fn receive(&self, envelope: Envelope) {
         let bytes = u32::try_from(envelope.payload().borrow().len() + ENVELOPE_BYTES).unwrap_or(u32::MAX);
         if let Ok(counted) = self.inbox_bytes.clone().try_acquire_many_owned(bytes) {

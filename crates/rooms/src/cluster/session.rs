@@ -1,4 +1,4 @@
-//! One side of a session: the numbers of its messages, and those that wait or are incomplete.
+//! One side of a session between two nodes: its sequence numbers, its unsent messages, and its partly received bodies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,29 +10,32 @@ use super::message::{Head, Message};
 use super::turns::Turns;
 use super::window::Window;
 
-/// A node that is silent for this long gets no new requests. They can then be refused safely, or wait for a new owner.
+/// If a node has sent nothing for this long, it gets no new requests. A request that was never sent can be refused
+/// safely, or can wait for a new owner.
 const SILENCE: Duration = Duration::from_millis(2500);
 
 /// The largest body, in bytes. A larger one ends its session.
 const MAX_BODY_BYTES: usize = 64 << 20;
 
-/// The most bodies that arrive side by side. More end the session.
+/// The maximum number of split bodies that may be arriving at once. If there are more, the session ends.
 const MAX_STREAMS: usize = 8;
 
 pub(super) struct Session {
     pub(super) node: Arc<str>,
-    /// Whether this node has opened it.
+    /// Whether this node is the guest, which has opened the session.
     pub(super) is_guest: bool,
     pub(super) sent: u64,
     pub(super) received: u64,
     pub(super) heard_at: Instant,
-    /// `None` unless the other node acknowledges messages. A node of an earlier release does not, and gets all at once.
+    /// The session's flow control. `None` unless the other node acknowledges messages. A node of an earlier release
+    /// does not, so messages to it are sent without waiting.
     pub(super) pacing: Option<Pacing>,
-    /// The beginnings of large bodies, by stream.
+    /// The parts of split bodies that have arrived so far, by the `stream` id of each body.
     parts: BTreeMap<Option<u64>, Vec<u8>>,
 }
 
-/// The messages that are on their way, and those that wait.
+/// The flow control of a session: its window of unacknowledged bytes, and the messages that wait for space in the
+/// window.
 pub(super) struct Pacing {
     pub(super) window: Window,
     pub(super) turns: Turns,
@@ -47,7 +50,8 @@ impl Session {
         self.heard_at.elapsed() > SILENCE
     }
 
-    /// Returns whether the message is the next one. `None` if the session must end.
+    /// Checks the sequence number of a received message. Returns `Some(true)` for the next message, `Some(false)` for a
+    /// number that was already seen, and `None` if the session must end.
     pub(super) fn accept(&mut self, head: &Head<Message<'_>>, number: u64, body: &[u8]) -> Option<bool> {
         self.heard_at = Instant::now();
         match head.message {

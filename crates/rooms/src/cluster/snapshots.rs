@@ -1,7 +1,11 @@
-//! Large snapshots for members on other nodes. The owner keeps each until the guest fetches it, and then sends it in a
-//! lane of its own. In the lane of its room, a crowd of joins would delay the calls and broadcasts of the members.
+//! Large snapshots for members on other nodes.
 //!
-//! A snapshot that must wait for a save goes the same way, whatever its size. The owner *holds* it until the save.
+//! The owner keeps each snapshot until the guest fetches it. The owner then sends it through a separate queue, the
+//! room's `Lane` for snapshots. In the room's usual queue, the snapshots of many joins would delay the calls and
+//! broadcasts of the members.
+//!
+//! The guest must also fetch a snapshot that waits for a save, whatever its size. The owner *holds* such a snapshot: it
+//! answers the fetch only after the save.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
@@ -13,7 +17,8 @@ use wingbeat_channels::Payload;
 
 use super::message;
 
-/// In a session without a window, a guest fetches a snapshot in parts of this size. Nodes of all releases agree on it.
+/// In a session without flow control, a guest fetches a snapshot in parts of this size. Nodes of all releases must use
+/// the same size.
 pub(crate) const PART_BYTES: usize = 128 << 10;
 
 /// A snapshot up to this size is part of the answer to the join.
@@ -25,16 +30,17 @@ const MAX_WAITING_BYTES: usize = 256 << 20;
 /// How long a member that its room has dismissed can still fetch its snapshot.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-/// The snapshots that wait on this node.
+/// The snapshots that this node keeps until their guests fetch them.
 #[derive(Default)]
 pub(crate) struct Snapshots(Mutex<Waiting>);
 
 #[derive(Default)]
 struct Waiting {
-    /// The rest of each snapshot, by member.
+    /// The part of each snapshot that is not fetched yet, by member id.
     rests: HashMap<u64, Bytes>,
     bytes: usize,
-    /// The members whose snapshots are held, each with whether its guest has asked.
+    /// The members whose snapshots wait for a save. The value is whether the member's node has already asked for the
+    /// snapshot.
     held: HashMap<u64, bool>,
     /// The members that were dismissed before they had their snapshots, each with the end of its grace period.
     dismissed: VecDeque<(Instant, u64)>,
@@ -57,12 +63,14 @@ impl Snapshots {
         })
     }
 
-    /// Notes that the guest of `member` asks for the snapshot. Returns whether it must be answered now.
+    /// Records that the guest of `member` has asked for the snapshot. Returns `true` if the guest must be answered now,
+    /// and `false` if the snapshot waits for a save.
     pub(crate) fn ask(&self, member: u64) -> bool {
         self.0.lock().held.get_mut(&member).map(|is_asked| *is_asked = true).is_none()
     }
 
-    /// Ends the hold on a snapshot. Returns whether its guest may be waiting for an answer.
+    /// Records that the save for which a snapshot has waited is done. Returns whether the guest may have asked for the
+    /// snapshot already, and so needs an answer now.
     pub(crate) fn release(&self, member: u64) -> bool {
         self.0.lock().held.remove(&member).unwrap_or(true)
     }
@@ -78,13 +86,13 @@ impl Snapshots {
         Some(part)
     }
 
-    /// Drops what a member that is gone has not fetched.
+    /// Drops the unfetched part of the snapshot of a member that has left.
     pub(crate) fn forget(&self, member: u64) {
         self.0.lock().forget(member);
     }
 
-    /// Keeps the snapshot of a dismissed member a little longer. Its client gets the room's last messages only after the
-    /// snapshot, and would join again without it.
+    /// Keeps the snapshot of a dismissed member for `GRACE_PERIOD`. The client gets the room's last messages and
+    /// `phx_close` only after the snapshot. Without the snapshot, it would join again.
     pub(crate) fn forget_later(&self, member: u64) {
         let mut waiting = self.0.lock();
         if waiting.rests.contains_key(&member) {

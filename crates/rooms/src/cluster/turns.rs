@@ -1,8 +1,11 @@
-//! The messages that wait for the window of one session. Each room has a lane, which keeps its order, and the lanes take
-//! turns. So a room with much to send delays only itself.
+//! The send queue of one session: the messages that wait for space in its window.
 //!
-//! Short messages go before long ones, up to one part's worth at a time. A few long messages are sent side by side, and
-//! the others wait: if all of a crowd took turns, none would arrive in time.
+//! Each room has its own queue, called a lane, which keeps the order of the room's messages. The lanes are served round
+//! robin, so a room with much to send delays only itself.
+//!
+//! A long message is split into parts. Short messages have priority, but after as many bytes as one part has, a part of
+//! a long message is sent. Only a few long messages are sent at once. If many of them shared the link, none would
+//! arrive before its timeout.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -11,17 +14,19 @@ use bytes::Bytes;
 
 use super::message::{BodyKind, Message};
 
-/// The memory of the messages of one lane, and of all lanes, in bytes. An empty lane takes a short message in any case.
+/// The memory limit of one room's queue (a lane), in bytes. `MAX_BYTES` is the limit of all lanes together. An empty
+/// lane always accepts a short message.
 const MAX_LANE_BYTES: usize = 64 << 20;
 const MAX_BYTES: usize = 256 << 20;
 
 /// The memory that a message takes beside its body.
 const MESSAGE_BYTES: usize = 256;
 
-/// The number of long messages that are sent side by side.
+/// The number of long messages whose parts are sent alternately. Further long messages wait.
 const SIDE_BY_SIDE: usize = 4;
 
-/// The messages that must keep their order. Two rooms may share a lane by chance, which costs only fairness.
+/// Identifies a queue of messages that must keep their order. It is a hash of the room's topic, so two rooms may share
+/// a lane by chance. They then only delay each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Lane(u64);
 
@@ -33,7 +38,7 @@ impl Lane {
         Self(hasher.finish() & !1)
     }
 
-    /// The lane of the room's large snapshots, so that a crowd of joins does not delay the members.
+    /// The separate lane for the room's large snapshots, so that many joins do not delay the messages of the members.
     pub(crate) fn for_snapshots(self) -> Self {
         Self(self.0 | 1)
     }
@@ -45,19 +50,19 @@ pub(super) struct Piece {
     pub(super) message: Message<'static>,
     pub(super) kind: Option<BodyKind>,
     pub(super) body: Bytes,
-    /// Tells the pieces of one body from those of others. Set if the body is split.
+    /// An id that all pieces of one split body share. `None` if the body is not split.
     pub(super) stream: Option<u64>,
 }
 
-/// See the [module](self).
+/// The send queue of one session, which serves the rooms round robin. See the [module](self).
 #[derive(Debug)]
 pub(super) struct Turns {
     part_bytes: usize,
     lanes: BTreeMap<Lane, Queue>,
-    /// The lanes in their order, by the length of their first message.
+    /// The lanes whose first message is short, in the order in which they are served. `long` has the other lanes.
     short: VecDeque<Lane>,
     long: VecDeque<Lane>,
-    /// The bytes of short messages since the last piece of a long one.
+    /// The bytes of short messages that were sent since the last part of a long message.
     short_bytes: usize,
     bytes: usize,
     streams: u64,
@@ -89,7 +94,8 @@ impl Turns {
         self.lanes.contains_key(&lane)
     }
 
-    /// Returns `false` if the lane is full. A message without a body is always taken, unless it repeats the last one.
+    /// Queues a message, or returns `false` if its lane is full. A message without a body is always accepted, but is
+    /// not queued again if it equals the last message of the lane.
     pub(super) fn push(&mut self, lane: Lane, piece: Piece) -> bool {
         let (bytes, is_short) = (piece.bytes(), piece.body.len() <= self.part_bytes);
         let fits = match self.lanes.get(&lane) {
@@ -110,7 +116,7 @@ impl Turns {
         true
     }
 
-    /// Drops the body of the answer to the request `id`, or the rest of it.
+    /// Drops the unsent part of the body of the answer to the request `id`.
     pub(super) fn cut_answer(&mut self, lane: Lane, id: u64) {
         let Some(queue) = self.lanes.get_mut(&lane) else { return };
         let is_due = |piece: &&mut Piece| matches!(piece.message, Message::Answer { id: other, .. } if other == id);
@@ -121,8 +127,10 @@ impl Turns {
         }
     }
 
-    /// Drops the call `id`, unless some of it was sent. Returns whether it has. A member's later calls may depend on
-    /// that one, so its leave takes the place. That of a route becomes a message without effect.
+    /// Cancels the queued call `id`, unless a part of it was already sent. Returns whether the call was cancelled.
+    ///
+    /// The call of a member is replaced by a `Leave`, because the member's later calls may depend on it and must not
+    /// run. The call of a route is replaced by a message without effect.
     pub(super) fn cut_call(&mut self, lane: Lane, id: u64) -> bool {
         let Some(queue) = self.lanes.get_mut(&lane) else { return false };
         let found = queue.pieces.iter_mut().find_map(|piece| match piece.message {
@@ -165,7 +173,7 @@ impl Turns {
         Some(piece)
     }
 
-    /// Lets the first message of `lane` wait for its turn, or removes the lane if it has none.
+    /// Puts `lane` at the end of `short` or `long`, by the size of its first message. Removes the lane if it is empty.
     fn line_up(&mut self, lane: Lane) {
         match self.lanes.get(&lane).and_then(|queue| queue.pieces.front()) {
             Some(first) if first.body.len() > self.part_bytes => self.long.push_back(lane),
@@ -186,7 +194,8 @@ mod tests {
         Piece { message, kind: Some(BodyKind::Binary), body: vec![id as u8; bytes].into(), stream: None }
     }
 
-    /// The ids of the answers as they are completed, each with the bytes of all bodies that were sent until then.
+    /// Pops all pieces. Returns the id of each answer in the order of completion, with the total bytes of bodies that
+    /// were sent until then.
     fn send_all(turns: &mut Turns) -> Vec<(u64, usize)> {
         let (mut sent, mut done) = (0, Vec::new());
         while let Some(piece) = turns.pop() {

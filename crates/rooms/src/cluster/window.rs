@@ -1,30 +1,31 @@
-//! How many bytes one session may have on their way. Time is an argument.
+//! Flow control: how many unacknowledged bytes one session may have. Time is an argument.
 //!
 //! Without a limit, large messages would fill the link to the broker for many seconds. Heartbeats and the renewal of
-//! the lease would wait behind them. So the sender asks for acknowledgements, and sizes its window by their delay: a
-//! fast or distant link gets a large one, and a slow link holds no more than about a second.
+//! the lease would wait behind them. So the sender asks for acknowledgements, and sizes its window by their delay. A
+//! fast or distant link gets a large window. On a slow link, the window holds only about a second of traffic.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// The sizes of the window, in parts.
+/// The smallest size of the window, in parts of a split body. The first and the largest size follow.
 const LEAST_PARTS: usize = 2;
 const FIRST_PARTS: usize = 8;
 const MOST_PARTS: usize = 128;
 
-/// A full window doubles if it is acknowledged sooner than this. That allows 300 ms from each node to the broker and
-/// back.
+/// The window doubles if the message that filled it is acknowledged sooner than this. The value allows a round trip of
+/// 300 ms between each of the two nodes and the broker.
 const GROW_BELOW: Duration = Duration::from_millis(750);
 
 /// A window is halved if an acknowledgement takes longer than this.
 const SHRINK_ABOVE: Duration = Duration::from_millis(1500);
 
-/// See the [module](self).
+/// The limit for the unacknowledged bytes of one session. See the [module](self).
 #[derive(Debug)]
 pub(super) struct Window {
     part_bytes: usize,
     bytes: usize,
-    /// The bytes that are not acknowledged, and those of them after the last mark.
+    /// The bytes that were sent, but are not acknowledged. `unmarked` counts those of them that were sent after the
+    /// last request for an acknowledgement.
     on_the_way: usize,
     unmarked: usize,
     marks: VecDeque<Mark>,
@@ -34,11 +35,12 @@ pub(super) struct Window {
 #[derive(Debug)]
 struct Mark {
     number: u64,
-    /// The bytes since the mark before.
+    /// The bytes that were sent since the previous request for an acknowledgement, including this message.
     bytes: usize,
     sent_at: Instant,
     has_filled: bool,
-    /// The size has not changed since it was sent, so its delay says something about this size.
+    /// Whether the window still has the size that it had when the message was sent. Only then may the delay of the
+    /// acknowledgement change the size.
     is_current: bool,
 }
 
@@ -60,7 +62,8 @@ impl Window {
         !self.marks.is_empty()
     }
 
-    /// Counts a message, which has asked for an acknowledgement if the window [wanted one](Self::wants_ack).
+    /// Counts a message that was sent. The message must have asked for an acknowledgement if the window [wanted
+    /// one](Self::wants_ack).
     pub(super) fn handle_sent(&mut self, number: u64, bytes: usize, now: impl FnOnce() -> Instant) {
         let has_asked = self.wants_ack(bytes);
         self.on_the_way += bytes;
@@ -71,7 +74,7 @@ impl Window {
         }
     }
 
-    /// The other node has all messages up to `number`.
+    /// Handles an acknowledgement: the other node has received all messages up to `number`.
     pub(super) fn handle_ack(&mut self, number: u64, now: Instant) {
         while self.marks.front().is_some_and(|mark| mark.number <= number)
             && let Some(mark) = self.marks.pop_front()

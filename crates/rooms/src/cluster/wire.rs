@@ -1,8 +1,10 @@
 //! Sessions between two nodes, over an adapter that may lose messages.
 //!
-//! A guest opens one session with each node whose rooms it uses. Both sides number their messages, and repeat the last
-//! number in a heartbeat. So each message arrives once and in order, or the session ends on both sides: its members join
-//! again. Nothing but a kick is ever sent twice, and quiet rooms cost nothing.
+//! A guest opens one session with each node whose rooms it uses. Both sides give their messages sequence numbers, and
+//! repeat the last number in a heartbeat. So either each message arrives once and in order, or the session ends on both
+//! sides, and its members join again.
+//!
+//! Only kicks are ever sent twice. Heartbeats belong to the session, so a quiet room causes no traffic.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -31,34 +33,36 @@ pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// A session that is silent for this long ends. The lease of a dead node is over by then.
 const MAX_SILENCE: Duration = Duration::from_secs(11);
 
-/// The most bytes that a room sends in one turn.
+/// The largest part of a split body, in bytes. After each part, another room may send.
 const MAX_PART_BYTES: usize = 32 << 10;
 
-/// The size of the heads of a message, roughly.
+/// The approximate size of the headers of a message and of its envelope, in bytes.
 const HEAD_BYTES: usize = 200;
 
-/// More than a member's id takes in a head, in bytes.
+/// An upper bound for the size of one member id in a message's header, in bytes.
 const ID_BYTES: usize = 32;
 
-/// A random number that the guest has chosen.
+/// The id of a session between two nodes: a random number that the guest has chosen.
 pub(crate) type SessionId = u64;
 
 /// All sessions of this node.
 pub(crate) struct Wire {
     adapter: Arc<dyn Adapter>,
-    /// The topic of this node's envelopes. It is random, so no client of an earlier release can have joined it.
+    /// The topic that this node puts into its envelopes about rooms. A node of an earlier release may deliver them as
+    /// ordinary broadcasts, so the topic is random: no client can have joined it.
     topic: String,
-    /// Locked while a message is numbered and passed to the adapter, so that both have the same order.
+    /// The lock is held while a message gets its sequence number and is passed to the adapter. The adapter therefore
+    /// gets the messages in the order of their numbers.
     sessions: Mutex<Sessions>,
     pub(crate) snapshots: Snapshots,
-    /// Locked after the sessions.
+    /// The recent kicks. If you need both locks, lock `sessions` first.
     kicks: Mutex<SentKicks>,
     log: LogThrottle,
 }
 
 type Sessions = BTreeMap<SessionId, Session>;
 
-/// The result of one envelope.
+/// What `Wire::receive` has found in one envelope.
 #[derive(Default)]
 pub(crate) struct Received {
     /// Sessions that have ended. Handle them before the message.
@@ -74,19 +78,20 @@ pub(crate) struct Received {
 #[derive(Clone, Copy)]
 enum To<'a> {
     Node(&'a str),
-    /// Those that have subscribed to this topic.
+    /// The nodes that have subscribed to this topic.
     Topic(&'a str),
     All,
 }
 
-/// Sending.
+/// The methods that send messages.
 impl Wire {
     pub(super) fn new(adapter: Arc<dyn Adapter>) -> Self {
         let (sessions, snapshots, kicks, log) = Default::default();
         Self { adapter, topic: format!("{:x}", random_id()), sessions, snapshots, kicks, log }
     }
 
-    /// The session in which this node is a guest of `node`. Opens one if needed. `None` if `node` cannot be asked now.
+    /// Returns the session in which this node is a guest of `node`, and opens it if needed. Returns `None` if `node`
+    /// has stopped answering, or if the adapter refuses the first message.
     pub(crate) fn session_with(&self, node: &Arc<str>) -> Option<SessionId> {
         let mut sessions = self.sessions.lock();
         if let Some((id, session)) = sessions.iter().find(|(_, session)| session.is_guest && session.node == *node) {
@@ -108,24 +113,25 @@ impl Wire {
         self.sessions.lock().get(&session).is_none_or(Session::is_silent)
     }
 
-    /// Whether the session has a window, so that large messages do no harm.
+    /// Whether the session has flow control, so that a large message cannot fill the link to the broker.
     pub(crate) fn is_paced(&self, session: SessionId) -> bool {
         self.sessions.lock().get(&session).is_some_and(|session| session.pacing.is_some())
     }
 
-    /// Sends a message, behind the others of its lane. Returns `false` if it will certainly not arrive.
+    /// Sends a message, after the queued messages of the same `lane`. Returns `false` if the message will certainly not
+    /// arrive.
     pub(crate) fn send(&self, id: SessionId, lane: Lane, message: &Message<'_>, body: Option<&Payload>) -> bool {
         self.sessions.lock().get_mut(&id).is_some_and(|session| self.send_in(id, session, lane, message, body))
     }
 
-    /// Drops what is left of the snapshot of `member`, which has left.
+    /// Drops the unsent part of the snapshot of `member`. Call this when the member has left.
     pub(crate) fn cancel_snapshot(&self, id: SessionId, lane: Lane, member: u64) {
         if let Some(pacing) = self.sessions.lock().get_mut(&id).and_then(|session| session.pacing.as_mut()) {
             pacing.turns.cut_answer(lane.for_snapshots(), member);
         }
     }
 
-    /// Drops a call that still waits for its turn. Returns whether it has.
+    /// Cancels a call that is still in the session's send queue. Returns whether the call was cancelled.
     pub(super) fn cancel_call(&self, id: SessionId, lane: Lane, call: u64) -> bool {
         let mut sessions = self.sessions.lock();
         sessions
@@ -137,8 +143,9 @@ impl Wire {
     /// Sends a broadcast to the sessions `ids`, which have members, and to the nodes with other subscribers of `topic`.
     /// Returns the sessions that will not get it.
     ///
-    /// Usually one envelope for all nodes does both. A session gets a message of its own if the broadcast must wait for
-    /// its turn there. So does each session if the broker routes by topic, because a routed envelope may overtake others.
+    /// Usually one envelope to all nodes serves both groups. A session with flow control gets a separate message if the
+    /// broadcast must be split, or if earlier messages of the room are still in the session's send queue. It also gets
+    /// one if the broker routes by topic, because a routed envelope may overtake others.
     pub(crate) fn broadcast(
         &self,
         ids: impl Iterator<Item = SessionId>,
@@ -161,7 +168,8 @@ impl Wire {
                 missed.push(id);
             }
         }
-        // Only a session can put the parts of a body together.
+        // A body that needs several envelopes can only be reassembled within a session. So nodes that only have
+        // subscribers do not get it.
         if is_large && together.is_empty() {
             return missed;
         }
@@ -197,14 +205,15 @@ impl Wire {
         }
         let before = session.sent;
         let is_sent = self.split(message, body, |head, body| self.transmit_next(id, session, head, body));
-        // The caller of a request learns that it has failed, so it need not leave a hole that ends the session.
+        // If nothing of a join or a call was sent, its sequence number is used again. The caller learns of the failure,
+        // so there is no need for a missing number that would end the session.
         if !is_sent && matches!(message, Message::Join { .. } | Message::Call { .. }) {
             session.sent -= u64::from(session.sent == before + 1);
         }
         is_sent
     }
 
-    /// Sends the messages that wait, until none is left or the window is full.
+    /// Sends the queued messages of a session, until none is left or the window is full.
     fn send_turns(&self, id: SessionId, session: &mut Session) {
         while let Some(Pacing { turns, .. }) = session.pacing.as_mut().filter(|pacing| pacing.window.is_open())
             && let Some(Piece { message, kind, body, stream }) = turns.pop()
@@ -219,7 +228,8 @@ impl Wire {
         }
     }
 
-    /// Calls `transmit` for each envelope that a message needs, until that fails.
+    /// Splits a message into as many envelopes as it needs, and calls `transmit` for each. Stops and returns `false` at
+    /// the first failure.
     fn split(
         &self,
         message: &Message<'_>,
@@ -237,7 +247,8 @@ impl Wire {
         transmit(Head { split, body: kind, ..Head::new(Vec::new(), message) }, rest)
     }
 
-    /// Transmits the next message of a session. If that fails, its number leaves a hole.
+    /// Transmits a message with the session's next sequence number. If that fails, the other node detects the missing
+    /// number, and ends the session.
     fn transmit_next(&self, id: SessionId, session: &mut Session, head: Head<&Message<'_>>, body: &[u8]) -> bool {
         session.sent += 1;
         let (window, bytes) = (session.pacing.as_mut().map(|pacing| &mut pacing.window), HEAD_BYTES + body.len());
@@ -249,7 +260,7 @@ impl Wire {
         is_sent
     }
 
-    /// The largest body in one envelope, whose last eighth is for the heads.
+    /// The size of the largest body in one envelope. An eighth of the envelope is reserved for headers.
     fn max_body_bytes(&self) -> usize {
         (self.adapter.max_envelope_bytes() / 8 * 7).max(1)
     }
@@ -258,7 +269,8 @@ impl Wire {
         self.max_body_bytes().min(MAX_PART_BYTES)
     }
 
-    /// Passes one envelope to the adapter, which logs why it cannot take it.
+    /// Passes one envelope to the adapter, and returns whether the adapter has accepted it. The adapter logs its own
+    /// errors.
     fn transmit(&self, to: To<'_>, head: &Head<&Message<'_>>, body: &[u8]) -> bool {
         let (adapter, topic) = (&self.adapter, &self.topic);
         let payload = message::encode(head, body);
@@ -283,7 +295,8 @@ impl Wire {
         }
     }
 
-    /// Sends one heartbeat for all sessions. Returns those that have ended, because the other node is silent.
+    /// Sends one heartbeat for all sessions. Ends the sessions whose other node has been silent for `MAX_SILENCE`, and
+    /// returns their ids.
     pub(crate) fn beat(&self) -> Vec<SessionId> {
         let mut sessions = self.sessions.lock();
         let silent = sessions.iter().filter(|(_, session)| session.heard_at.elapsed() > MAX_SILENCE);
@@ -295,8 +308,9 @@ impl Wire {
             }
         }
         for (id, session) in &*sessions {
-            // A new process with the same name ignores heartbeats to all, but answers this one with a reset. It also asks
-            // again for an acknowledgement that was lost.
+            // A direct heartbeat has two uses. It asks again for an acknowledgement that may be lost. And if the other
+            // node has restarted under the same name, that node answers with a `Reset`, while it ignores the heartbeat
+            // to all nodes.
             let ack = session.pacing.as_ref().is_some_and(|it| it.window.awaits_ack());
             if ack || session.heard_at.elapsed() > HEARTBEAT_INTERVAL * 3 / 2 {
                 let head = Head { ack, ..Head::new(vec![(*id, session.sent)], &Message::Heartbeat) };
@@ -311,8 +325,8 @@ impl Wire {
         ended
     }
 
-    /// Ends the sessions of all guests, because this node has no room left. They would otherwise wait for its answers
-    /// until it has been silent for some time.
+    /// Ends the sessions of all guests, at the end of a drain. The guests would otherwise wait for answers until they
+    /// notice that this node is silent.
     pub(crate) fn end_guests(&self) {
         let mut sessions = self.sessions.lock();
         sessions
@@ -337,7 +351,8 @@ impl Wire {
         in_doubt.into_iter().for_each(|(session, members)| self.send_kicks(session, &members));
     }
 
-    /// The session has ended, and the name of its node with it. So all nodes get the message.
+    /// Sends the kicks of a session that has ended. They go to all nodes, because the name of the guest was dropped
+    /// with the session.
     fn send_kicks(&self, session: SessionId, members: &[u64]) {
         for kicked in members.chunks(self.max_body_bytes().div_ceil(ID_BYTES)).map(<[_]>::to_vec) {
             self.transmit(To::All, &Head { kicked, ..Head::new(vec![(session, 0)], &Message::Reset) }, &[]);
@@ -349,9 +364,9 @@ impl Wire {
     }
 }
 
-/// Receiving.
+/// The methods that receive messages.
 impl Wire {
-    /// Checks the numbers of an envelope, and puts its body together.
+    /// Decodes an envelope, checks its sequence numbers, and reassembles a split body.
     pub(crate) fn receive(&self, envelope: &Envelope) -> Received {
         let (node, mut received) = (envelope.origin(), Received::default());
         let (mut head, body) = match message::decode(envelope.payload().as_binary().map_or(&[], |bytes| bytes)) {
@@ -423,8 +438,8 @@ impl Wire {
         received
     }
 
-    /// A guest that opens the session `id` has ended its earlier one. The members of that session must leave, and their
-    /// kicks must arrive, before their clients join again.
+    /// Ends the earlier session of a guest that opens the session `id`, and returns the earlier id. The members of the
+    /// earlier session must leave, and their kicks must arrive, before their clients join again.
     fn end_earlier_session(&self, sessions: &mut Sessions, node: &str, id: SessionId) -> Option<SessionId> {
         let earlier = sessions.iter().find(|(other, it)| **other != id && !it.is_guest && *it.node == *node);
         let earlier = earlier.map(|(earlier, _)| *earlier);
@@ -436,7 +451,8 @@ impl Wire {
         earlier
     }
 
-    /// Acknowledges a message if it asks for that, and uses the acknowledgement that it brings.
+    /// Sends an acknowledgement if a received message asks for one. If the message contains an acknowledgement, frees
+    /// that space in the window, and sends queued messages.
     fn handle_acks(&self, id: SessionId, session: &mut Session, head: &Head<Message<'_>>) {
         if !head.ack && head.got.is_none() {
             return;

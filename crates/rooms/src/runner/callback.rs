@@ -17,28 +17,29 @@ use crate::room::RoomError;
 /// its changes from being saved.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
-/// How often a callback that waits is compared with its limit.
+/// How often the waiting time of a callback is compared with its limit.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why a callback has not returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Interruption {
-    /// The panic hook has printed the message.
+    /// The callback has panicked. The panic hook has already printed the message.
     Panic,
-    /// It has waited for too long.
+    /// The callback has exceeded its time limit.
     Hung,
-    /// The room can no longer answer, and must be saved.
+    /// The lease has ended, so the room can no longer answer, and must be saved.
     LeaseLost,
 }
 
-/// What decides how long a `handle_*` callback may wait.
+/// The values that decide how long a `handle_*` callback may wait.
 pub(super) struct Limits<'a> {
     pub(super) node: &'a Node,
     pub(super) options: &'a RoomOptions,
     pub(super) tenure: Option<&'a Tenure>,
 }
 
-/// Runs a `handle_*` callback. In a drain it ends as soon as its caller has given up, which leaves time for a save.
+/// Runs a `handle_*` callback. In a drain, its time limit is only the timeout of its caller, which leaves time for a
+/// save.
 pub(super) async fn run<T>(limits: Limits<'_>, callback: BoxFuture<'_, T>) -> Result<T, Interruption> {
     let Limits { node, options, tenure } = limits;
     guard(callback, move |waited| {
@@ -52,13 +53,13 @@ pub(super) async fn run<T>(limits: Limits<'_>, callback: BoxFuture<'_, T>) -> Re
     .await
 }
 
-/// Runs a callback that cannot wait.
+/// Runs a synchronous callback, such as `snapshot`, and catches its panic.
 pub(super) async fn run_at_once<T>(callback: BoxFuture<'_, T>) -> Result<T, Interruption> {
     guard(callback, |_| None).await
 }
 
-/// Runs `load` or `save`. A panic and a timeout are errors like any other. The end of the lease stops neither: if another
-/// node has the room by then, the store refuses the older generation.
+/// Runs `load` or `save`, and turns a panic or a timeout into an error. The end of the lease does not stop these
+/// callbacks: if another node has the room by then, the store refuses the older generation.
 pub(super) async fn run_store(callback: BoxFuture<'_, Result<(), RoomError>>) -> Result<(), RoomError> {
     match guard(callback, |waited| (waited >= TIME_LIMIT).then_some(Interruption::Hung)).await {
         Ok(result) => result,
@@ -67,7 +68,8 @@ pub(super) async fn run_store(callback: BoxFuture<'_, Result<(), RoomError>>) ->
     }
 }
 
-/// Polls `callback` until it returns or panics, or until `check` ends it. `check` gets the time that it has waited.
+/// Polls `callback` until it returns or panics, or until `check` returns a reason to cancel it. `check` gets the time
+/// that the callback has waited.
 async fn guard<T>(
     mut callback: BoxFuture<'_, T>,
     check: impl Fn(Duration) -> Option<Interruption> + Copy + Send,

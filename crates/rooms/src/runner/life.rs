@@ -24,7 +24,7 @@ const MAX_LAST_RETRY: Duration = Duration::from_millis(500);
 
 /// Why a room was not loaded.
 enum NotOpened {
-    /// Its callers may try again: at this node, if it is known.
+    /// The callers may try again. This holds the name of the owner, if the broker has named one.
     Elsewhere(Option<Arc<str>>),
     Refused(Refusal),
     /// No request has needed the room.
@@ -104,7 +104,8 @@ impl Runner {
                 NotGranted::NotYet => NotOpened::Elsewhere(None),
                 NotGranted::BrokerAway => Refused::Unavailable.into(),
             })?;
-        // In this order: from the first step on, the guest takes no more members for the topic.
+        // The order matters. Once the generation is stored, this node admits no more members to another node's room of
+        // this topic. So the next line ends the last of those members.
         self.slot.generation.store(tenure.generation, Ordering::Relaxed);
         cluster.guest.end_mirror(&self.slot.topic, |_| true);
         let audience = self.instance.audience();
@@ -114,7 +115,8 @@ impl Runner {
         Ok(())
     }
 
-    /// Saves the room, and sends the replies that wait for that. Returns the delay until the next attempt if it fails.
+    /// Saves the room, and sends the replies that wait for the save. If the save fails, returns the delay until the
+    /// next attempt.
     pub(super) async fn save(&mut self) -> Result<Option<Duration>, End> {
         if self.slot.is_superseded() || planted!(NoSaveInDrain) && self.node.is_draining() {
             return Err(End::Lost);
@@ -137,9 +139,11 @@ impl Runner {
         Ok(Some(delay))
     }
 
-    /// Saves what can still be saved, and ends the room. A save that fails is repeated until the lease or the drain is
-    /// over: the store may refuse it for good, and the topic is blocked on this node meanwhile. After the lease, it is
-    /// still repeated while other rooms of that lease get saved, because then the store is only busy with all of them.
+    /// Saves the unsaved changes if possible, and ends the room.
+    ///
+    /// A failed save is retried, but only until the lease or the drain is over. The store may refuse the save for good,
+    /// and this node cannot load the topic again meanwhile. After the lease, the retries continue while other rooms of
+    /// that lease are saved successfully, because the store is then only overloaded.
     ///
     /// `next` is work that the room has taken from its queue, but has not begun.
     pub(super) async fn finish(mut self: Box<Self>, mut end: End, next: Option<Work>) {
@@ -154,7 +158,8 @@ impl Runner {
             report!(self.node.summary, TasksCancelled, warn, room, topic, "{text}");
         }
         audience.agenda = None;
-        // Before the calls that wait are refused, which would make their members join again.
+        // The members must get `phx_close` before their waiting calls are refused. A refused call would end the channel
+        // with `phx_error`, and the client would join again.
         if end == End::Finished {
             audience.end_members(Some(Dismissal::Normal));
         }
@@ -183,7 +188,8 @@ impl Runner {
                     break;
                 }
                 Ok(Some(delay)) => {
-                    // The attempts may take long, and the members must not believe that the room is live.
+                    // The retries may take long, so end the channels now. Their clients would otherwise wait for a room
+                    // that no longer answers.
                     self.instance.audience().dismiss();
                     tokio::time::sleep(delay.min(MAX_LAST_RETRY)).await;
                 }
@@ -234,10 +240,12 @@ impl Runner {
 impl Drop for Runner {
     fn drop(&mut self) {
         self.cancel_alarm();
-        // The end of a drain cancels the runner together with its callback, whose changes are then lost.
+        // The end of a drain cancels the runner in the middle of a callback. Record the callback's changes, so that
+        // their loss is logged.
         self.note_change();
         self.instance.audience().agenda = None;
-        // Before the room is gone from the directory, because it may hold a file that its next load needs.
+        // Drop the application's room before the node removes its slot. The room may hold a file that its next load
+        // needs.
         if catch_unwind(AssertUnwindSafe(|| self.instance.unload())).is_err() {
             tracing::error!(room = self.slot.kind.type_name, "a Drop panicked");
         }

@@ -1,7 +1,7 @@
 //! Runs one room: claims and loads it, handles its requests and deadlines one at a time, and ends it.
 //!
-//! Every way out drops the [`Runner`], also a cancelled task. So its `Drop` is what tells the members and frees the
-//! topic.
+//! The [`Runner`] is dropped however the room ends, even if its task is cancelled. So its `Drop` ends the channels of
+//! the members, and releases the topic.
 
 mod callback;
 mod life;
@@ -28,38 +28,40 @@ use crate::slot::{Slot, Work};
 /// After this many requests in a row, a room lets its worker do other things.
 const WORK_PER_TURN: usize = 16;
 
-/// Several deadlines may have passed, of which each sets the next. This many run before the requests that wait.
+/// How often the timer may run in a row before the waiting requests run. Several of the application's deadlines may
+/// have passed, and each run sets the timer for the next one.
 const MAX_TIMERS_IN_A_ROW: usize = 16;
 
-/// No further one begins after this time, so that a slow timer leaves the requests most of their timeout.
+/// How long the timer may run in a row before the waiting requests run. A slow timer then leaves the requests most of
+/// their timeout.
 const MAX_TIME_FOR_TIMERS: Duration = Duration::from_secs(1);
 
 /// The longest delay of a save in a room that may end soon.
 const MAX_URGENT_DELAY: Duration = Duration::from_millis(500);
 
-/// One room with all that only its current callback may touch.
+/// One room, and all its state that needs no lock because only one callback runs at a time.
 pub(crate) struct Runner {
     node: Arc<Node>,
     slot: Arc<Slot>,
     instance: Box<dyn Instance>,
     phase: Phase,
-    /// Set in a cluster, once this node owns the room.
+    /// This node's ownership of the room. Set in a cluster, once the broker has granted the claim.
     tenure: Option<Tenure>,
     schedule: Schedule,
-    /// When the room is woken.
+    /// The time for which the room's alarm is set.
     alarm: Option<Instant>,
     /// The replies that wait for a save.
     unsaved: Vec<(Caller, Reply)>,
-    /// A drain waits for the room.
+    /// Makes a drain wait until the room has ended.
     guard: TaskGuard,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Claiming,
-    /// The room counts towards the limit from here on.
+    /// From this phase on, the room counts towards `max_rooms`.
     Loading,
-    /// With the cause of the end, if the runner were dropped now.
+    /// The room is loaded. The value is the cause of its end that is reported if the runner is dropped now.
     Loaded(End),
 }
 
@@ -71,13 +73,14 @@ enum End {
     Finished,
     Drain,
     Panic,
-    /// The state is intact, but may wait for that task for ever.
+    /// A task of the room has panicked. The state is intact and is saved, but the room might wait for that task's
+    /// result for ever.
     TaskPanic,
     /// A callback has waited for too long.
     Hung,
     /// The lease has ended, or another node has the room.
     Lost,
-    /// The time of the drain is over.
+    /// The drain has timed out, and has cancelled the runner.
     Cancelled,
 }
 
@@ -98,18 +101,18 @@ impl Runner {
         Box::new(Self { node, slot, instance, phase, tenure: None, schedule, alarm: None, unsaved, guard })
     }
 
-    /// Runs the room in the caller's thread. Only if it has to wait does it become a task.
+    /// Runs the room on the caller's thread. The room becomes a task only if it has to wait.
     pub(crate) fn start_here(self: Box<Self>, work: Work) {
         let guard = self.guard.clone();
         let mut running = Box::pin(self.run(work));
-        // The task polls it again at once, with a real waker.
+        // A no-op waker is enough: if the future is pending, the new task polls it again at once, with a real waker.
         if running.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
             guard.spawn(running);
         }
     }
 
-    /// Runs the room as a task of its worker. It must not run in the job itself, whose broadcasts would overtake those
-    /// that the worker's current callback has made.
+    /// Runs the room as a task of its worker. The room must not run directly in the posted job, because broadcasts from
+    /// a job would overtake those of the worker's current callback.
     pub(crate) fn start_on_worker(self: Box<Self>, work: Work) {
         let (node, worker) = (self.node.clone(), self.slot.worker);
         if let Some(workers) = node.endpoint.workers() {
@@ -126,7 +129,8 @@ impl Runner {
         }
         for count in 1.. {
             let is_request = matches!(work, Work::Request(_));
-            // The alarm may not have rung yet, and no call must get past a deadline.
+            // Check the timer before each request: its alarm may not have fired yet, and no call may run before a timer
+            // that is due.
             if self.has_due_agenda()
                 && !(planted!(WaitsForAlarm) && is_request)
                 && let Err(end) = Box::pin(self.run_timer(is_request)).await
@@ -168,7 +172,8 @@ impl Runner {
         if !self.serves() {
             return Err(End::Lost);
         }
-        // The channels of this node may still have calls to make.
+        // In a drain, the room stays while it has members on this node, because their channels may still have calls to
+        // make.
         if self.must_move() && !self.instance.audience().has_members_here() {
             return Err(End::Drain);
         }
@@ -184,7 +189,8 @@ impl Runner {
         self.instance.audience().agenda.as_ref().is_some_and(|agenda| agenda.is_finished || agenda.is_timer_due(now()))
     }
 
-    /// Runs the timer while it is due, until the requests get their turn. `has_request` if one is already out of the queue.
+    /// Runs `handle_timer` while the timer is due, up to the limits for runs in a row. `has_request` is whether the
+    /// caller has already taken a request out of the queue.
     async fn run_timer(&mut self, has_request: bool) -> Result<(), End> {
         self.follow_agenda().await?;
         let turn_ends_at = now() + MAX_TIME_FOR_TIMERS;
@@ -199,7 +205,8 @@ impl Runner {
             self.run_callback(|room| room.handle_timer()).await?;
             self.note_change();
             self.follow_agenda().await?;
-            // The next run can wait for its alarm, which leaves the worker to others.
+            // No request waits, so the next run of the timer can wait for its alarm. The worker can do other work
+            // meanwhile.
             if !has_request && !self.slot.has_requests() {
                 return Ok(());
             }
@@ -210,14 +217,15 @@ impl Runner {
         Ok(())
     }
 
-    /// Does what the last callback has ordered, and drops an agenda that has nothing left.
+    /// Carries out the kicks and the end that the last callback has requested. Drops the agenda if it is then empty.
     async fn follow_agenda(&mut self) -> Result<(), End> {
         while let Some(attendee) = self.instance.audience().agenda().kicked.pop() {
             self.handle_leave(&attendee.member).await?;
         }
         let audience = self.instance.audience();
         if audience.agenda().is_finished {
-            // An end always saves, even after `load` or after a callback that has called `skip_save`.
+            // A room that ends itself is always saved, even if it does so in `load`, or in a callback that has called
+            // `skip_save`.
             self.save_within(Duration::ZERO);
             return Err(End::Finished);
         }
@@ -225,7 +233,8 @@ impl Runner {
         Ok(())
     }
 
-    /// A room is unloaded some time after its last use, unless members, tasks or the timer hold it.
+    /// Sets when the room is unloaded: some time after its last use, unless members, tasks or the timer keep it in
+    /// memory.
     fn plan_unload(&mut self, is_use: bool) {
         if let Some(agenda) = &mut self.instance.audience().agenda {
             agenda.is_evicted &= !is_use;
@@ -242,7 +251,7 @@ impl Runner {
         audience.members().len() > 0 || audience.agenda.as_ref().is_some_and(|agenda| agenda.holds_room())
     }
 
-    /// Whether the node drains, and does not wait for a task of this room.
+    /// Whether the room must leave this node: the node drains, and does not wait for a task of this room.
     fn must_move(&mut self) -> bool {
         self.node.is_draining() && (!self.instance.audience().has_tasks() || self.node.is_drain_late())
     }
@@ -256,7 +265,8 @@ impl Runner {
             self.run_callback(|room| room.handle_tick(elapsed)).await?;
             self.note_change();
         }
-        // Before the save, so that this has all changes, and before the unload, which a new task prevents.
+        // Handle the agenda before the save, so that the save includes the changes of `handle_leave`. It also has to
+        // come before the unload, because a new task keeps the room in memory.
         if self.has_agenda() {
             self.follow_agenda().await?;
         }
@@ -267,8 +277,10 @@ impl Runner {
         if is_idle && !self.is_held() { Err(End::Idle) } else { Ok(()) }
     }
 
-    /// Makes the room's save and its end due, if it has neither members nor tasks, and its saves work. Returns whether
-    /// it has. A timer does not count: a client could otherwise take all places with one call for each.
+    /// Schedules an immediate save and unload, if the room has neither members nor tasks, and its last save has not
+    /// failed. Returns whether it did so.
+    ///
+    /// A timer does not keep the room. Otherwise a client could use up `max_rooms` with one call to each of many rooms.
     pub(crate) fn unload_now_if_empty(&mut self) -> bool {
         let audience = self.instance.audience();
         let is_empty = audience.members().len() == 0 && !audience.has_tasks() && !self.schedule.is_failing();
@@ -289,7 +301,8 @@ impl Runner {
         callback::run(limits, begin(&mut *self.instance))
     }
 
-    /// Whether changes must not wait for their usual save.
+    /// Whether the room may end soon, because the node drains or a renewal of its lease is overdue. Changes are then
+    /// saved without their usual delay.
     fn may_end_soon(&self) -> bool {
         self.node.is_draining() || self.tenure.as_ref().is_some_and(|tenure| tenure.lease.is_in_doubt())
     }
@@ -298,7 +311,7 @@ impl Runner {
         self.instance.audience().serves() && !self.slot.is_superseded()
     }
 
-    /// Call this after each `handle_*` callback.
+    /// Schedules a save if the last callback has changed the room. Call this after each `handle_*` callback.
     fn note_change(&mut self) {
         if std::mem::take(&mut self.instance.audience().is_changing) && !self.schedule.is_changed() {
             let delay = self.slot.kind.options.save_after;
@@ -310,7 +323,8 @@ impl Runner {
         self.schedule.save_by(now() + delay);
     }
 
-    /// An alarm that is too early does no harm, so only an earlier deadline replaces it.
+    /// Sets the alarm for the room's next deadline. An alarm that fires too early does no harm, so only an earlier
+    /// deadline replaces an existing alarm.
     fn set_alarm(&mut self) {
         let next = self.schedule.next().into_iter().chain(self.instance.audience().timer()).min();
         let Some(at) = next else { return self.cancel_alarm() };

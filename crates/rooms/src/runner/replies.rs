@@ -1,5 +1,7 @@
-//! Decides when a reply leaves. With [`with_save_before_reply`](crate::RoomOptions::with_save_before_reply), it waits
-//! for the save of all changes so far, whoever has made them: even the reply to a read or a retry can report them.
+//! Decides when a room's reply is sent.
+//!
+//! With [`with_save_before_reply`](crate::RoomOptions::with_save_before_reply), a reply waits until all changes so far
+//! are saved, including those of other callers. Even the reply to a read or to a retry can report such changes.
 
 use std::time::Duration;
 
@@ -7,10 +9,11 @@ use super::Runner;
 use crate::refused::Refused;
 use crate::request::{Caller, Reply};
 
-/// How long a reply that waits for a save also waits for further calls, if the room has no pause.
+/// How long a save that replies wait for is delayed while further requests are queued, so that their replies can share
+/// it.
 const MAX_BATCH_TIME: Duration = Duration::from_millis(10);
 
-/// The longest delay of the next attempt to save, while callers are refused because the last one has failed.
+/// The longest delay before a failed save is retried, while callers get `not saved`.
 const MAX_RETRY_WHILE_CALLED: Duration = Duration::from_secs(1);
 
 impl Runner {
@@ -30,7 +33,8 @@ impl Runner {
         self.slot.kind.options.saves_before_reply && self.schedule.is_changed() && !planted!(RepliesBeforeSave)
     }
 
-    /// While saves fail, an attempt for each caller would flood the store, and a wait would pile up the client's pushes.
+    /// Returns `NotSaved` if a reply needs a save, and the last save has failed. Another save for each caller would
+    /// flood the store, and waiting for the next retry would pile up the client's pushes.
     pub(super) fn refusal_while_saves_fail(&mut self) -> Option<Refused> {
         (self.must_save_first() && self.schedule.is_failing()).then(|| {
             self.save_within(MAX_RETRY_WHILE_CALLED);
@@ -38,7 +42,8 @@ impl Runner {
         })
     }
 
-    /// A room that another node may already have must not confirm anything.
+    /// Returns `NoAnswer` if the room has lost its lease. Another node may already own the room, so this node must not
+    /// confirm any call.
     pub(super) fn refusal_without_lease(&mut self) -> Option<Refused> {
         (!self.serves()).then_some(Refused::NoAnswer)
     }

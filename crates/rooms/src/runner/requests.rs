@@ -19,7 +19,8 @@ impl Runner {
             Request::Call(origin, call, caller) => self.handle_call(origin.member(), call, caller).await?,
             request @ Request::Join(_, Caller::Guest { .. }) if self.must_move() => request.miss(None),
             Request::Join(attendee, caller) => Box::pin(self.handle_join(attendee, caller)).await?,
-            // The later calls of the member may depend on this one, and its client must learn that it has not run.
+            // A member's call was dropped from the queue, so the member must join again. Its later calls may depend on
+            // the dropped call, and its client must learn that the call has not run.
             Request::Withdrawn(Some(id)) if !planted!(IgnoresWithdrawnCall) => self.instance.audience().kick(id, None),
             Request::Withdrawn(_) => {}
             Request::Update(update) => {
@@ -60,7 +61,8 @@ impl Runner {
     }
 
     async fn handle_join(&mut self, attendee: Arc<Attendee>, caller: Caller) -> Result<(), End> {
-        // Before the callback, or the room would see the client come and go with each attempt.
+        // Refuse before `handle_join` runs. Otherwise the room would see a join and a leave for each retry of the
+        // client.
         if let Some(refusal) = self.refusal_while_saves_fail() {
             caller.answer(refusal);
             return Ok(());
@@ -92,7 +94,7 @@ impl Runner {
         Ok(())
     }
 
-    /// A snapshot changes nothing, so its panic refuses only this join.
+    /// Makes the snapshot for `member`. That callback cannot change the room, so its panic refuses only this join.
     async fn snapshot(&mut self, member: &Member) -> Result<Payload, Refusal> {
         let (room, topic) = (self.slot.kind.type_name, self.slot.topic.as_str());
         let max_bytes = self.slot.kind.options.max_snapshot_bytes;

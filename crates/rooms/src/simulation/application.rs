@@ -1,4 +1,5 @@
-//! The application on each node: a room that keeps a list of changes, and its channel. Both tell the truth what they do.
+//! The application on each node: a room that keeps a list of changes, and its channel. Both record their actions in
+//! `Truth`, against which the rules are checked.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use super::truth::{CallId, Loaded, Recipients, RoomId, Rule, TOPICS};
 use super::world::{Millis, NodeId, Outage, World, wait, world};
 use crate::{Member, Membership, Room, RoomContext, RoomError, enter};
 
-/// A call.
+/// A call of the simulated room.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "event", content = "payload", rename_all = "snake_case")]
 pub(super) enum Edit {
@@ -27,13 +28,13 @@ pub(super) enum Edit {
     Whisper(Body),
 }
 
-/// The payload of all messages. Each uses some of the fields.
+/// The payload of all messages. Each kind of message uses some of the fields.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Body {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) call: Option<CallId>,
-    /// The call that this one repeats, because that was refused with `not saved`.
+    /// For a retry: the earlier call that was refused with `not saved`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) retries: Option<CallId>,
     /// The room, and the number of broadcasts and pushes that it has made before this message.
@@ -51,14 +52,15 @@ pub(super) struct Body {
 pub(super) struct Snapshot {
     pub(super) member: u64,
     pub(super) changes: Vec<CallId>,
-    /// A newer generation had begun to load.
+    /// Whether a newer generation of the room had begun to load when the snapshot was made.
     pub(super) is_outdated: bool,
-    /// The store lacked one of the changes.
+    /// Whether one of the snapshot's changes was not in the store when the snapshot was made.
     pub(super) is_unsaved: bool,
 }
 
 impl Body {
-    /// Some bodies need two or three envelopes. Their padding is its own length, again and again.
+    /// Creates a body. Some bodies get so much padding that they need two or three envelopes. The padding repeats its
+    /// own length, so that the receiver can detect damage.
     pub(super) fn new(call: Option<CallId>, world: &mut World) -> Self {
         let words = if world.random.chance(world.large_percent) {
             MAX_ENVELOPE_BYTES / 4 * (1 + world.random.index(2))
@@ -89,7 +91,7 @@ pub(super) struct Board {
 }
 
 impl Board {
-    /// Sometimes waits. In an outage it may wait for long, or panic.
+    /// Delays a callback now and then. During an outage of callbacks, the callback may also hang or panic.
     async fn stumble(&self, node: NodeId) {
         let time = world(|world| {
             if !world.is_hit(Outage::Callbacks) {
@@ -121,7 +123,7 @@ impl Board {
         }
     }
 
-    /// Sets the timer with this chance, often to no delay at all.
+    /// Sets the timer in `percent` of 100 calls, often with a delay of zero.
     fn play_with_timer(&mut self, percent: u64, cx: &mut RoomContext<Self>) {
         let delay = world(|World { random, .. }| random.chance(percent).then(|| [0, 10, 300, 1_500][random.index(4)]));
         if let Some(delay) = delay.map(Duration::from_millis) {
@@ -140,7 +142,7 @@ impl Board {
         }
     }
 
-    /// Notes a broadcast or a push, and returns its payload.
+    /// Records a broadcast or a push in `Truth`, and returns its payload.
     fn announce(&self, to: Recipients, change: Option<CallId>) -> Payload {
         let body = world(|world| {
             let is_outdated = world.truth.is_outdated(self.id);
@@ -256,7 +258,8 @@ impl Room for Board {
         }
     }
 
-    /// Broadcasts only during faults, or no lost broadcast would be the last one.
+    /// Broadcasts only while faults last. A later broadcast would reveal each lost one, so the loss of a room's last
+    /// broadcast would never be tested.
     async fn handle_tick(&mut self, _: Duration, cx: &mut RoomContext<Self>) {
         cx.skip_save();
         if world(|world| world.now < world.faults_until) {
@@ -315,7 +318,7 @@ impl Channel for BoardChannel {
     type Socket = Visitor;
     type In = Edit;
 
-    /// Sometimes waits after it has entered the room, and in an outage may then refuse.
+    /// Sometimes waits after it has entered the room. During an outage of callbacks, it may then refuse the join.
     async fn join(_: &Topic, _: Payload, cx: &mut Context<Self>) -> Result<Joined<Self>, Refusal> {
         let (membership, snapshot) = enter(cx, Payload::empty()).await?;
         if let Some(time) = world(|world| world.random.chance(25).then(|| world.random.within(1..600))) {

@@ -1,4 +1,5 @@
-//! The leases of the cluster. Requests fail, take effect late or lose their answer, and the broker forgets everything.
+//! The simulated broker, which keeps the leases. Requests can fail, take effect late or lose their answer, and the
+//! broker can lose all its data.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -8,13 +9,13 @@ use wingbeat_channels::pubsub::{AdapterError, BoxFuture, Claim, Leases};
 
 use super::world::{Fate, Millis, NodeId, Outage, World, world};
 
-/// For this long after a renewal, a node believes in its lease, even if its clock is fast.
+/// For this long after a renewal, a node treats its lease as valid, even if its clock is fast.
 const CERTAINLY_SERVES: Millis = 7_500;
 
 #[derive(Default)]
 pub(super) struct Broker {
     epoch: u64,
-    /// When it has last lost its data.
+    /// When the broker last lost its data.
     forgot_at: Option<Millis>,
     has_kept_epoch: bool,
     /// The node of each lease, and its end.
@@ -25,7 +26,8 @@ pub(super) struct Broker {
 }
 
 impl Broker {
-    /// With `keeps_epoch`, it comes back from an old copy of its data.
+    /// Loses all leases and owners. The epoch, by which nodes detect such a loss, changes unless `keeps_epoch` is set.
+    /// That case is a broker that restarts from an old copy of its data.
     pub(super) fn forget(&mut self, now: Millis, keeps_epoch: bool) {
         let (epoch, forgot_at, generation) = (self.epoch + u64::from(!keeps_epoch), Some(now), self.generation);
         *self = Self { epoch, forgot_at, has_kept_epoch: keeps_epoch, generation, ..Self::default() };
@@ -84,13 +86,15 @@ impl Leases for BrokerClient {
             let (epoch, forgot_at, has_kept_epoch) = begun.await?;
             world(|world| world.links[node].renewed_at = Some(asked_at));
             world(|world| match world.links[node].epoch.replace(epoch) {
-                // The documented limit: a node cannot know that its first epoch is new.
+                // A documented limit: a node that gets its first lease has no earlier epoch to compare with, so it
+                // cannot detect that the broker has just lost its data.
                 None if forgot_at.is_some() => {
                     world.truth.allows_two_owners = true;
                     world.truth.reach("a node's first epoch is new");
                 }
                 None => {}
-                // Neither can a node whose own lease was over know that the broker has lost those of others.
+                // A node also cannot detect the loss if the epoch has stayed the same, and its own lease had already
+                // expired.
                 Some(known) if known == epoch && has_kept_epoch && forgot_at > world.links[node].saw_loss_at => {
                     world.truth.allows_two_owners = true;
                 }

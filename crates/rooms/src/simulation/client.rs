@@ -19,11 +19,11 @@ pub(super) struct Client {
     pub(super) topic: usize,
     pub(super) connection: Option<(NodeId, TestSocket)>,
     pub(super) view: Option<View>,
-    /// When it joins, unless it is a member.
+    /// When the client sends its next join. `None` while it is a member.
     pub(super) join_at: Option<Millis>,
     /// The last call that was confirmed.
     pub(super) confirmed: Option<CallId>,
-    /// The number of its joins, which is the ref of the last one.
+    /// The number of joins that the client has sent. It is also the `join_ref` of the last join.
     joins: u64,
     awaits_join: bool,
     /// The last call since the last join.
@@ -66,7 +66,7 @@ impl View {
     }
 }
 
-/// Sending.
+/// The methods that send messages.
 impl Client {
     pub(super) fn new(topic: usize, join_at: Millis) -> Self {
         Self { topic, join_at: Some(join_at), ..Self::default() }
@@ -76,7 +76,7 @@ impl Client {
         self.connection.as_ref().map(|(node, _)| *node)
     }
 
-    /// If the client is a member, the server replaces its channel.
+    /// Sends a join. If the client is already a member, the server replaces its channel.
     pub(super) fn join(&mut self, now: Millis) {
         if self.awaits_join {
             self.leave();
@@ -86,12 +86,12 @@ impl Client {
         self.send("join", "phx_join", "{}");
     }
 
-    /// The client joins again some time after its channel has ended.
+    /// Sends a leave. The client joins again some time after its channel has ended.
     pub(super) fn leave(&mut self) {
         self.send("leave", "phx_leave", "{}");
     }
 
-    /// Does nothing unless the client is a member. `event` names an [`Edit`](super::application::Edit).
+    /// Sends a call, if the client is a member. `event` names an [`Edit`](super::application::Edit).
     pub(super) fn call(&mut self, event: &str) {
         if self.view.is_some() {
             let (call, body) = world(|world| {
@@ -123,7 +123,7 @@ impl Client {
     }
 }
 
-/// Receiving.
+/// The methods that receive messages.
 impl Client {
     /// Handles all messages that have arrived.
     pub(super) fn receive(&mut self) {

@@ -1,9 +1,10 @@
 //! Runs whole endpoints with rooms in one thread, each with its own runtime and clock. Only their surroundings are
-//! simulated: the network, the broker, the store and the clients. All of these fail, and nodes are paused, killed, drained
-//! and started. No [`Rule`] may be broken. Each [`Fault`] breaks one on purpose, and the simulation must notice it.
+//! simulated: the network, the broker, the store and the clients. All of these fail, and nodes are paused, killed,
+//! drained and started. No [`Rule`] may be broken. Each [`Fault`] breaks a rule on purpose, and the simulation must
+//! detect that.
 //!
-//! `ROOMS_SCHEDULES=n` runs n schedules. `ROOMS_SEED=n` runs only the schedule with this seed, and prints its log. The
-//! seed determines all that happens.
+//! A schedule is one random sequence of events, which its seed determines completely. `ROOMS_SCHEDULES=n` runs n
+//! schedules. `ROOMS_SEED=n` runs only the schedule with this seed, and prints its log.
 
 mod application;
 mod broker;
@@ -23,13 +24,13 @@ pub(crate) use world::seeded_id;
 
 const SCHEDULES: u64 = 10_000;
 
-/// From this many schedules on, each part must reach all [`CASES`].
+/// If at least this many schedules run, each of the `PARTS` tests must reach all [`CASES`].
 const ENOUGH_SCHEDULES: u64 = 2_000;
 
 /// The schedules are divided among this many tests.
 const PARTS: u64 = 4;
 
-/// The cases that the schedules must reach: one that never happens is not tested.
+/// The situations that must occur in some schedule. A situation that never occurs would not be tested.
 const CASES: &[&str] = &[
     "a member gets a broadcast from another node",
     "a member gets a push",
@@ -75,7 +76,7 @@ const CASES: &[&str] = &[
 /// A mistake that `planted!` switches on in the server's code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// A node takes its lease for valid until the broker says otherwise.
+    /// A node treats its lease as valid until the broker reports that it has expired.
     ServesPastLease,
     /// A node claims rooms right after the broker has lost its data.
     IgnoresEpoch,
@@ -109,7 +110,7 @@ pub(crate) enum Fault {
     WaitsForCallback,
     /// A member's later calls run after one was withdrawn.
     IgnoresWithdrawnCall,
-    /// A broadcast does not wait for the messages of its room that wait for their turn.
+    /// A broadcast overtakes the earlier messages of its room that are still in the session's send queue.
     BroadcastOvertakes,
 }
 
@@ -171,10 +172,11 @@ fn no_schedule_breaks_a_rule_4_of_4() {
     run_part(3);
 }
 
-/// Plants `fault`, and expects a schedule that breaks `rule`. Some faults show in only one of a thousand schedules, which
-/// take minutes, so the search begins at `first_seed`.
+/// Switches on `fault`, and expects a schedule that breaks `rule`. Some faults show in only one of a thousand
+/// schedules, and running so many takes minutes. So the search begins at `first_seed`, which is known to work.
 fn assert_noticed(fault: Fault, rule: Rule, first_seed: u64) {
-    /// A longer search only finds the next `first_seed`. If it passed, it would time out on a busy machine.
+    /// The fault must show within this many schedules. A longer search could time out on a busy machine, so it fails
+    /// the test, and only serves to print a new `first_seed`.
     const QUICK_SEARCH: u64 = 200;
     PLANTED.set(Some(fault));
     let mut seeds = first_seed..first_seed + SCHEDULES;
@@ -243,7 +245,7 @@ fn what_stays_for_ever_is_noticed() {
 fn a_schedule_repeats_itself_exactly_from_its_seed() {
     let trace = |seed| script::play(seed).trace.finish();
     let first: Vec<_> = (0..150).map(trace).collect();
-    // Another thread has other keys for the hash maps of the standard library.
+    // The second run is on another thread, where the standard library's hash maps have other random keys.
     let second: Vec<_> = std::thread::spawn(move || (0..150).map(trace).collect()).join().unwrap();
     let differing: Vec<_> = (0..first.len()).filter(|seed| first[*seed] != second[*seed]).collect();
     assert!(differing.is_empty() && first[0] != first[1], "these seeds differ: {differing:?}");

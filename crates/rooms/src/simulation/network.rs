@@ -29,7 +29,8 @@ impl Adapter for Network {
     }
 
     fn broadcast(&self, topic: &str, envelope: Bytes) -> Result<(), AdapterError> {
-        // Presence and the announcements of nodes send at times that no seed determines. Rooms need neither.
+        // Drop the messages of presence and the announcements of nodes. The seed does not determine their times, and
+        // rooms need neither.
         if topic.starts_with("phx_presence") || topic.starts_with("phx_node") {
             return Ok(());
         }
@@ -40,7 +41,7 @@ impl Adapter for Network {
         world(|world| world.send(self.node, Some(node), &envelope))
     }
 
-    /// A routed envelope goes another way, so it keeps no order with the others.
+    /// An envelope that is routed by topic gets an extra random delay, so it keeps no order with other envelopes.
     fn topic_broadcast(&self, _: &str, envelope: Bytes) -> Result<(), AdapterError> {
         let from = self.node;
         world(|world| {
@@ -117,7 +118,7 @@ impl World {
             *last = at;
         }
         tracing::debug!(to, at, head = head(&envelope), "sent");
-        // A node that has started under the same name meanwhile gets it.
+        // If another node has started under the receiver's name meanwhile, that node gets the envelope.
         self.plan(at, move |world| {
             let to = world.links.iter().rposition(|link| link.name == world.links[to].name).unwrap_or(to);
             world.links[to].is_woken |= !envelope.ends_with(b"\"heartbeat\"}\n");
@@ -126,7 +127,7 @@ impl World {
     }
 }
 
-/// The place of `text` in the heads of an envelope.
+/// The position of `text` in the headers of an envelope.
 fn find(envelope: &[u8], text: &[u8]) -> Option<usize> {
     envelope[..envelope.len().min(150)].windows(text.len()).position(|window| window == text)
 }

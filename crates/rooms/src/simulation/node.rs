@@ -1,7 +1,7 @@
 //! One node: a whole endpoint on its own runtime, whose clock is paused.
 //!
-//! A node runs only in its turns: when something has arrived for it, and otherwise at its interval. Tokio does not tell
-//! when its next timer is due, so timers are late by up to that interval, as on a busy machine.
+//! A node runs only when the script lets it: when input has arrived for it, and otherwise at a fixed interval. Tokio
+//! does not report when its next timer is due, so timers are late by up to that interval, as on a busy machine.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -26,7 +26,7 @@ pub(super) struct Setup {
     pub(super) config: Config,
     pub(super) options: RoomOptions,
     pub(super) has_adapter: bool,
-    /// The longest time between two turns of a node that is not paused.
+    /// The longest time between two runs of a node that is not paused.
     pub(super) interval: Millis,
 }
 
@@ -36,9 +36,9 @@ pub(super) struct Node {
     pub(super) paused_until: Millis,
     pub(super) next_turn: Millis,
     interval: Millis,
-    /// The true time of its start, and the time of its own clock then.
+    /// The simulation's time at the node's start, and the time of the node's own clock at that moment.
     started: (Millis, Instant),
-    /// How far its clock goes in a true second.
+    /// How many milliseconds the node's clock advances in one second of the simulation's time.
     millis_per_second: u64,
     inbound: Option<Inbound>,
     drain: Option<Pin<Box<dyn Future<Output = ()>>>>,
@@ -53,12 +53,14 @@ impl Node {
             (world.links.len() - 1, world.now, [980, 1000, 1020, world.random.within(980..1021)][world.random.index(4)])
         });
         tracing::debug!(now, id, name, millis_per_second, "a node starts");
-        // By default, the order of tasks depends on how many have run, also those of presence, which has random timers.
+        // These settings make the order of tasks repeatable. By default, it depends on how many tasks have run, and the
+        // tasks of presence have random timers.
         let mut builder = Builder::new_current_thread();
         builder.global_queue_interval(1).event_interval(u32::MAX);
         let runtime = builder.enable_all().start_paused(true).build().expect("a runtime");
         let entered = runtime.enter();
-        // The time between two batches of a drain would be random, too.
+        // The drain closes all connections in one batch. The time between two batches would be random, and the seed
+        // does not determine it.
         let drainer = Drainer::new(DrainOptions::default().with_batches(usize::MAX, Duration::ZERO));
         let endpoint = Endpoint::new(setup.config.clone()).with_presence_shards(1).with_state(id);
         let mut endpoint = endpoint.socket_with::<Visitor>("/socket", MountOptions::new().with_drainer(drainer));
@@ -87,12 +89,13 @@ impl Node {
         self.drain.is_some()
     }
 
-    /// Whether the node must have a turn now.
+    /// Whether the node must run now.
     pub(super) fn is_due(&self, world: &World) -> bool {
         self.paused_until <= world.now && (self.next_turn <= world.now || world.links[self.id].is_woken)
     }
 
-    /// Sets the clock, hands over what has arrived, and runs until no task has work. Returns whether a drain is over.
+    /// Advances the node's clock, delivers its input, and runs the node until no task has work. Returns whether its
+    /// drain has finished.
     pub(super) fn take_turn(&mut self) -> bool {
         let (now, inputs, timers_are_first) = world(|world| {
             (self.next_turn, world.links[self.id].is_woken) = (world.now + self.interval, false);
@@ -113,7 +116,8 @@ impl Node {
         self.runtime.block_on(async {
             advance(lag).await;
             hand_over();
-            // A paused clock goes on by itself only when no task has work.
+            // This sleep ends when the node is idle, because a paused clock advances by itself only when no task has
+            // work.
             let mut idle = std::pin::pin!(sleep(Duration::from_millis(1)));
             let until_idle = poll_fn(|cx| {
                 is_drained = is_drained || self.drain.as_mut().is_some_and(|drain| drain.as_mut().poll(cx).is_ready());
@@ -131,7 +135,7 @@ impl Node {
         (self.started.1 + elapsed).saturating_duration_since(Instant::now())
     }
 
-    /// The node must be neither paused nor draining.
+    /// Connects a client to the node, which must be neither paused nor draining.
     pub(super) fn connect(&mut self, now: Millis) -> TestSocket {
         let _span = tracing::debug_span!("", now, node = self.id).entered();
         let lag = self.lag(now);

@@ -1,4 +1,5 @@
-//! The application's database, fenced by the generation. Loads and saves are slow, fail, or land late.
+//! The application's database, which refuses requests with an outdated generation. Loads and saves can be slow, fail,
+//! or take effect late.
 
 use super::truth::{CallId, TOPICS};
 use super::world::{NodeId, Outage, World, world};
@@ -12,7 +13,7 @@ pub(super) struct Store([Row; TOPICS.len()]);
 struct Row {
     generation: u64,
     changes: Vec<CallId>,
-    /// The generation of the last load. It is only for the counts.
+    /// The generation of the last load. It only decides which of the simulation's `CASES` a refused save counts as.
     loaded: u64,
 }
 
@@ -54,13 +55,13 @@ pub(super) async fn save(node: NodeId, topic: usize, generation: u64, changes: V
     .await
 }
 
-/// `apply` returns `None` if the row is newer.
+/// Runs `apply` as a request to the store. `apply` returns `None` if the stored row has a newer generation.
 async fn request<T: 'static>(
     node: NodeId,
     apply: impl FnOnce(&mut World) -> Option<T> + 'static,
 ) -> Result<T, RoomError> {
     let answer = world(|world| {
-        // Some requests outlast a lease, and a few the server's timeout.
+        // Some requests take longer than a lease lasts, and a few take longer than the server's timeout of 30 s.
         let longest = [1_000, 1_000, 3_000, 3_000, 3_000, 15_000, 15_000, 40_000][world.random.index(8)];
         let fate = world.fate(Outage::Store, longest);
         world.request(node, fate, apply)

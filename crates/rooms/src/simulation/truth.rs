@@ -1,12 +1,12 @@
-//! The record of all that the rooms have done, and the rules that it must keep.
+//! The record of everything that the rooms have done in one schedule, and the rules that the rooms must keep.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::DefaultHasher;
 
-/// Clients join the first one or two. Only routes call the last one.
+/// Clients join the first topic, or the first two. Only routes call the last topic.
 pub(super) const TOPICS: [&str; 3] = ["board:0", "board:1", "board:2"];
 
-/// The index of a node in the world's links. A node that starts under an old name has a new one.
+/// The index of a node in `World::links`. A node that starts under an old name gets a new index.
 pub(super) type NodeId = usize;
 
 /// An index of [`Truth::calls`]. A change is named after the call that has made it.
@@ -28,11 +28,13 @@ pub(super) enum Rule {
     /// change. A room that ends while the store works, as in a drain or without a broker, has saved all its changes.
     /// It saves them early while renewals fail, and tries to save those of a callback that hangs.
     Saved,
-    /// No join or call begins while the room's timer is due, unless `handle_timer` has left it so.
+    /// No join or call begins while the room's timer is due, unless `handle_timer` itself has set the timer without a
+    /// delay.
     Timer,
     /// A call runs at most once, and not at all if its refusal says so.
     AtMostOnce,
-    /// No call of a member runs after one that has not, unless the application's own limit has refused that.
+    /// If a call of a member has not run, no later call of that member runs. The exception is a call that the
+    /// application's own limit of waiting calls has refused.
     NoHole,
     /// Soon after the last fault all clients are members and get answers, and nobody else is a member. Rooms without
     /// members are unloaded, and released at the broker.
@@ -48,7 +50,8 @@ pub(super) struct Broken(pub(super) Rule, pub(super) String);
 #[derive(Default)]
 pub(super) struct Truth {
     pub(super) saves_before_reply: bool,
-    /// A node has got its first lease right after the broker has lost its data.
+    /// Whether two owners are allowed in this schedule, because the broker has lost its data and a node could not
+    /// detect that.
     pub(super) allows_two_owners: bool,
     pub(super) rooms: Vec<Loaded>,
     pub(super) calls: Vec<Call>,
@@ -67,9 +70,10 @@ pub(super) struct Loaded {
     pub(super) topic: usize,
     pub(super) generation: u64,
     pub(super) changes: Vec<CallId>,
-    /// Its broadcasts and pushes, each with whether a newer generation had begun to load.
+    /// The room's broadcasts and pushes. The flag is whether a newer generation had begun to load when the message was
+    /// sent.
     pub(super) sent: Vec<(Recipients, bool)>,
-    /// Those that `handle_join` has admitted, and `handle_leave` has not seen.
+    /// The members that `handle_join` has admitted, and for which `handle_leave` has not run.
     pub(super) members: BTreeSet<u64>,
     /// The time of the first change since the last save has begun.
     pub(super) unsaved_since: Option<u64>,
@@ -98,11 +102,11 @@ impl Recipients {
 #[derive(Default)]
 pub(super) struct Call {
     pub(super) ran_in: Option<RoomId>,
-    /// When its answer was due, a newer generation had begun to load.
+    /// Whether a newer generation of the room had begun to load when the call's answer was due.
     pub(super) is_outdated: bool,
-    /// The number of changes that its room had at its end. Its reply reports them.
+    /// The number of changes that the room had when the call ended. The reply counts as reporting all of them.
     pub(super) changes: usize,
-    /// The caller was told that it has not run.
+    /// Whether the caller got a refusal that means that the call has not run.
     is_denied: bool,
     is_refused_as_busy: bool,
     /// The call that the client has made before this one, in the same channel.
@@ -139,7 +143,8 @@ impl Truth {
         self.rooms[room].generation < self.topics[self.rooms[room].topic].0
     }
 
-    /// Call this for all that a client or a route gets from a room.
+    /// Checks that an outdated room has sent nothing. Call this for each message that a client or a route gets from a
+    /// room.
     pub(super) fn check_owner(&mut self, was_outdated: bool, room: RoomId, what: &str) {
         if was_outdated && !self.allows_two_owners {
             let generation = self.rooms[room].generation;
@@ -190,7 +195,8 @@ impl Truth {
         self.check_reported(room, changes);
     }
 
-    /// Call this for a reply that reports the first `changes` of `room`.
+    /// Checks a reply that reports the first `changes` of `room`: if replies wait for saves, these changes must be
+    /// saved.
     pub(super) fn check_reported(&mut self, room: RoomId, changes: usize) {
         if let Some(change) = self.unsaved_change(room, changes).filter(|_| self.saves_before_reply) {
             self.fail(Rule::Saved, format!("a reply reports the change {change}, which is not saved"));

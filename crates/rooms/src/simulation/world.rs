@@ -1,4 +1,4 @@
-//! All that is outside of the nodes: the true time, the events to come, and the services that the nodes share.
+//! Everything outside of the nodes: the simulation's time, the planned events, and the services that the nodes share.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use super::store::Store;
 pub(super) use super::truth::NodeId;
 use super::truth::{RoomId, Rule, Truth};
 
-/// A true time since the beginning of the schedule, or a duration.
+/// Milliseconds of the simulation's time: a moment since the beginning of the schedule, or a duration.
 pub(super) type Millis = u64;
 
 /// For this long after a fault of the store, a slow callback or a pause, a room may still end without a save.
@@ -34,7 +34,7 @@ pub(super) struct World {
     /// How many percent of the bodies need several envelopes.
     pub(super) large_percent: u64,
     pub(super) routes_by_topic: bool,
-    /// `false` for nodes that talk to each other as they do to an earlier release.
+    /// Whether sessions use acknowledgements. If not, the nodes talk to each other as they do to an earlier release.
     pub(super) has_acks: bool,
     pub(super) links: Vec<Link>,
     pub(super) broker: Broker,
@@ -46,7 +46,7 @@ pub(super) struct World {
     pub(super) faults_until: Millis,
     /// For each [`Outage`]: its end, and how many percent of the operations it hits.
     outages: [(Millis, u64); 6],
-    /// By time and by the order in which they were planned.
+    /// The planned events, sorted by their time and then by the order in which they were planned.
     events: BTreeMap<(Millis, u64), Event>,
     planned: u64,
 }
@@ -64,26 +64,28 @@ pub(super) enum Outage {
     Callbacks,
 }
 
-/// A node as the world sees it.
+/// The state of one node's connections to the network and the broker.
 #[derive(Default)]
 pub(super) struct Link {
     pub(super) name: String,
-    /// Nothing that the node does has an effect, such as the `Drop` of its tasks.
+    /// Whether the node has ended. Nothing that it still does, for example in the `Drop` of its tasks, has an effect.
     pub(super) is_dead: bool,
     pub(super) is_draining: bool,
     pub(super) inbound: Option<Inbound>,
     pub(super) inbox: Vec<Input>,
-    /// The node gets a turn for its inbox. Heartbeats can wait for its next one, which saves much time.
+    /// Whether the node must run at the next step, because its inbox has input. Heartbeats do not set this flag, which
+    /// makes the simulation much faster.
     pub(super) is_woken: bool,
     pub(super) no_network_until: Millis,
-    /// Without a network, its adapter keeps envelopes until the network is back.
+    /// Whether the node's adapter keeps envelopes during a network outage, and sends them afterwards.
     pub(super) has_queue: bool,
     pub(super) no_broker_until: Millis,
     /// For each other node: when the last envelope for it arrives.
     pub(super) arrivals: BTreeMap<NodeId, Millis>,
-    /// The last epoch that the node has got.
+    /// The broker's epoch when the node last began a lease. A new epoch means that the broker has lost its data.
     pub(super) epoch: Option<u64>,
-    /// When the node has asked for the last renewal that it got, and when it last learned that a good lease was gone.
+    /// When the node sent its last successful renewal. `saw_loss_at` is when it last learned that the broker had lost
+    /// its unexpired lease.
     pub(super) renewed_at: Option<Millis>,
     pub(super) saw_loss_at: Option<Millis>,
 }
@@ -94,7 +96,8 @@ pub(super) enum Input {
     Answer(Box<dyn FnOnce()>),
 }
 
-/// The fate of a request for the broker or the store. The times count from the request.
+/// What happens to a request for the broker or the store: when it takes effect, and when it is answered. The times
+/// count from the request.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fate {
     Instant,
@@ -102,7 +105,8 @@ pub(super) enum Fate {
     Failed { effect: Option<Millis>, answer: Millis },
 }
 
-/// Calls `use_world` with the world of this thread. It must not run code of the server.
+/// Calls `use_world` with the world of this thread. `use_world` must not run code of the server, which may borrow the
+/// world again.
 pub(super) fn world<T>(use_world: impl FnOnce(&mut World) -> T) -> T {
     WORLD.with_borrow_mut(|world| use_world(world.as_mut().expect("a schedule runs")))
 }
@@ -147,7 +151,8 @@ impl World {
         self.events.insert((at, self.planned), Box::new(event));
     }
 
-    /// Goes to the next event, but not beyond `limit`. A step takes at least 2 ms, because a node's turn takes one.
+    /// Advances to the next event, but not beyond `limit`. A step takes at least 2 ms, because each run of a node
+    /// advances its clock by 1 ms.
     pub(super) fn step(&mut self, limit: Millis) {
         let next = self.events.first_key_value().map_or(limit, |((at, _), _)| limit.min(*at));
         self.now = next.max(self.now + 2);
@@ -167,7 +172,8 @@ impl World {
         self.now < until && self.random.chance(percent)
     }
 
-    /// Notes a fault that lasts until then. `is_trouble` if it may keep a room from being saved.
+    /// Records a fault that lasts until the time `until`. `is_trouble` is whether the fault may keep a room from being
+    /// saved.
     pub(super) fn note_fault(&mut self, until: Millis, is_trouble: bool) {
         self.faults_until = self.faults_until.max(until);
         if is_trouble {
@@ -175,7 +181,7 @@ impl World {
         }
     }
 
-    /// Notes that a room is dropped. It must be saved, unless a fault explains why not.
+    /// Records that a room is dropped, and checks that it was saved, unless a fault explains why not.
     pub(super) fn note_end(&mut self, id: RoomId) {
         let room = &mut self.truth.rooms[id];
         room.has_ended = true;
@@ -197,7 +203,8 @@ impl World {
         }
     }
 
-    /// Notes that a room begins to save. If its node's renewals fail, it must not have waited for its usual time.
+    /// Records that a room begins to save. If its node's renewals fail, checks that the room has saved early, without
+    /// its usual delay.
     pub(super) fn note_save(&mut self, id: RoomId) {
         let room = &mut self.truth.rooms[id];
         let Some((since, renewed_at)) = room.unsaved_since.take().zip(self.links[room.node].renewed_at) else { return };
@@ -208,7 +215,7 @@ impl World {
         }
     }
 
-    /// The fate of a request. One that `outage` hits fails, or takes up to `longest`.
+    /// Chooses what happens to a request. If `outage` hits the request, it fails, or takes up to `longest`.
     pub(super) fn fate(&mut self, outage: Outage, longest: Millis) -> Fate {
         let (short, long) = (self.random.within(1..20), self.random.within(20..longest));
         if !self.is_hit(outage) {
@@ -229,7 +236,8 @@ impl World {
         }
     }
 
-    /// Makes a request of `node`. It takes effect even if the node no longer waits. The receiver fails if the request does.
+    /// Sends a request from `node` to the broker or the store. The request takes effect even if the node no longer
+    /// waits. If it fails, the returned receiver gets an error.
     pub(super) fn request<T: 'static>(
         &mut self,
         node: NodeId,
@@ -263,12 +271,13 @@ impl World {
     }
 }
 
-/// Waits for a true time, which is more exact than a timer of the node.
+/// Waits for `time` on the simulation's clock, which is more exact than a timer of the node.
 pub(super) async fn wait(node: NodeId, time: Millis) {
     let _ = world(|world| world.request(node, Fate::Answered { effect: time, answer: time }, |_| ())).await;
 }
 
-/// Makes a panic fail its schedule: tokio and the server would catch it. The application's own panics skip the hook.
+/// Installs a panic hook that fails the running schedule, because tokio and the server would catch and hide a panic.
+/// The application's planned panics use `resume_unwind`, which skips the hook.
 fn report_panics() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

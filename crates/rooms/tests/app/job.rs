@@ -1,4 +1,5 @@
-//! A second room of the tests. It has tasks, a timer and bytes, and its socket authorizes it.
+//! The second room type of the tests. It uses tasks, a timer and binary payloads, and its socket authorizes its
+//! members.
 
 use std::time::Duration;
 
@@ -53,10 +54,10 @@ pub(crate) enum Order {
     Flood {
         tasks: u64,
     },
-    /// Starts a task that holds the store's `token` for ever.
+    /// Starts a task that never ends, and holds a clone of the store's `token`.
     Hold,
     Steps,
-    /// Becomes the snapshot, and is the reply.
+    /// Stores the bytes as the room's binary snapshot, and replies with them.
     Put(Bytes),
     Trust {
         #[serde(skip_deserializing)]
@@ -84,7 +85,7 @@ impl Room for Job {
         Ok(Self { steps, bytes: None, task: None, ends_in_save: false, store })
     }
 
-    /// A `closer` ends the room, and a `usurper` removes all other members.
+    /// A member with the name `closer` ends the room, and one with the name `usurper` kicks all other members.
     async fn handle_join(&mut self, member: &Member, cx: &mut RoomContext<Self>) -> Result<(), Refusal> {
         cx.skip_save();
         let name = &value(member.meta())["name"];
@@ -242,7 +243,7 @@ pub(crate) fn job_elsewhere(options: RoomOptions, test: impl AsyncFnOnce(Node, N
     });
 }
 
-/// Runs a test alone, and again with a node that finds the job loaded on another node.
+/// Runs a test twice: on a single node, and on a node that finds the job loaded on another node.
 pub(crate) fn job_here_and_elsewhere(options: RoomOptions, test: impl AsyncFn(Node, Store)) {
     alone(options.clone(), &test);
     println!("the room is on another node");

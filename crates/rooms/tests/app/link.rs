@@ -14,7 +14,8 @@ use wingbeat_rooms::RoomOptions;
 
 use super::{Edit, Node, SECOND, Store, run};
 
-/// Counts what its node asks of the broker. While it is cut off, all of that is lost.
+/// An adapter that counts its node's requests to the broker. While the link is cut, all requests and envelopes are
+/// lost.
 #[derive(Clone)]
 pub(crate) struct Link {
     pub(crate) node: HubNode,
@@ -24,24 +25,25 @@ pub(crate) struct Link {
     pub(crate) traffic: Arc<Mutex<Traffic>>,
 }
 
-/// The settings of a link, and what it has seen.
+/// The settings of a link, and its counters of the traffic.
 #[derive(Default)]
 pub(crate) struct Traffic {
     pub(crate) routes_by_topic: bool,
     /// Envelopes with this text are lost.
     pub(crate) loses: Option<&'static str>,
-    /// Removes the requests for acknowledgements, as a node of an earlier release does not send them.
+    /// Whether to remove the requests for acknowledgements from envelopes, to imitate a node of an earlier release.
     pub(crate) is_old: bool,
     pub(crate) fails_releases: bool,
     /// The error with which the broker refuses a new lease.
     pub(crate) refuses_leases: Option<&'static str>,
-    /// The broker no longer has the lease at its next renewal, and keeps its epoch.
+    /// Makes the broker lose the lease at the next renewal, without changing its epoch, which would signal a loss of
+    /// data.
     pub(crate) forgets_lease: bool,
     /// The time that each claim takes.
     pub(crate) claim_time: Duration,
     pub(crate) claims: usize,
     pub(crate) most_claims_at_once: usize,
-    /// The envelopes of broadcasts, by where they went: `all`, `topic` or the name of a node.
+    /// The destinations to which broadcasts were sent: `all`, `topic` or the name of a node.
     pub(crate) broadcasts: HashSet<String>,
     /// The longest time that an envelope has waited for a slow link.
     pub(crate) longest_wait: Duration,

@@ -20,14 +20,14 @@ use wingbeat_channels::{
 };
 use wingbeat_rooms::{AuthorizedChannel, Member, Membership, Room, RoomChannel, RoomContext, RoomError, enter};
 
-/// The state of all nodes of one test.
+/// The fake database that all nodes of one test share as their application state.
 #[derive(Clone, Default)]
 pub(crate) struct Store(Arc<Mutex<Stored>>);
 
 #[derive(Default)]
 pub(crate) struct Stored {
     pub(crate) lists: HashMap<String, Vec<u64>>,
-    /// The generation of each load, and of each save that has begun.
+    /// The generation of each load that has begun. `saves` has the same for each save.
     pub(crate) loads: Vec<u64>,
     pub(crate) saves: Vec<u64>,
     /// The number of rooms that were dropped.
@@ -37,7 +37,7 @@ pub(crate) struct Stored {
     pub(crate) is_broken: bool,
     /// If set, the store takes one request at a time.
     pub(crate) pool: Option<Arc<tokio::sync::Mutex<()>>>,
-    /// Its count shows whether a task that holds it still runs.
+    /// A task holds a clone of this `Arc`, so the reference count shows whether the task still runs.
     pub(crate) token: Arc<()>,
 }
 
@@ -93,11 +93,11 @@ pub(crate) enum Edit {
     Fill {
         count: u64,
     },
-    /// Goes to the others, and is no change.
+    /// Broadcasts `text` to all other members, and does not change the room.
     Point {
         text: String,
     },
-    /// Goes to one member as bytes, between two broadcasts.
+    /// Pushes bytes to one member, between two broadcasts.
     Whisper {
         to: u64,
     },
@@ -229,7 +229,8 @@ fn meta(member: &Member) -> Value {
     member.meta().parse().unwrap()
 }
 
-/// Passes the payload of its join to the room. With `wait_ms` it waits after it has entered, and `refuse` then refuses.
+/// A channel that passes the payload of its join to the room. If the payload has `wait_ms`, the channel waits after it
+/// has entered the room. If the payload has `refuse`, it then refuses the join.
 pub(crate) struct ListChannel(Membership<List>);
 
 impl Channel for ListChannel {

@@ -1,4 +1,5 @@
-//! One schedule: clients and routes call rooms while faults happen. Then the faults end, and all must recover.
+//! One schedule: clients and routes call rooms while faults happen. Then the faults end, and all clients and rooms must
+//! recover.
 
 mod recovery;
 mod time;
@@ -46,7 +47,8 @@ const MISHAPS: [Mishap; 14] = [
 ];
 
 struct Script {
-    /// Not that of the world, so that the script stays the same if the server draws other numbers.
+    /// The script's own random generator. It is separate from that of `World`, so that the script stays the same if a
+    /// change to the server draws other numbers.
     random: SeededRandom,
     setup: Setup,
     /// The number of topics that clients join.
@@ -61,7 +63,7 @@ pub(super) fn run(seed: u64) -> Result<Reach, Broken> {
     truth.broken.map_or(Ok(truth.reach), Err)
 }
 
-/// As [`run`], but returns all that has happened.
+/// As [`run`], but returns the whole record of the schedule.
 pub(super) fn play(seed: u64) -> Truth {
     let mut script = Script::new(SeededRandom::new(seed));
     script.play();
@@ -76,7 +78,8 @@ fn now() -> Millis {
 
 impl Script {
     fn new(mut random: SeededRandom) -> Self {
-        // The default asks the system for the number of cores, which is slow.
+        // The configuration is created once, because its default asks the system for the number of cores, which is
+        // slow.
         static CONFIG: LazyLock<Config> = LazyLock::new(|| {
             let mut config = Config::new().with_secret_key_base("0".repeat(64));
             config.transport.read_buffer_bytes = 0;
@@ -109,7 +112,8 @@ impl Script {
         script
     }
 
-    /// Each schedule has only a few kinds of faults, so that these meet often, and no other hides their effect.
+    /// Plays random actions and faults. Each schedule has only a few kinds of faults, so that these kinds often
+    /// coincide, and no other fault hides their effect.
     fn play(&mut self) {
         let kinds: Vec<_> = (0..self.random.within(1..5)).map(|_| MISHAPS[self.random.index(MISHAPS.len())]).collect();
         self.pass(200);
@@ -130,7 +134,8 @@ impl Script {
             let time = self.random.within(0..longest);
             self.pass(time);
         }
-        // Without further calls, a lost message is the last one. With them, an owner that is cut off has work.
+        // Only some schedules go on calling until the faults end. Without further calls, a lost message can be a room's
+        // last one. With further calls, an owner that is cut off still has work.
         if self.random.chance(60) {
             let end = world(|world| world.faults_until);
             while now() < end && world(|world| world.truth.broken.is_none()) {
@@ -141,7 +146,7 @@ impl Script {
         }
     }
 
-    /// A client or a route does something.
+    /// Lets a random client or route take one action, such as a call or a leave.
     fn act(&mut self) {
         let (index, choice) = (self.random.index(self.clients.len()), self.random.within(0..100));
         let (client, node) = (&mut self.clients[index], self.random.index(self.nodes.len()));
@@ -161,7 +166,7 @@ impl Script {
     }
 
     fn cause(&mut self, mishap: Mishap) {
-        // By chance alone, hardly any node is killed or paused while its save is on the way.
+        // Starts a slow save first. By chance alone, hardly any node would be killed or paused during a save.
         if matches!(mishap, Mishap::Kill | Mishap::Pause) && self.random.chance(60) {
             world(|world| world.begin_outage(Outage::Store, world.now + 1_200, 100));
             self.nodes[0].call(0);
@@ -198,7 +203,7 @@ impl Script {
         }
     }
 
-    /// The index of a node. More often than not, it owns a room.
+    /// Chooses the node that a fault hits, and returns its index. More often than not, that node owns a room.
     fn choose_victim(&mut self) -> usize {
         let (any, prefers_owner) = (self.random.index(self.nodes.len()), self.random.chance(50));
         let owner = world(|world| world.truth.rooms.iter().rfind(|room| !room.has_ended).map(|room| room.node));

@@ -5,8 +5,8 @@ use crate::simulation::node::Node;
 use crate::simulation::truth::{Rule, TOPICS, Truth};
 use crate::simulation::world::{Millis, World, world};
 
-/// The time from the end of the last fault until all has recovered: a lease ends, rooms pause after a new epoch, a join
-/// times out, and its client waits before the next.
+/// The time that clients and rooms get to recover after the last fault. It is enough for a lease to expire, for rooms
+/// to pause after the broker has lost its data, and for a join to time out and be repeated.
 const RECOVERY: Millis = 30_000;
 
 impl Script {
@@ -52,7 +52,8 @@ impl Script {
         });
     }
 
-    /// Each client calls until it has an answer. The first calls may still meet the end of a lease or a session.
+    /// Lets each client call until it has an `ok` reply. The first calls may still fail because a lease or a session
+    /// ends.
     fn check_answers(&mut self) {
         let (first, deadline) = world(|world| (Some(world.truth.calls.len()), world.now + RECOVERY));
         while self.clients.iter().any(|client| client.confirmed < first) {

@@ -1,4 +1,4 @@
-//! Lets time pass from one event to the next, and gives nodes and clients their turns.
+//! Advances the simulation's time from one event to the next, and runs the nodes and clients that are due.
 
 use super::{Script, now};
 use crate::simulation::world::{Millis, NodeId, world};
@@ -64,7 +64,7 @@ impl Script {
         self.wake(self.clients[index].node());
     }
 
-    /// Gives a node a turn at the next step, because a client has sent it something.
+    /// Makes a node run at the next step, because a client has sent it a message.
     pub(super) fn wake(&mut self, id: Option<NodeId>) {
         self.nodes.iter_mut().filter(|node| Some(node.id) == id).for_each(|node| node.next_turn = 0);
     }
