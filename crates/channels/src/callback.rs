@@ -14,12 +14,14 @@ use std::time::Duration;
 use wingbeat_transport::timeout;
 
 thread_local! {
-    /// The callback that this thread polls now must not continue.
+    /// Whether the callback that this thread is polling must be dropped as soon as it waits.
     static MUST_STOP: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Returns the future's value, or `None` if it panicked. The panic hook has already printed the message. The caller
-/// pins the future: one that is passed by value is stored twice, and would make every activation larger by its size.
+/// Returns the future's value, or `None` if the future panicked. The panic hook has then already printed the message.
+///
+/// The caller pins the future. A future that is passed by value would be stored twice, which would make the task of
+/// every callback larger by the future's size.
 pub(crate) fn catch<F: Future>(future: Pin<&mut Option<F>>) -> impl Future<Output = Option<F::Output>> {
     run::<F, false>(future)
 }
@@ -29,8 +31,8 @@ pub(crate) fn catch_or_stop<F: Future>(future: Pin<&mut Option<F>>) -> impl Futu
     run::<F, true>(future)
 }
 
-/// Makes [`catch_or_stop`] drop the running callback as soon as it waits. The callback has borrowed its channel, so it
-/// can say this only through the thread.
+/// Makes [`catch_or_stop`] drop the running callback as soon as it waits. The flag is a thread-local, because the
+/// callback has borrowed its channel, so `catch_or_stop` could not read a flag in the channel.
 pub(crate) fn stop_at_next_wait() {
     MUST_STOP.set(true);
 }

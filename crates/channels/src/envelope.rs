@@ -51,13 +51,13 @@ pub enum EnvelopeError {
     /// The envelope is too large.
     #[error(transparent)]
     TooLarge(#[from] TooLarge),
-    /// Another version of this program wrote it, or something else.
+    /// The first byte is not the known version: another release of Wingbeat, or another program, wrote the bytes.
     #[error("expected an envelope of version {VERSION}, got version {0}")]
     Version(u8),
     /// The payload is neither JSON nor bytes.
     #[error("expected payload kind {JSON} or {BINARY}, got {0}")]
     Kind(u8),
-    /// It ends too early.
+    /// The envelope ends too early, in the part that the value names.
     #[error("the envelope is cut short in its {0}")]
     Short(&'static str),
     /// The origin, topic or event is not UTF-8.
@@ -128,12 +128,13 @@ impl Envelope {
         Ok(Self { origin: origin.into(), topic: topic.into(), event: event.into(), payload })
     }
 
-    /// The node that sent it. A text that begins with a zero byte is no name, and has a meaning only for Wingbeat.
+    /// The name of the node that sent the envelope. An origin that begins with a zero byte is not a node's name, but
+    /// data for Wingbeat's internal use.
     pub fn origin(&self) -> &str {
         &self.origin
     }
 
-    /// The topic to deliver it to.
+    /// The topic to which the broadcast is delivered.
     pub fn topic(&self) -> &str {
         &self.topic
     }
@@ -149,7 +150,7 @@ impl Envelope {
     }
 }
 
-/// Reads a text after its length in two bytes.
+/// Reads a length of two bytes, and then a text of that length.
 fn name<'a>(what: &'static str, input: &'a [u8]) -> Result<(&'a str, &'a [u8]), EnvelopeError> {
     let (&len, rest) = input.split_first_chunk().ok_or(EnvelopeError::Short(what))?;
     text(what, usize::from(u16::from_be_bytes(len)), rest)
@@ -161,7 +162,8 @@ fn text<'a>(what: &'static str, len: usize, input: &'a [u8]) -> Result<(&'a str,
     Ok((text, rest))
 }
 
-/// Checks the payload even though another node wrote it, because clients could not read anything else.
+/// Checks that the payload is a JSON object, even though another node wrote it, because clients could not read any
+/// other JSON.
 pub(crate) fn object(input: &[u8]) -> Result<Box<RawValue>, EnvelopeError> {
     let json: &RawValue = serde_json::from_slice(input).map_err(|_| EnvelopeError::Payload)?;
     if json.get().starts_with('{') { Ok(json.to_owned()) } else { Err(EnvelopeError::Payload) }

@@ -85,7 +85,7 @@ impl From<TooManySerializers> for Error {
 mod tests {
     use super::*;
 
-    /// `fn main() -> Result<(), Error>` prints `Debug`.
+    /// When `fn main() -> Result<(), Error>` fails, Rust prints the error with `Debug`.
     #[test]
     fn an_error_that_main_returns_is_printed_as_a_sentence_with_its_sources() {
         let disk = std::io::Error::other("no disk");

@@ -1,5 +1,6 @@
-//! Splits a header field into its parts, such as cookies or subprotocols. The parts can have different authors, so one
-//! that is not text must not hide the others. `HeaderValue::to_str` fails for the whole field at one byte above 127.
+//! Splits a header field into its parts, such as cookies or subprotocols. Different programs may have set the parts, so
+//! a part that is not UTF-8 must not make the other parts unreadable. `HeaderValue::to_str` would fail for the whole
+//! field at a single byte above 127.
 
 use http::HeaderValue;
 

@@ -33,7 +33,7 @@ pub use crate::worker::Recipient;
 use crate::worker::deliver_change;
 pub use crate::worker::post::job as post_job;
 
-/// The event of the envelopes of an [`Extension`].
+/// The event name of the messages that an [`Extension`] exchanges between nodes.
 pub const EXTENSION_EVENT: &str = Subsystem::Rooms.event();
 
 /// The application's state of an endpoint.
@@ -50,7 +50,7 @@ pub fn redaction(endpoint: &EndpointHandle) -> &Redaction {
     &endpoint.telemetry().redaction
 }
 
-/// Log lines have the address and the socket id of the channel's client until the result is dropped.
+/// Adds the address and the socket id of the channel's client to all log lines, until the result is dropped.
 pub fn name_in_log<C: Channel>(cx: &Context<C>) -> tracing::span::EnteredSpan {
     cx.client.name_in_log()
 }
@@ -79,12 +79,13 @@ pub fn leases(endpoint: &EndpointHandle) -> Option<Arc<dyn Leases>> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeptAt(Position);
 
-/// The same for a broadcast that a subscription has got, and for its copy from a history. `None` if no history keeps it.
+/// The position of `broadcast` in its history; `None` if no history keeps it. A broadcast that a subscription has
+/// received and its copy from the history have the same position.
 pub fn kept_at(broadcast: &Broadcast) -> Option<KeptAt> {
     broadcast.stamp().map(|stamp| KeptAt(stamp.position))
 }
 
-/// Keeps `endpoint` from starting.
+/// Adds a configuration error, with which the start of `endpoint` will fail.
 pub fn add_fault<A: Send + Sync + 'static>(endpoint: &mut Endpoint<A>, fault: Error) {
     endpoint.add_fault(fault);
 }
@@ -103,7 +104,8 @@ fn downcast<E: Extension>(extension: Arc<dyn Extension>) -> Option<Arc<E>> {
     (extension as Arc<dyn Any + Send + Sync>).downcast().ok()
 }
 
-/// A new recipient for a channel; `None` if it has joined already.
+/// Creates the handle through which a room sends to the channel of `cx`; `None` if the channel's `join` has already
+/// ended.
 pub fn recipient<C: Channel>(cx: &Context<C>) -> Option<Recipient> {
     (!cx.has_joined).then(|| Recipient::new(cx.endpoint().pubsub().local().clone(), cx.topic().clone(), cx.member()))
 }
@@ -131,14 +133,14 @@ impl Inbound {
     }
 }
 
-/// Tells the metrics and observers of this node that it has made a broadcast.
+/// Reports a broadcast that this node has made to the metrics and observers.
 pub fn note_broadcast(endpoint: &EndpointHandle, topic: &Topic, event: &str, payload: &Payload) {
     endpoint.pubsub().warn_if_too_large_for_broker(topic, [(topic, event, payload.borrow())]);
     endpoint.telemetry().note_broadcast(topic, event, payload);
 }
 
-/// Delivers a [checked](check) broadcast on this node, also to recipients whose join has no reply yet. Returns `false` if
-/// a worker has missed it, so that all recipients of the topic must fail.
+/// Delivers a room's [checked](check) broadcast on this node, also to members whose join has no reply yet. Returns
+/// `false` if a worker has missed the broadcast. The caller must then end all members of the topic on this node.
 #[must_use]
 pub fn deliver(
     endpoint: &EndpointHandle,
@@ -162,14 +164,14 @@ pub fn into_parts(reply: Reply) -> (Cow<'static, str>, Option<Payload>) {
     (reply.status, reply.payload)
 }
 
-/// Whether `reply` is the one of `Refusal::reason(reason)`.
+/// Whether `reply` is the error reply that `Refusal::reason(reason)` gives.
 pub fn has_reason(reply: &Reply, reason: &str) -> bool {
     reply.status == "error"
         && reply.payload.as_ref().and_then(Payload::as_json)
             == Refusal::reason(reason).payload().and_then(Payload::as_json)
 }
 
-/// Logs the error that the client of a refusal does not get, if there is one.
+/// Logs the internal error behind `refusal`, if there is one. The client does not get that error.
 pub fn log_refusal(refusal: &Refusal, callback: &'static str, of: &'static str, topic: &str) {
     refusal.log(callback, of, Some(topic));
 }

@@ -11,8 +11,8 @@ use wingbeat_transport::{Redaction, Request};
 /// The deepest nesting of brackets. Deeper keys are an error. Known clients use at most three levels.
 const MAX_DEPTH: usize = 16;
 
-/// The highest number of pairs in a query. Finding a name looks at all of them, so a query as long as a request head
-/// may be would cost milliseconds.
+/// The highest number of pairs in a query. Each look-up of a name scans all pairs, so without this limit a query that
+/// fills a whole request head would take milliseconds to parse.
 const MAX_PAIRS: usize = 256;
 
 /// The parameters of a connection. All values are strings; brackets nest them: `o[x][0]=1`, `list[]=a`.
@@ -49,7 +49,7 @@ pub enum Param {
 }
 
 impl Param {
-    /// The text, if it is one.
+    /// The text of the parameter; `None` for a list or a map.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Self::Text(text) => Some(text),
@@ -77,12 +77,13 @@ impl Params {
         Ok(params)
     }
 
-    /// The parameters of the query and the path. If both have a name, the path's variable wins.
+    /// The parameters of the query and the path. If both have the same name, the path's variable wins.
     pub(crate) fn of(request: &Request) -> Result<Self, ParamsError> {
         Self::with_path(request.head.uri.query().unwrap_or_default(), &request.path_params)
     }
 
-    /// As [`of`](Self::of), for a query that comes later than the path.
+    /// As [`of`](Self::of), but takes the query and the path's variables separately. A `reauth` brings a new query for
+    /// the path of the original request.
     pub(crate) fn with_path(query: &str, path_params: &[(String, String)]) -> Result<Self, ParamsError> {
         let mut params = Self::parse(query)?;
         for (name, value) in path_params {
@@ -145,7 +146,8 @@ impl Params {
     }
 }
 
-/// Puts `value` at `path` below `param`. It replaces a value of another shape, because the last one wins.
+/// Puts `value` at `path` below `param`. If a text, list or map is in the way, it is replaced, because the last pair of
+/// a query wins.
 fn insert(param: &mut Param, path: &[&str], value: String) {
     match path {
         [] => *param = Param::Text(value),
@@ -180,7 +182,7 @@ fn path(key: &str) -> Result<Vec<&str>, ParamsError> {
     if path.len() > MAX_DEPTH { Err(ParamsError::TooDeep) } else { Ok(path) }
 }
 
-/// Form decoding: `+` is a space, `%` begins a byte.
+/// Decodes form-encoded text: `+` is a space, and `%` with two hexadecimal digits is a byte.
 fn decode(text: &str) -> Result<String, ParamsError> {
     if !text.contains('%') && !text.contains('+') {
         return Ok(text.to_owned());
@@ -208,7 +210,7 @@ fn hex(digit: u8) -> Result<u8, ParamsError> {
     (digit as char).to_digit(16).map(|digit| digit as u8).ok_or(ParamsError::Escape)
 }
 
-/// Serializes them as a JSON object, as Phoenix logs them.
+/// Serializes the parameters as a JSON object, as Phoenix logs them.
 impl Serialize for Params {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(self.0.len()))?;

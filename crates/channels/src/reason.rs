@@ -1,4 +1,5 @@
-//! Why a channel ends, and what its client is told: after `phx_close` it stays away, after `phx_error` it joins again.
+//! Why a channel ends, and which event its client gets. After `phx_close`, the client does not rejoin. After
+//! `phx_error`, it joins again.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -83,7 +84,7 @@ impl Reason {
     }
 }
 
-/// A client whose join is interrupted by a kick gets this text in the refusal.
+/// The reason as text. If a kick interrupts a join, the client gets this text as the reason of the refusal.
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -44,8 +44,8 @@ pub struct Refusal {
 #[derive(Clone, Debug)]
 struct Source(Arc<dyn Error + Send + Sync>);
 
-// The error is never changed, so a panic cannot leave it inconsistent. Without these, a refusal could not pass
-// `catch_unwind`.
+// The error is never changed, so a panic cannot leave it inconsistent. Without these two impls, a closure that holds a
+// refusal could not be passed to `catch_unwind`.
 impl UnwindSafe for Source {}
 impl RefUnwindSafe for Source {}
 
@@ -127,7 +127,7 @@ impl Refusal {
         Self { kind: Kind::Unavailable, ..Self::reason(reason) }
     }
 
-    /// As [`reason`](Self::reason), and 429 for a connection.
+    /// As [`reason`](Self::reason), but a refused connection gets the status 429.
     pub(crate) fn too_many(reason: impl fmt::Display) -> Self {
         Self { kind: Kind::RateLimited, ..Self::reason(reason) }
     }
@@ -173,7 +173,8 @@ impl Refusal {
         }
     }
 
-    /// Adds `Retry-After` to a response, in seconds, rounded up, unless it has one.
+    /// Adds `Retry-After` to a response, in seconds, rounded up. A response that already has this field keeps its
+    /// value.
     pub(crate) fn add_retry_after<B>(&self, response: &mut Response<B>) {
         let Some(retry_after) = self.retry_after else { return };
         let seconds = retry_after.as_secs() + u64::from(retry_after.subsec_nanos() > 0);
@@ -185,7 +186,8 @@ impl Refusal {
         self.payload.as_ref()
     }
 
-    /// Adds the field and serde's message for the client, if this refusal was made from a [`PayloadError`].
+    /// If this refusal was made from a [`PayloadError`], adds the name of the invalid field and serde's message to the
+    /// payload that the client gets.
     pub(crate) fn explained(self) -> Self {
         let error = self.source.as_ref().and_then(|Source(source)| source.downcast_ref::<PayloadError>());
         match error.filter(|_| !matches!(self.kind, Kind::Internal)) {
@@ -194,7 +196,8 @@ impl Refusal {
         }
     }
 
-    /// Logs the error that the client does not get, if there is one. `what` is the callback that has failed.
+    /// Logs the internal error behind this refusal, if there is one. `what` is the callback that has failed, and `of`
+    /// is the type that it belongs to.
     pub(crate) fn log(&self, what: &'static str, of: &'static str, topic: Option<&str>) {
         let Some(Source(source)) = &self.source else { return };
         let error = match source.downcast_ref::<PayloadError>() {

@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 use wingbeat_phoenix::{EncodeError, Outgoing, Ref, Serializer};
 use wingbeat_transport::{EncodedMessage, MessageKind};
 
-/// The number of different serializers of one endpoint. Beyond it the endpoint does not start.
+/// The highest number of different serializers in one endpoint. With more, the endpoint does not start.
 pub(crate) const MAX_SERIALIZERS: usize = 16;
 
 /// The mounts of an endpoint use more than [`MAX_SERIALIZERS`].
@@ -71,7 +71,7 @@ pub(crate) struct Serializers([OnceLock<Numbered>; MAX_SERIALIZERS]);
 #[derive(Debug)]
 struct Numbered {
     serializer: Arc<dyn Serializer>,
-    /// Whether its clients get the positions of broadcasts.
+    /// Whether the clients with this serializer number get each broadcast with its position in the history.
     sends_positions: bool,
 }
 
@@ -82,12 +82,13 @@ impl Serializers {
         self.number(serializer, false)
     }
 
-    /// Returns the number of the same serializer for clients that get the positions of broadcasts.
+    /// Returns the second number of the serializer `id`, for clients that get each broadcast with its position in the
+    /// history.
     pub(crate) fn with_positions(&self, id: SerializerId) -> Result<SerializerId, TooManySerializers> {
         self.number(self.get(id), true)
     }
 
-    /// Adds a number with positions for each serializer.
+    /// Gives each serializer its second number, for clients that get each broadcast with its position in the history.
     pub(crate) fn add_positions(&self) -> Result<(), TooManySerializers> {
         let plain = |id: &SerializerId| self.0[id.index()].get().is_some_and(|known| !known.sends_positions);
         SerializerId::all().filter(plain).collect::<Vec<_>>().into_iter().try_for_each(|id| {
@@ -114,7 +115,7 @@ impl Serializers {
         &self.numbered(id).serializer
     }
 
-    /// Whether clients with this number get the positions of broadcasts.
+    /// Whether clients with the serializer number `id` get each broadcast with its position in the history.
     pub(crate) fn sends_positions(&self, id: SerializerId) -> bool {
         self.numbered(id).sends_positions
     }
@@ -124,7 +125,8 @@ impl Serializers {
     }
 }
 
-/// Whether both are the same serializer. Values without fields are the same if their types are.
+/// Whether `one` and `other` are the same serializer. Two serializers without fields are the same if they have the same
+/// type.
 fn is_same(one: &Arc<dyn Serializer>, other: &Arc<dyn Serializer>) -> bool {
     let type_of = |serializer: &Arc<dyn Serializer>| (**serializer).type_id();
     Arc::ptr_eq(one, other) || (size_of_val(&**one) == 0 && type_of(one) == type_of(other))
@@ -147,7 +149,8 @@ pub(crate) fn encode_at(
     write!(text, "\"{position}\"").expect("a string takes any text");
     let position: &RawValue = serde_json::from_str(&text).expect("a position has no character to escape");
     EncodedMessage::try_with(kind, |output| {
-        // Otherwise the frame would grow in several steps, for what is often its only receiver.
+        // Reserves space for the whole frame at once. Otherwise the buffer would grow in several steps, which is costly
+        // for a frame that often has only one receiver.
         if let Outgoing::Broadcast { topic, event, payload } = outgoing {
             output.reserve(POSITION_BYTES + topic.len() + event.len() + payload.borrow().len());
         }
@@ -155,7 +158,7 @@ pub(crate) fn encode_at(
     })
 }
 
-/// Enough for a position, and for the punctuation of its message.
+/// Enough bytes for a position in a history, and for the JSON punctuation of the message that carries it.
 const POSITION_BYTES: usize = 64;
 
 /// The largest buffer that is kept for the next message, in bytes.

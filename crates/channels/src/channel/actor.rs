@@ -15,16 +15,17 @@ use crate::delivery::Intercepted;
 use crate::reason::Reason;
 use crate::refusal::Refusal;
 
-/// A callback that has started.
+/// The future of a callback that has started. It owns the channel until the callback ends.
 pub(crate) type Activation = Pin<Box<dyn Future<Output = Done> + Send>>;
 
 /// How a callback ended.
 pub(crate) enum Done {
-    /// The broker has answered the subscription that a join waits for.
+    /// A join has waited for the broker to subscribe this node to the topic, and the broker has answered.
     Subscribed {
         is_confirmed: bool,
     },
-    /// With the reply, and the events whose broadcasts the client must not get.
+    /// `join` has accepted the client. Holds the channel, the payload of the reply, and the events whose broadcasts the
+    /// client must not get.
     Joined(Box<dyn Actor>, Option<Payload>, &'static [&'static str]),
     Refused(Refusal),
     JoinCrashed,
@@ -35,7 +36,7 @@ pub(crate) enum Done {
 }
 
 impl Done {
-    /// The channel, if it is still there.
+    /// Returns the channel; `None` if it has not joined, or has terminated.
     pub(crate) fn into_actor(self) -> Option<Box<dyn Actor>> {
         match self {
             Self::Joined(actor, ..) | Self::Handled(actor, _) | Self::Crashed(actor) => Some(actor),
@@ -48,8 +49,8 @@ impl Done {
 
 /// A joined channel of any type.
 pub(crate) trait Actor: Send {
-    /// The client has got the reply to its join. Begins what `join` has left to do, or returns the channel if there is
-    /// nothing.
+    /// Called when the reply to the join has been sent. Begins the pushes, broadcasts and presences that `join` has
+    /// deferred until the reply, or returns the channel if there are none.
     fn handle_replied(self: Box<Self>) -> Result<Activation, Box<dyn Actor>>;
 
     /// Begins `handle_in`, or returns the channel if it cannot read the event.
@@ -60,8 +61,8 @@ pub(crate) trait Actor: Send {
         message_ref: RefBuf,
     ) -> Result<Activation, Box<dyn Actor>>;
 
-    /// As [`handle_in`](Self::handle_in), for a payload that may be any text. Returns the channel unchanged if the event
-    /// needs more than to be parsed and passed on.
+    /// As [`handle_in`](Self::handle_in), but faster, for a payload that has not been checked to be JSON. Returns the
+    /// channel unchanged if the event needs the full checks, for example because it cannot be parsed or must be logged.
     fn handle_unchecked(
         self: Box<Self>,
         event: &str,
@@ -69,7 +70,8 @@ pub(crate) trait Actor: Send {
         message_ref: &Ref<'_>,
     ) -> Result<Activation, Box<dyn Actor>>;
 
-    /// Whether the time of [`Context::expire_at`](crate::Context::expire_at) has come, even if its alarm has not.
+    /// Whether the time that [`Context::expire_at`](crate::Context::expire_at) has set is reached, even if the timer
+    /// has not fired yet.
     fn has_expired(&self) -> bool;
 
     /// Begins `handle_info`.

@@ -1,6 +1,8 @@
-//! What `join` sends or tracks. The reply to a join must be the first message of its topic, so these steps wait. The
-//! channel takes them right after an `ok` reply and before any other callback: in order, but the list of presences last.
-//! Without such a reply, they are dropped with the context.
+//! The pushes, broadcasts and presences of `join`, deferred as steps, because the reply to a join must be the first
+//! message of its topic.
+//!
+//! The channel runs the steps right after an `ok` reply and before any other callback. They run in order, except that
+//! the list of presences is sent last. Without an `ok` reply, the steps are dropped with the context.
 
 use std::sync::OnceLock;
 
@@ -14,7 +16,7 @@ use super::{Channel, Context};
 use crate::delivery::SubscriberId;
 use crate::reason::Reason;
 
-/// One call of `join` on its context. Its arguments are checked.
+/// One deferred call that `join` has made on its context. The arguments have already been checked.
 pub(super) enum Step {
     Push(EncodedMessage),
     Broadcast { event: Box<str>, payload: Payload, except: Option<SubscriberId> },
@@ -32,7 +34,7 @@ impl AfterReply {
         self.0.get_or_init(Box::default).lock().push(step);
     }
 
-    /// The keys that will be tracked.
+    /// The presence keys that the steps will track.
     pub(super) fn keys(&self) -> Vec<String> {
         let key = |step: &Step| if let Step::Track { key, .. } = step { Some(key.clone()) } else { None };
         self.0.get().map(|steps| steps.lock().iter().filter_map(key).collect()).unwrap_or_default()
@@ -45,20 +47,22 @@ impl AfterReply {
 }
 
 impl<C: Channel> Context<C> {
-    /// Takes the steps of the join, once the client has its reply.
+    /// Runs the steps that `join` has deferred, once the client has its reply.
     pub(super) async fn take_steps(&mut self, steps: Vec<Step>) -> Outcome {
         if self.has_expired() {
             return Outcome::stop(Reason::Expired);
         }
-        // A `fetch` may make the list wait. Newer broadcasts must not overtake the other steps meanwhile.
+        // The list of presences is sent last, because it may have to wait for `Presence::fetch`. Newer broadcasts would
+        // overtake any step that came after that wait.
         let mut pushes_presences = false;
         for step in steps {
             match step {
                 Step::Push(message) => self.send(message),
-                // The error is logged.
+                // `broadcast_but` logs the error.
                 Step::Broadcast { event, payload, except } => drop(self.broadcast_but(except, &event, payload)),
                 Step::Track { key, meta } => {
-                    // Another client may have taken the last place since `join` has checked.
+                    // `join` has checked the presence limits, but other clients may have filled the topic or the key
+                    // since then.
                     if let Err(error) = self.track(key, meta) {
                         let _client = self.client.name_in_log();
                         warn_throttled!(

@@ -1,5 +1,8 @@
-//! The timers of a channel: for silence, and for the expiry of its client's credentials. A timer that has gone off may
-//! be cancelled before the multiplexer handles it, so the multiplexer asks [`FiredAlarm::is_current`] first.
+//! The timers of a channel, called alarms: one for `Context::set_timeout`, and one for the expiry of the client's
+//! credentials.
+//!
+//! An alarm that has fired may be cancelled before the multiplexer handles it, so the multiplexer checks
+//! [`FiredAlarm::is_current`] first.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -11,35 +14,37 @@ use wingbeat_transport::{ConnectionHandle, timeout};
 use super::command::ChannelCommand;
 use crate::worker::post;
 
-/// The alarms of one join. Most have none.
+/// The timers of one channel. Most channels have none.
 #[derive(Default)]
 pub(crate) struct Alarms {
-    /// Goes off when the channel has got no message for a while. Every event or info cancels it.
+    /// Fires when the channel has received no message for the time that `Context::set_timeout` has set. Every event or
+    /// info cancels this timer.
     pub(crate) silence: Option<Alarm>,
-    /// Goes off when the client's credentials expire.
+    /// Fires when the client's credentials expire.
     pub(crate) expiry: Option<Alarm>,
 }
 
-/// A running alarm. Dropping it cancels it.
+/// A running timer. Dropping the value cancels the timer.
 pub(crate) struct Alarm {
     task: AbortHandle,
-    /// When it goes off; `None` for never. [`FiredAlarm::alive`] refers to this.
+    /// When the alarm fires; `None` for never. [`FiredAlarm::alive`] is a weak reference to this value.
     due: Arc<Option<Instant>>,
 }
 
-/// Which alarm went off.
+/// Which kind of alarm has fired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AlarmKind {
-    /// A channel has got no message for a while, or the server has not read from a socket.
+    /// A channel has received no message within its timeout, or a pause in reading from a client has reached its time
+    /// limit.
     Silence,
     Expiry,
 }
 
-/// An alarm that went off, on its way to the multiplexer.
+/// The message that reports to the multiplexer that an alarm has fired.
 pub(crate) struct FiredAlarm {
     pub(crate) instance: u32,
     pub(crate) kind: AlarmKind,
-    /// Belongs to the [`Alarm`], and shows whether it still exists.
+    /// A weak reference into the [`Alarm`], which shows whether the alarm still exists or was cancelled.
     pub(crate) alive: Weak<Option<Instant>>,
 }
 
@@ -49,7 +54,8 @@ impl Alarm {
         let fired = FiredAlarm { instance, kind, alive: Arc::downgrade(&due) };
         let task = tokio::spawn(async move {
             match kind {
-                // After a pause of the process, the client's message may wait in its socket.
+                // Unlike `sleep`, this `timeout` waits a little longer if the process was paused. The client's message
+                // may have arrived during the pause, and still be unread in the TCP socket.
                 AlarmKind::Silence => drop(timeout(after, std::future::pending::<()>()).await),
                 AlarmKind::Expiry => sleep(after).await,
             }
@@ -70,7 +76,7 @@ impl Drop for Alarm {
 }
 
 impl FiredAlarm {
-    /// Whether the alarm has not been cancelled since it went off.
+    /// Whether the alarm is still set, and was not cancelled after it fired.
     pub(crate) fn is_current(&self) -> bool {
         self.alive.strong_count() > 0
     }

@@ -1,5 +1,5 @@
-//! The side of a question that waits for the answer, in any task. `multiplexer/questions.rs` sends the question, and
-//! reads the answer.
+//! The future with which any task asks a client a question and waits for the answer. `multiplexer/questions.rs` sends
+//! the question, and reads the answer.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -34,7 +34,7 @@ struct Unsent {
     connection: ConnectionHandle,
     instance: u32,
     event: Box<str>,
-    /// An error if the question must not be sent.
+    /// The payload of the question, or the error with which the question fails without being sent.
     payload: Result<Box<RawValue>, AskError>,
     limit: Duration,
 }
@@ -90,7 +90,8 @@ impl Unsent {
     }
 }
 
-/// A question that the worker has accepted. Dropping it before its result frees its entry in the multiplexer.
+/// A question that the worker has accepted. If this value is dropped before the answer arrives, the multiplexer forgets
+/// the question.
 struct Waiting {
     connection: ConnectionHandle,
     answer: oneshot::Receiver<Result<Payload, AskError>>,

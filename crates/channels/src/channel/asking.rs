@@ -36,7 +36,7 @@ impl<C: Channel> Context<C> {
         if !self.has_joined {
             return ask.failing(AskError::Joining);
         }
-        // The client must get nothing after a push that it has missed.
+        // After a push was lost, the channel must send nothing more to its client, not even a question.
         if self.has_lost_message.load(Ordering::Relaxed) { ask.failing(AskError::Ended) } else { ask }
     }
 }

@@ -15,9 +15,10 @@ use crate::refusal::Refusal;
 pub(crate) enum ChannelCommand {
     /// Passes an info to the channel with this instance number.
     HandleInfo(u32, Info),
-    /// Tells a channel that its alarm went off.
+    /// Reports that a timer has fired.
     HandleAlarm(FiredAlarm),
-    /// Tells the socket that it has expired, or must ask its client to renew.
+    /// Reports that the socket's expiry timer has fired: the socket has expired, or must ask its client for new
+    /// credentials.
     HandleExpiryAlarm,
     /// Returns a channel whose callback ran as a task.
     Finish(Box<Finished>),
@@ -25,11 +26,11 @@ pub(crate) enum ChannelCommand {
     Checked(Box<Checked>),
     /// Sends a question to the client.
     Ask(Box<Question>),
-    /// Frees the questions for whose answers nobody waits any more.
+    /// Removes the open questions whose askers no longer wait for an answer.
     ForgetQuestions,
 }
 
-/// The answer to the `reauth` with this ref.
+/// The result of checking a socket's new credentials, and the ref of the `reauth` message that carried them.
 pub(crate) struct Checked {
     pub(crate) message_ref: RefBuf,
     pub(crate) expires_at: Result<Option<SystemTime>, Refusal>,

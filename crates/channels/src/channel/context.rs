@@ -1,5 +1,5 @@
-//! The context that a channel's callbacks get: it pushes, broadcasts, subscribes and sets timeouts. What `join` sends
-//! waits for its reply, in [`AfterReply`].
+//! The context that a channel's callbacks get: it pushes, broadcasts, subscribes and sets timeouts. The messages that
+//! `join` sends wait in [`AfterReply`] until the reply to the join has been sent.
 
 use std::any::{Any, type_name};
 use std::sync::Arc;
@@ -85,12 +85,12 @@ use crate::worker::{ChannelSubscriptions, SubscribeError, post};
 pub struct Context<C: Channel> {
     pub(crate) client: Arc<TypedClient<C::Socket>>,
     pub(crate) topic: Topic,
-    /// Part of every message that this join sends.
+    /// The ref of the client's join. Every message that this channel sends to its client carries it.
     pub(crate) join_ref: RefBuf,
     pub(super) request: Request,
     pub(crate) instance: u32,
     pub(crate) has_joined: bool,
-    /// The client has got a list of presences, so it applies diffs at once.
+    /// Whether the client has received a list of presences. Only then does it apply diffs instead of buffering them.
     pub(crate) has_presences: bool,
     /// A message did not fit into the worker's inbox, so the channel ends and sends nothing more.
     pub(super) has_lost_message: AtomicBool,
@@ -106,7 +106,7 @@ pub(super) enum Request {
     Push(RefBuf),
 }
 
-/// State that few channels need. It is in a box to save memory for all others.
+/// State that few channels need. It is boxed, so that all other channels use less memory.
 #[derive(Default)]
 pub(crate) struct RareState {
     alarms: Alarms,
@@ -119,7 +119,7 @@ pub(crate) struct RareState {
 }
 
 impl RareState {
-    /// The state of a client that rejoins a topic with history.
+    /// The initial state of a channel in a topic with history, where `author` identifies the client across reconnects.
     pub(super) fn returned(author: Author) -> Self {
         Self { author: Some(author), ..Self::default() }
     }
@@ -237,7 +237,7 @@ impl<C: Channel> Context<C> {
         Alarm::set(self.client.connection.clone(), self.instance, kind, after)
     }
 
-    /// Cancels the timeout for silence, because the channel gets a message.
+    /// Cancels the timer that `set_timeout` has started, because the channel is handling a message.
     pub(crate) fn cancel_timeout(&mut self) {
         if let Some(rare) = &mut self.rare {
             rare.alarms.silence = None;
@@ -292,8 +292,8 @@ impl<C: Channel> Context<C> {
     /// ```
     ///
     /// # Panics
-    /// If the message cannot be encoded, which ends the channel. V2 needs a `payload` that is a JSON object or bytes;
-    /// with bytes, names may have at most 255 bytes.
+    /// If the message cannot be encoded, which ends the channel. Version 2 of the protocol needs a `payload` that is a
+    /// JSON object or bytes; with bytes, the topic and the event may have at most 255 bytes each.
     #[track_caller]
     pub fn push(&self, event: &str, payload: impl IntoPayload) {
         self.push_payload(event, &payload_or_panic(payload));
@@ -322,7 +322,7 @@ impl<C: Channel> Context<C> {
         encode(self.client.serializer(), &Outgoing::Push { join_ref, topic, event, payload })
     }
 
-    /// Where `join` keeps what must follow its reply; `None` in all other callbacks.
+    /// The list of steps that `join` defers until after its reply; `None` in all other callbacks.
     pub(super) fn after_reply(&self) -> Option<&AfterReply> {
         match &self.request {
             Request::Join(after_reply) if !self.has_joined => Some(after_reply),
@@ -330,8 +330,9 @@ impl<C: Channel> Context<C> {
         }
     }
 
-    /// Fails only if the worker's inbox is full, or was for an earlier message. A closed connection ends this channel
-    /// through `terminate`. With `shedding`, the message may be dropped if the client reads too slowly.
+    /// Sends a message to the client. Fails only if the worker's inbox is full, or was full for an earlier message. A
+    /// closed connection is no error: it ends this channel through `terminate`. With `shedding`, the message may be
+    /// dropped if the client reads too slowly.
     fn try_send(&self, message: EncodedMessage, shedding: Option<Shedding>) -> Result<(), SendError> {
         if let Some(after_reply) = self.after_reply() {
             after_reply.add(Step::Push(message));
@@ -343,7 +344,7 @@ impl<C: Channel> Context<C> {
         })
     }
 
-    /// Lets `post` hand a message to the worker, unless the client must get no more messages.
+    /// Calls `post` to hand a message to the worker, unless the client has lost its access or has missed a push.
     pub(super) fn try_post(
         &self,
         post: impl FnOnce(&ConnectionHandle) -> Result<(), SendError>,
@@ -356,7 +357,7 @@ impl<C: Channel> Context<C> {
         if sent == Err(SendError::Busy) { sent } else { Ok(()) }
     }
 
-    /// Sends a message that may not be dropped, or else ends the channel.
+    /// Sends a message that must not be dropped. Ends the channel if the message cannot be sent.
     pub(super) fn send(&self, message: EncodedMessage) {
         if self.try_send(message, None).is_err() {
             self.end_after_loss();
@@ -530,12 +531,12 @@ impl<C: Channel> Context<C> {
         }
     }
 
-    /// The refusal as this mount tells it to clients.
+    /// Adds the details of an invalid payload to `refusal`, if this mount sends such details to clients.
     pub(super) fn explain(&self, refusal: Refusal) -> Refusal {
         if self.client.mounted.options.tells_payload_errors { refusal.explained() } else { refusal }
     }
 
-    /// Starts to measure a callback for the histogram of this channel's route, if there is a recorder.
+    /// Starts to time a callback for the histogram of this channel's route, if a metrics recorder is installed.
     #[inline]
     pub(super) fn stopwatch(&self, histogram: impl FnOnce(&RouteHistograms) -> &Histogram) -> Stopwatch {
         let route = || self.client.mounted.routes.find(C::Socket::unscope(&self.topic));
@@ -558,7 +559,7 @@ impl<C: Channel> Context<C> {
     }
 }
 
-/// All other errors of a broadcast with a valid payload are logged.
+/// Panics if a broadcast failed because its event is reserved. Other errors have already been logged.
 #[track_caller]
 fn panic_if_reserved(sent: Result<(), BroadcastError>) {
     if let Err(error @ BroadcastError::Reserved(_)) = sent {
@@ -566,7 +567,7 @@ fn panic_if_reserved(sent: Result<(), BroadcastError>) {
     }
 }
 
-/// The context is dropped whichever way the channel ends, so this keeps the number of joined channels.
+/// Decrements the count of joined channels. This is done here because the context is dropped however the channel ends.
 impl<C: Channel> Drop for Context<C> {
     fn drop(&mut self) {
         if self.has_joined {
@@ -627,7 +628,8 @@ mod tests {
         }
     }
 
-    /// The memory of an idle channel, besides its own fields and its slot. Phoenix needs hibernation for this.
+    /// Limits the size of the context, which every idle channel holds besides its own fields and its slot in the
+    /// multiplexer. Phoenix keeps an idle channel small by hibernating its process.
     #[test]
     fn ch_a24_what_an_idle_channel_costs() {
         assert!(size_of::<Context<Idle>>() <= 88, "{} bytes", size_of::<Context<Idle>>());

@@ -58,8 +58,9 @@ use crate::token::TokenError;
 ///     }
 /// }
 /// ```
-// `Channel::handle_in` itself cannot accept both return types. It returns a future of an `Outcome`; if the trait
-// promised less, every implementation that returns an `Outcome` would get the warning `refining_impl_trait`.
+// This is a separate trait, because `Channel::handle_in` cannot accept both an `Outcome` and a `Result`. If `Channel`
+// declared a more general return type, every implementation that returns an `Outcome` would get the warning
+// `refining_impl_trait`.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a channel",
     note = "a channel implements `Channel`, or `TryChannel` whose callbacks return a `Result`: it has a `Socket` type, an `In` type (a serde enum tagged `event`/`payload`, or `RawEvent`), `join` and `handle_in`"
@@ -91,7 +92,7 @@ pub trait TryChannel: Sized + Send + 'static {
         cx: &mut Context<Self>,
     ) -> impl Future<Output = Result<Joined<Self>, Self::Error>> + Send;
 
-    /// As [`Channel::handle_in`]; the client gets an error as the reply.
+    /// As [`Channel::handle_in`]; if it returns an error, the client gets the reply `error`.
     fn handle_in(
         &mut self,
         event: Self::In,
@@ -130,7 +131,8 @@ pub trait TryChannel: Sized + Send + 'static {
         async { Err(Refusal::reason("reauth is not supported")) }
     }
 
-    /// As [`Channel::handle_socket_renewal`]. It returns no error, because the channel would then keep its rights.
+    /// As [`Channel::handle_socket_renewal`]. It cannot return an error: a channel continues after an error, so its
+    /// client would keep rights that the renewal has taken away.
     fn handle_socket_renewal(&mut self, cx: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
         let _ = cx;
         async { Outcome::NoReply }

@@ -1,4 +1,5 @@
-//! The last callbacks of a channel that has to end. Each has a time limit, and a shutdown waits for them.
+//! Runs the last callbacks of a channel that has to end. Each callback may take the grace period (`shutdown_grace`),
+//! and a shutdown of the server waits for them.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -15,13 +16,14 @@ use super::outcome::Outcome;
 use super::right::Right;
 use crate::callback::{discard, within};
 
-/// An event or info that has waited for a callback. The channel handles it even after its connection has ended.
+/// An event or info that was queued behind a waiting callback. The channel handles it even after its connection has
+/// ended.
 pub(crate) enum QueuedWork {
     Event(MessageBuf),
     Info(Info),
 }
 
-/// The grace period of one channel.
+/// How long each of the last callbacks of one channel may run, with a guard that makes a shutdown wait for them.
 #[derive(Clone)]
 pub(crate) struct Grace {
     pub(crate) period: Duration,
@@ -45,8 +47,8 @@ impl Grace {
         done
     }
 
-    /// Lets a callback finish, and then handles what has waited for it. Nothing begins after the grace period, or once
-    /// `right` has ended. Returns the result of the last callback.
+    /// Lets a callback finish, and then handles the events and infos in `queued`. No further callback begins after the
+    /// grace period, or once a logout, a kick or an expiry has ended `right`. Returns the result of the last callback.
     pub(super) async fn run_with(
         &self,
         activation: Activation,
@@ -59,7 +61,8 @@ impl Grace {
         while begun.elapsed() < self.period && !queued.is_empty() {
             let actor = match done {
                 Some(Done::Joined(actor, ..) | Done::Handled(actor, Outcome::NoReply | Outcome::Reply(_))) => actor,
-                // The channel has ended by itself, and would not have handled them in any case.
+                // The channel has ended by itself, so it would never have handled the queued messages. They need no
+                // warning.
                 Some(_) => return done,
                 None => break,
             };
@@ -98,7 +101,7 @@ impl Grace {
         }
     }
 
-    /// Continues a `terminate` that waits as a task, and drops `kept` after it.
+    /// Moves a `terminate` that has to wait into a task. Keeps `kept` alive until `terminate` has ended.
     pub(crate) fn detach(self, terminating: Activation, right: Right, kept: impl Send + 'static) {
         self.guard.clone().spawn(async move {
             Right::watch_during(Some(&right), self.terminate(terminating)).await;

@@ -202,9 +202,9 @@ pub struct SocketRef {
 }
 
 impl SocketRef {
-    /// Sends a reply. `Ok` means that the reply is in the inbox of the connection's worker. The worker drops it if the
-    /// connection is closed by then, or if the client was kicked or has expired. A client that has left the channel
-    /// ignores the reply.
+    /// Sends a reply. `Ok` means that the reply is in the inbox of the connection's worker. The worker drops the reply
+    /// if the connection is closed by then, or if the client was kicked or has expired. A client that has left the
+    /// channel ignores the reply.
     ///
     /// # Errors
     /// The worker has stopped, its inbox is full, or the client's serializer cannot encode the reply. The client then
@@ -219,7 +219,8 @@ impl SocketRef {
             payload: reply.payload.as_ref(),
         };
         let reply = encode(&*self.serializer, &outgoing)?;
-        // The worker may not have ended the channel yet, or the client may have left it before the kick.
+        // Drops the reply if the client was logged out or kicked. The worker alone would miss two cases: it has not
+        // ended the channel yet, or the client left the channel before the kick.
         if self.local.removals.find(self.id.as_deref(), Some(&self.topic), &self.checked).is_some() {
             return Ok(());
         }
@@ -231,7 +232,7 @@ impl SocketRef {
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplyError {
-    /// The client's serializer cannot encode it.
+    /// The client's serializer cannot encode the reply.
     #[error(transparent)]
     Encode(#[from] EncodeError),
     /// The connection's worker has stopped, or its inbox is full.

@@ -20,7 +20,7 @@ use crate::callback::discard;
 /// # }
 /// ```
 pub struct Info(
-    /// `None` once taken.
+    /// The value; `None` once `take` has moved it out.
     Option<Box<dyn std::any::Any + Send>>,
 );
 
@@ -35,13 +35,13 @@ impl Info {
         info.downcast().map(|value| *value).map_err(|info| Self(Some(info)))
     }
 
-    /// Whether it is a `T`.
+    /// Whether the value is a `T`.
     pub fn is<T: 'static>(&self) -> bool {
         self.0.as_ref().is_some_and(|info| info.is::<T>())
     }
 }
 
-/// An info may be dropped unhandled, and the application's own `Drop` may panic.
+/// Drops the value of an info that no channel has taken, and catches a panic in the application's own `Drop`.
 impl Drop for Info {
     fn drop(&mut self) {
         if let Some(info) = self.0.take() {

@@ -1,5 +1,5 @@
-//! Runs `join`, and the callbacks of a joined channel. All code of the application is guarded here, its `Deserialize`
-//! and `Drop` included: a panic ends only this channel. If it has joined, `terminate` still runs.
+//! Runs `join`, and the callbacks of a joined channel. Panics are caught in all code of the application, including its
+//! `Deserialize` and `Drop`, so a panic ends only that channel. If the channel has joined, `terminate` still runs.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -78,9 +78,9 @@ impl<C: Channel> From<C> for Joined<C> {
     }
 }
 
-/// The arguments of a join, from which the route creates the activation of its channel.
+/// The arguments from which a route starts the `join` callback of its channel.
 pub(crate) struct JoinRequest<'a> {
-    /// For [`TypedClient::of`].
+    /// The client, with its type erased. [`TypedClient::of`] restores the type.
     pub(crate) client: &'a dyn Any,
     pub(crate) topic: Topic,
     pub(crate) join_ref: RefBuf,
@@ -166,7 +166,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
                 return Ok(self.reauth(payload.to_payload(), message_ref));
             }
         }
-        // This may run the application's own `Deserialize`, which may panic.
+        // Reading the event may run the application's own `Deserialize`, which may panic.
         let event = match catch_unwind(AssertUnwindSafe(|| C::In::from_event(name, payload))) {
             Ok(Ok(event)) => event,
             Ok(Err(error)) => return self.refuse(name, error),
@@ -200,7 +200,8 @@ impl<C: Channel> Actor for JoinedChannel<C> {
         }
         match catch_unwind(AssertUnwindSafe(|| C::In::from_unchecked_event(name, payload))) {
             Ok(Some(event)) => Ok(self.begin_handle_in(event, message_ref.to_buf(), watch)),
-            // A panic must not end the channel yet: the payload may be malformed, which has its own rules.
+            // A panic does not end the channel yet, because the payload may not even be JSON, and such a message counts
+            // as malformed. The caller checks the payload, and then calls `handle_in`.
             Ok(None) | Err(_) => Err(self),
         }
     }
@@ -239,7 +240,7 @@ impl<C: Channel> Actor for JoinedChannel<C> {
 
     fn handle_out(mut self: Box<Self>, intercepted: Arc<Intercepted>) -> Activation {
         Box::pin(async move {
-            // The application's serializer may panic, too.
+            // `deliver` is inside the catch too, because it runs the application's serializer, which may panic.
             let handled = catch_or_stop(pin!(Some(async {
                 let delivery = self.channel.handle_out(&intercepted, &mut self.cx).await;
                 self.cx.deliver(delivery, &intercepted)
@@ -286,7 +287,8 @@ impl<C: Channel> JoinedChannel<C> {
     /// Handles an event that cannot be read: replies with an error, or ends the channel.
     #[cold]
     fn refuse(self: Box<Self>, name: &Name<'_>, error: PayloadError) -> Result<Activation, Box<dyn Actor>> {
-        // After a reconnect, a late answer can reach a node that has not asked yet, and so takes it for a push.
+        // Acknowledges a `phx_answer` instead of failing. After a reconnect, a late answer can reach a node that has
+        // not asked any question yet, and that node treats the answer as a push.
         if name.as_str() == Some(events::ANSWER) {
             return Ok(Box::pin(std::future::ready(Done::Handled(self, Reply::status("ok").into()))));
         }
@@ -341,7 +343,7 @@ impl<C: Channel> JoinedChannel<C> {
 
     fn done(mut self: Box<Self>, handled: Option<Outcome>) -> Done {
         match handled {
-            // The loss is logged already.
+            // A push was lost, so the channel ends. `end_after_loss` has already logged this.
             _ if *self.cx.has_lost_message.get_mut() => {
                 self.cx.client.tally().exceptions.increment();
                 Done::Crashed(self)

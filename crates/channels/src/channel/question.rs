@@ -10,7 +10,7 @@ use wingbeat_transport::SendError;
 /// How many questions to one client may wait for their answers.
 pub(crate) const MAX_OPEN_QUESTIONS: usize = 64;
 
-/// Gets the response of the client. Dropping it means [`AskError::Ended`].
+/// Sends the client's answer to the task that has asked. If this sender is dropped, that task gets [`AskError::Ended`].
 pub(crate) type Asker = oneshot::Sender<Result<Payload, AskError>>;
 
 /// A question to the client of the channel `instance`.

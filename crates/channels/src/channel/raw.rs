@@ -1,5 +1,5 @@
-//! Raw channels: topics whose messages the application handles itself. Their callbacks run directly on the worker. Each
-//! of them is guarded, so that a panic ends only this raw channel.
+//! Raw channels: topics whose messages the application handles itself. Their callbacks run directly on the worker. A
+//! panic in a callback is caught, and ends only that raw channel.
 
 use std::any::Any;
 use std::ops::ControlFlow;
@@ -93,13 +93,13 @@ pub(crate) trait Raw: Send {
 /// A callback panicked.
 pub(crate) struct Panicked;
 
-/// The topic of a raw channel, and the number of its join.
+/// The topic of a raw channel, and the number that identifies this join among those of its connection.
 pub(crate) struct RawJoin {
     pub(crate) topic: Topic,
     pub(crate) instance: u32,
 }
 
-/// `R::join`.
+/// Runs `R::join`. Returns the raw channel, or `None` if `join` has refused the client.
 pub(crate) fn join_raw<R: RawChannel>(
     client: &dyn Any,
     join: RawJoin,
@@ -134,7 +134,7 @@ impl<R: RawChannel> Raw for JoinedChannel<R> {
     }
 
     fn handle_end(mut self: Box<Self>, reason: Reason, send: SendFrame<'_>) {
-        // The channel ends here, even if this panics.
+        // A panic in `handle_end` changes nothing, because the channel ends in any case.
         let _ = guard(&self.client, || self.channel.handle_end(reason, &mut self.join.context(&self.client, send)));
         discard(self);
     }

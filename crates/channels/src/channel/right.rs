@@ -1,5 +1,6 @@
-//! The right of a channel that still works after its client has left the topic or closed the connection. No event and no
-//! alarm reaches such a channel, so it watches for a logout, a kick and the socket's expiry by itself.
+//! The right of a channel to keep running callbacks after its client has left the topic or closed the connection. A
+//! logout, a kick or the socket's expiry ends this right. No event of the worker and no timer reaches such a channel,
+//! so the channel watches for these three by itself.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::socket::{Client, Mounted};
 use crate::telemetry::{Peer, client_span};
 use crate::worker::CheckedUpTo;
 
-/// See the [module](self).
+/// Whether a channel whose client is gone may still run callbacks: see the [module](self).
 pub(crate) struct Right {
     mounted: Arc<Mounted>,
     id: Option<Box<str>>,
@@ -28,7 +29,9 @@ pub(crate) struct Right {
 
 impl Right {
     pub(crate) fn new(client: &Client, topic: &Topic, instance: u32, expires_at: Option<Instant>) -> Self {
-        // An idle client was last checked long ago, and the node may have forgotten other clients' removals since.
+        // Starts from the current time, unless a removal already concerns the client. An idle client was last checked
+        // long ago. If the node has forgotten any removal since then, that old time would make the client count as
+        // logged out.
         let now = client.mounted.removals.up_to_now();
         let checked = if client.removal(Some(topic)).is_some() { client.checked.clone() } else { now };
         let channel = MemberId { connection: client.connection.id(), instance };
@@ -43,7 +46,7 @@ impl Right {
         }
     }
 
-    /// Why the right has ended, if it has.
+    /// Why the channel may run no more callbacks: a logout, a kick or the socket's expiry. `None` while it still may.
     pub(super) fn loss(&self) -> Option<&'static Reason> {
         if self.expires_at.is_some_and(|at| at <= Instant::now()) {
             return Some(&Reason::Expired);
@@ -51,8 +54,8 @@ impl Right {
         self.mounted.removals.find_or_assume(self.id.as_deref()?, &self.topic, &self.checked)
     }
 
-    /// Runs `work` to its end. If the right ends meanwhile, the channel's presences end at once. Log lines of
-    /// `work` name the client.
+    /// Runs `work` to its end. If a logout, a kick or an expiry ends `right` meanwhile, the channel's presences end at
+    /// once. Log lines of `work` include the client's address and socket id.
     pub(super) async fn watch_during(right: Option<&Self>, work: impl Future<Output = ()>) {
         let span = right.map_or_else(Span::none, |right| client_span(right.peer, right.id.as_deref()));
         let mut work = pin!(work.instrument(span));

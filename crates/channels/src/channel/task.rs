@@ -1,8 +1,8 @@
 //! Runs a callback that has to wait as a task, with its time limits. The multiplexer gets exactly one report about each
-//! such callback, however it ends: without it, the topic would stay busy forever.
+//! such callback, however it ends. Without the report, the topic would stay busy forever.
 //!
-//! A new task costs more than a short callback. So a task stays until its report is handled, and takes the channel's
-//! next callback if that has waited in the mailbox.
+//! Starting a task costs more than a short callback. So a task lives on until the multiplexer has handled its report.
+//! If another message waits in the channel's mailbox, the same task then runs the callback for that message.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -31,9 +31,11 @@ tokio::task_local! {
     static SPARE: Cell<Option<SpareTask>>;
 }
 
-/// Whether the current callback finishes its work for a client that was [dismissed](Reason::is_dismissal) or logged out
-/// meanwhile. The callback has borrowed its context, so only its task can tell it. A callback that never waits is not
-/// concerned: the worker runs it in order with the removal.
+/// Whether the client of the current callback was [kicked, has expired](Reason::is_dismissal) or was logged out while
+/// the callback waited.
+///
+/// The flag is a task-local, because the callback has borrowed its context, so the worker cannot set a flag there. For
+/// a callback that never waits, the result is `false`: the worker runs it entirely before or after the removal.
 #[inline]
 pub(super) fn is_dismissed(client: &Client, topic: &Topic) -> bool {
     let check = |flag: &Arc<AtomicBool>| flag.load(Ordering::Relaxed) || client.removal(Some(topic)).is_some();
@@ -50,21 +52,21 @@ pub(crate) struct Finished {
     pub(crate) instance: u32,
     /// `None` if the task was dropped before it ended.
     done: Option<Done>,
-    /// Receives the reason if the callback has to end. The reason may come after the callback has ended.
+    /// Receives the request to end the channel. That request may arrive after the callback has already ended.
     cancelled: oneshot::Receiver<Cancel>,
-    /// Its guard makes a shutdown wait until the report is handled.
+    /// The channel's grace period. The guard in it makes a shutdown wait until this report is handled.
     grace: Grace,
-    /// Gives the task another callback, and this report for it. Dropping this ends the task.
+    /// Sends the task its next callback, together with this report for reuse. Dropping the sender ends the task.
     next: Option<oneshot::Sender<(Activation, Box<Self>)>>,
 }
 
-/// Why a channel has to end, and what it should handle before.
+/// A request to end a channel: the reason, and the queued messages that the channel should handle first.
 struct Cancel {
     reason: Reason,
     queued: VecDeque<QueuedWork>,
-    /// Counts the client's messages that the channel still holds.
+    /// Counts the memory of the client's messages that the channel still holds in the server's budget for input.
     claim: Option<Box<Claim>>,
-    /// Set if the connection has ended.
+    /// Watches for a logout, a kick or an expiry. It is set only if the connection has ended.
     right: Option<Box<Right>>,
 }
 
@@ -78,7 +80,8 @@ impl Finished {
     }
 }
 
-/// If the connection is closed, nobody takes the channel out of the report, so it is terminated here.
+/// Terminates a channel that is still in the report. This happens if the connection is closed, because no multiplexer
+/// takes the channel out then.
 impl Drop for Finished {
     fn drop(&mut self) {
         let Some(done) = self.done.take().filter(|done| !matches!(done, Done::Subscribed { .. } | Done::Terminated))
@@ -93,7 +96,7 @@ impl Drop for Finished {
     }
 }
 
-/// Sends the report to the multiplexer even if the task is dropped. Without it, the topic would wait forever.
+/// Sends `finished` to the multiplexer even if the task is dropped. Otherwise the topic would stay busy forever.
 struct Report {
     connection: ConnectionHandle,
     finished: Option<Box<Finished>>,
@@ -118,17 +121,18 @@ impl Report {
 pub(crate) struct Task {
     cancel: Option<oneshot::Sender<Cancel>>,
     is_dismissed: Arc<AtomicBool>,
-    /// Set if the task waits only for the client to read. Dropping it ends the wait.
+    /// Set if the task runs no callback, and only waits until the client has read enough of its output. Dropping the
+    /// sender ends that wait.
     pub(crate) wait: Option<oneshot::Sender<()>>,
 }
 
-/// How long a waiting callback may take if its channel is not told to end.
+/// How long a waiting callback may take, unless its channel is cancelled earlier.
 #[derive(Clone, Copy)]
 pub(crate) enum TimeLimit {
     None,
-    /// For `join`. Telemetry reports a join that takes longer.
+    /// The time limit of `join`. Telemetry reports a join that takes longer.
     Join(Duration),
-    /// For `terminate`.
+    /// The channel's grace period, which is the time limit of `terminate`.
     Grace,
 }
 
@@ -150,19 +154,23 @@ impl Task {
         Self { cancel: Some(cancel), is_dismissed, wait: None }
     }
 
-    /// From now on, what the callback pushes or tracks has no effect.
+    /// Records that the client has lost its access to the topic, as after a kick or an expiry. The callback's later
+    /// pushes and presences then have no effect.
     pub(crate) fn dismiss(&self) {
         self.is_dismissed.store(true, Ordering::Relaxed);
     }
 
-    /// Tells the callback to end within its grace period, then terminates the channel with `reason`. The task then
-    /// reports `Terminated`. It holds `claim` until then, and loses its grace period if the budget needs the memory.
+    /// Gives the callback its grace period to finish, then terminates the channel with `reason`. The task then reports
+    /// `Terminated`.
+    ///
+    /// The task holds `claim`, the memory of the client's messages, while the callback runs. The grace period ends
+    /// early if the server's budget needs that memory.
     pub(crate) fn cancel(&mut self, reason: Reason, claim: Option<Claim>) {
         self.send(Cancel { reason, claim: claim.map(Box::new), ..Cancel::CLOSED });
     }
 
     /// As [`cancel`](Self::cancel), for a connection that has ended. The channel also handles `queued` within its grace
-    /// period, for as long as `right` lasts.
+    /// period, unless a logout, a kick or an expiry ends `right`.
     pub(crate) fn cancel_after(
         &mut self,
         queued: VecDeque<QueuedWork>,
@@ -181,16 +189,18 @@ impl Task {
     }
 }
 
-/// A task whose callback has returned. Only the same join may use it again: if the task was cancelled or dismissed,
-/// that join runs no further callback.
+/// A task whose callback has returned, and which can run another one. Only the same channel may reuse it: the task may
+/// have been cancelled or dismissed, and that must not affect the callback of another channel.
 pub(crate) struct SpareTask {
     pub(crate) task: Task,
     pub(crate) finished: Box<Finished>,
 }
 
 impl SpareTask {
-    /// Lets [`resume`](Self::resume) use this task during `handle`, which must handle only its connection. An unused task
-    /// ends. As a field of the socket, this would make every idle client larger.
+    /// Lets [`resume`](Self::resume) reuse this task while `handle` runs. `handle` must work only on the connection of
+    /// this task. If the task is not reused, it ends.
+    ///
+    /// The task is passed in a task-local, because a field of the socket would make every idle client larger.
     pub(crate) fn offer(self, handle: impl FnOnce()) {
         SPARE.sync_scope(Cell::new(Some(self)), handle);
     }
@@ -203,7 +213,7 @@ impl SpareTask {
     }
 }
 
-/// Runs a callback, and then those that [`SpareTask::resume`] passes on.
+/// Runs a callback, and then each further callback that [`SpareTask::resume`] sends to this task.
 async fn run_all(mut activation: Activation, mut report: Report, limit: TimeLimit) {
     while let Some(finished) = &mut report.finished {
         finished.done = {
@@ -250,7 +260,8 @@ async fn run(
         Box::pin(Right::watch_during(cancel.right.as_deref(), grace.terminate(activation))).await;
         return Done::Terminated;
     }
-    // Few callbacks get here, so the others need no space for this future.
+    // The future is boxed because few callbacks are cancelled. The tasks of all other callbacks then need no space for
+    // it.
     Box::pin(end(activation, cancel, grace)).await;
     Done::Terminated
 }
@@ -266,7 +277,8 @@ async fn end(activation: Activation, Cancel { reason, queued, claim, right }: Ca
                 Some(_) if actor.has_expired() => Reason::Expired,
                 _ => right.and_then(Right::loss).cloned().unwrap_or(reason),
             };
-            // `terminate` knows the reason, so it may push its last words.
+            // `terminate` runs with a cleared flag, so that it can push last messages even to a client that was kicked
+            // or has expired. It gets the reason, and can decide for itself.
             IS_DISMISSED.scope(Arc::default(), grace.terminate(actor.terminate(reason))).await;
         }
     };

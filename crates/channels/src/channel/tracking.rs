@@ -82,14 +82,15 @@ impl<C: Channel> Context<C> {
         self.check_new_key(&key)?;
         let service = self.client.endpoint().handle.presence_service();
         let (tracked, phx_ref) = service.track(self.topic.clone(), key, meta, Some(self.member()))?;
-        // The client was sent away while this callback waited, so nobody may see the presence.
+        // The client was kicked, has expired or was logged out while this callback waited, so nobody may see the
+        // presence.
         if is_dismissed(&self.client, &self.topic) || self.client.is_logged_out() {
             tracked.untrack_when(self.after_callback());
             return Ok(phx_ref);
         }
         let mine = &mut self.rare.get_or_insert_default().tracked;
         if mine.len() == mine.capacity() {
-            // Most channels track only one key.
+            // Most channels track only one key, so the first allocation has space for only one.
             mine.reserve_exact(mine.len().max(1));
         }
         mine.push(tracked);
@@ -188,7 +189,8 @@ impl<C: Channel> Context<C> {
             PresenceMode::CountOnly => self.push(PRESENCE_COUNT, self.presence_count()),
             PresenceMode::Full => {
                 let may_wait = !service.rules.of(&self.topic).adds_nothing();
-                // Intercepted diffs wait for this callback, and a client without a list keeps them for it.
+                // Diffs can overtake the list while `fetch` waits, except in two cases. Intercepted diffs wait until
+                // this callback has ended, and a client without a list buffers the diffs until the list arrives.
                 let is_overtaken = may_wait && self.has_presences && !C::INTERCEPT.contains(&PRESENCE_DIFF);
                 if is_overtaken {
                     while Box::pin(self.push_list_and_diffs()).await.is_err() {}
@@ -204,7 +206,8 @@ impl<C: Channel> Context<C> {
         }
     }
 
-    /// The list keeps its encoding, so all clients that get it share the work and the memory.
+    /// Pushes the list as `presence_state`. The list caches its encoding, so all clients that get it share the work and
+    /// the memory.
     fn push_list(&self, presences: &Presences) {
         let (join_ref, payload) = (self.join_ref.as_ref(), presences.payload());
         let push = Outgoing::Push { join_ref, topic: self.topic.as_str(), event: PRESENCE_STATE, payload };
@@ -217,7 +220,8 @@ impl<C: Channel> Context<C> {
         }
     }
 
-    /// The list undoes the diffs that the client gets while `fetch` waits, so this sends them again behind it.
+    /// Pushes the list, and then repeats the diffs that the client has received while `fetch` waited. The list is older
+    /// than these diffs, so it would otherwise undo them.
     async fn push_list_and_diffs(&mut self) -> Result<(), Lagged> {
         let mut broadcasts = self.endpoint().subscribe(self.topic.clone());
         let list = self.client.endpoint().handle.presence_service().list(&self.topic);
@@ -239,7 +243,7 @@ impl<C: Channel> Context<C> {
         Ok(())
     }
 
-    /// Checks that this channel may track one more key, and does not have this one yet.
+    /// Checks that this channel may track one more key, and does not track `key` yet.
     fn check_new_key(&self, key: &str) -> Result<(), TrackError> {
         let planned = self.after_reply().map(AfterReply::keys).unwrap_or_default();
         let mut keys = self.tracked().iter().map(Tracked::key).chain(planned.iter().map(String::as_str));
@@ -250,7 +254,7 @@ impl<C: Channel> Context<C> {
         if self.tracked().len() + planned.len() >= max { Err(TrackError::TooManyKeys(max)) } else { Ok(()) }
     }
 
-    /// Publishes changes from a callback after its reply was sent.
+    /// When to publish a presence change that a callback makes: after the reply of that callback has been sent.
     fn after_callback(&self) -> PublishWhen {
         PublishWhen::AfterCallback(self.client.connection.id().worker())
     }

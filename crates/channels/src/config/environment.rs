@@ -31,11 +31,11 @@ impl Config {
     /// ```
     ///
     /// # Errors
-    /// A variable has an invalid value, or an unknown name that begins with `WINGBEAT_`. So you notice a misspelt
-    /// setting. The error names the variable.
+    /// A variable has an invalid value, or an unknown name that begins with `WINGBEAT_`. Unknown names are refused so
+    /// that you notice a misspelt setting. The error names the variable.
     ///
     /// Two kinds of unknown variables are ignored: those that Kubernetes or Docker set for a service such as
-    /// `wingbeat-redis`, and the broker settings of `wingbeat serve`, such as `WINGBEAT_NATS`.
+    /// `wingbeat-redis`, and the settings of `wingbeat serve`, such as `WINGBEAT_NATS`.
     pub fn from_env() -> Result<Self, ConfigError> {
         let mut variables = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
         variables.try_for_each(|(name, value)| check_name(&name, &value.to_string_lossy()))?;
@@ -105,7 +105,7 @@ impl FromStr for Memory {
             "Gi" | "GiB" => 1 << 30,
             _ => return Err(()),
         };
-        // A smaller number most likely lacks its unit.
+        // A size below 16 MiB is refused, because it is most likely a number that lacks its unit.
         let bytes = number.parse().ok().and_then(|number| factor.checked_mul(number));
         bytes.filter(|bytes| *bytes >= 16 << 20).map(Self).ok_or(())
     }

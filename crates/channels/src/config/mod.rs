@@ -130,7 +130,7 @@ impl Config {
     }
 }
 
-/// Leaves out the secret.
+/// Does not show the secret.
 impl std::fmt::Debug for Config {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Config").field("transport", &self.transport).finish_non_exhaustive()

@@ -3,7 +3,7 @@
 use super::error::ConfigError;
 use crate::api::KEY_VARIABLE;
 
-/// All settings whose names begin with `WINGBEAT_`.
+/// The variables that `Config::from_env` reads, except `PORT`.
 pub(super) const NAMES: [&str; 12] = [
     "WINGBEAT_LISTEN",
     "WINGBEAT_THREADS",
@@ -64,8 +64,8 @@ pub(super) fn check_name(name: &str, value: &str) -> Result<(), ConfigError> {
     Err(ConfigError::Unknown { name: name.to_owned(), nearest })
 }
 
-/// Whether Kubernetes or Docker's `--link` sets such a variable for a service called `wingbeat` or `wingbeat-*`. `rest`
-/// is the name without `WINGBEAT_`.
+/// Whether this is a variable that Kubernetes or Docker's `--link` sets for a service called `wingbeat` or
+/// `wingbeat-*`. `rest` is the variable's name without `WINGBEAT_`.
 fn is_service_link(rest: &str, value: &str) -> bool {
     let words: Vec<_> = rest.split('_').collect();
     (0..words.len()).any(|start| match words[start..] {
@@ -79,7 +79,7 @@ fn is_service_link(rest: &str, value: &str) -> bool {
     })
 }
 
-/// How many letters have to be added, dropped or changed to make one of the other (Levenshtein).
+/// How many letters have to be added, dropped or changed to get from `one` to `other` (the Levenshtein distance).
 fn distance(one: &str, other: &str) -> usize {
     let mut row: Vec<usize> = (0..=other.len()).collect();
     for (index, letter) in one.bytes().enumerate() {

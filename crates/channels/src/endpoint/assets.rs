@@ -1,5 +1,5 @@
-//! Serves the browser client as ES modules, without a build step. Pages import `/wingbeat.js`, and each module imports
-//! others by their paths here.
+//! Serves the browser client as ES modules, without a build step. Pages import `/wingbeat.js`, and the modules import
+//! each other by the paths in `MODULES`.
 
 use bytes::Bytes;
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, ALLOW, CACHE_CONTROL, CONTENT_TYPE};
@@ -66,7 +66,7 @@ impl Mount for Module {
 mod tests {
     use super::*;
 
-    /// If a module imports one that is not served, only the browser notices.
+    /// If a module imported a file that is not served, the error would appear only in a browser.
     #[test]
     fn every_import_is_served() {
         let mut imports = 0;

@@ -48,7 +48,8 @@ use crate::token::{SecretError, Tokens};
 pub struct Endpoint<A = ()> {
     server: Server,
     pub(crate) shared: Arc<EndpointState<A>>,
-    /// Configuration errors. They are reported when the endpoint starts, so that the builder methods need no `?`.
+    /// Configuration errors. They are reported when the endpoint starts, so that the builder methods need not return a
+    /// `Result`.
     faults: Vec<Error>,
     observers: Vec<Arc<dyn Observer>>,
     /// Where each type of socket is mounted.
@@ -56,14 +57,14 @@ pub struct Endpoint<A = ()> {
     histories: Vec<(TopicPattern, History)>,
     /// The routes whose channels intercept broadcasts.
     intercepting: Vec<TopicPattern>,
-    /// The rooms, if there are any.
+    /// The rooms of the endpoint, if it has any. The crate `wingbeat-rooms` adds them as an extension.
     pub(crate) extension: Option<Arc<dyn Extension>>,
     /// Whether the secret is configured, and not random.
     has_secret: bool,
 }
 
-/// Every type implements this for itself: the endpoint's state must have the type that the socket names as its `State`.
-/// The trait exists for a clear compiler error if it has another type.
+/// Requires that the endpoint's state has the type that the socket names as its `State`. Every type `T` implements
+/// `StateOf<T>`; the trait exists only to give a clear compiler error if the two types differ.
 #[diagnostic::on_unimplemented(
     message = "the endpoint has no state of the type `{T}`, which the socket names as its `State`",
     label = "call `.with_state(..)` on the endpoint before this",
@@ -195,7 +196,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self.intercepting.extend(mount.intercepting().cloned());
         if let Some(segment) = websocket {
             self.sockets.push((TypeId::of::<S>(), format!("{path}{segment}")));
-            // Phoenix ignores a slash at the end.
+            // Mounts the path with and without a slash at the end, because Phoenix accepts both.
             for end in ["", "/"] {
                 self.server = self.server.mount(&format!("{path}{segment}{end}"), mount.clone());
             }
@@ -285,11 +286,13 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     ///
     /// With several nodes, a batch of broadcasts travels as one message of the broker. If a history keeps any broadcast
     /// of the batch, the whole batch goes through the shared log. Later broadcasts without history can then overtake
-    /// it. If no history keeps any, a node that loses its connection to the broker can miss the whole batch.
+    /// it. If no history keeps any of its broadcasts, a node that loses its connection to the broker can miss the whole
+    /// batch.
     #[must_use]
     pub fn with_api(mut self, options: ApiOptions) -> Self {
         if let Some(lasting) = options.revocations {
-            // First, so that a history of all topics does not take these.
+            // The first matching pattern wins. This history comes first, so that a pattern for all topics does not
+            // capture the topics of revocations.
             self.histories.insert(0, Revocation::history(lasting));
         }
         match api::mounts(options, self.handle(), &self.shared.rate_limits) {
@@ -327,8 +330,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         self
     }
 
-    /// Reports the events of all sockets and channels to `observer`. There may be several observers. Without one, this
-    /// costs nothing.
+    /// Reports the events of all sockets and channels to `observer`. There may be several observers. An endpoint
+    /// without observers spends no time on these reports.
     #[must_use]
     pub fn with_observer(mut self, observer: Arc<dyn Observer>) -> Self {
         self.observers.push(observer);
@@ -444,7 +447,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         Ok((worker, running, self.sockets))
     }
 
-    /// Returns the fingerprint of the secret, if there is an adapter and the secret is configured.
+    /// Checks the configuration, and sets up observers, histories and rooms before the start. Returns the fingerprint
+    /// of the secret, if there is an adapter and the secret is configured.
     fn prepare(&mut self) -> Result<Option<String>, Error> {
         if cfg!(panic = "abort") {
             return Err(Error::PanicAbort);
@@ -477,8 +481,9 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     }
 
     /// Serves until Ctrl-C or SIGTERM. Then it [drains](Running::drain) for up to 30 s, which lets callbacks and
-    /// [tasks](EndpointHandle::spawn) finish. A second signal cancels them. In both cases, a broker may take 1 s more. To
-    /// get the address or to choose the time, use [`start`](Self::start) and [`Running::drain_at_signal`].
+    /// [tasks](EndpointHandle::spawn) finish. A second signal cancels them. In both cases, the server may wait 1 s more
+    /// for the broker. To get the address or to choose the drain's time limit, use [`start`](Self::start) and
+    /// [`Running::drain_at_signal`].
     ///
     /// ```
     /// # use wingbeat_channels::*;
@@ -497,7 +502,8 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
         S: HttpService<B>,
         B: http_body::Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
     {
-        // An endpoint without sockets needs a handle, or its adapter would shut down.
+        // Keeps a handle until the drain has ended. The adapter shuts down when the last handle is dropped, and an
+        // endpoint without sockets holds no other handle.
         let _handle = self.handle();
         let running = self.start(app)?;
         let address = running.local_addr();
@@ -530,7 +536,8 @@ impl<A> std::fmt::Debug for Endpoint<A> {
     }
 }
 
-/// Creates the tokens for a secret. If there is none, or it is too short, the secret is random.
+/// Creates the signer of tokens for `secret`. If the secret is missing or too short, a random one is used. For a short
+/// secret, the error is returned as well.
 fn tokens(secret: Option<String>) -> (Tokens, Result<(), SecretError>) {
     let outcome = match secret.map(Tokens::new) {
         Some(Ok(tokens)) => return (tokens, Ok(())),

@@ -10,7 +10,7 @@ use crate::handle::EndpointHandle;
 use crate::online::{Online, Reporter};
 use crate::presence::{Listed, Presence, PresenceCount, Presences, ReplicationOptions, TrackError, Tracked, Tracker};
 
-/// Presence.
+/// The methods that configure presence.
 impl<A: Send + Sync + 'static> Endpoint<A> {
     /// Sets how presence works in the topics that match `pattern`: an exact topic, or a prefix such as `chat:*`. The
     /// first pattern that matches wins; all other topics use the default options. Often
@@ -84,7 +84,7 @@ impl<A: Send + Sync + 'static> Endpoint<A> {
     }
 }
 
-/// Presence.
+/// The methods that track and list presences.
 impl EndpointHandle {
     /// Tracks `key` in `topic` until the returned [`Tracked`] is dropped. This is for presences that do not belong to a
     /// channel. A key that is tracked twice is there twice, like a user with two devices.

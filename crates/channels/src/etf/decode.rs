@@ -31,7 +31,8 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// `bytes` come from [`open`] or [`skip`](Self::skip): they have no version byte.
+    /// Creates a reader for `bytes`, which have no version byte, such as those that [`open`] and [`skip`](Self::skip)
+    /// return.
     pub fn new(bytes: &'a [u8], limits: Limits) -> Self {
         Self { input: Input(bytes), limits, terms_left: limits.max_terms }
     }
@@ -47,14 +48,15 @@ impl<'a> Reader<'a> {
         self.input.skip()
     }
 
-    /// If the next term is a small tuple, returns its size, and goes on with its first element.
+    /// If the next term is a tuple of at most 255 elements, returns its size, and moves the reader to its first
+    /// element.
     pub fn enter_tuple(&mut self) -> Option<usize> {
         let [tag::SMALL_TUPLE, size, rest @ ..] = self.input.0 else { return None };
         self.input.0 = rest;
         Some(usize::from(*size))
     }
 
-    /// If the next term is a map, returns its size, and goes on with its first key.
+    /// If the next term is a map, returns its size, and moves the reader to its first key.
     pub fn enter_map(&mut self) -> Option<usize> {
         let (size, rest) = self.input.0.strip_prefix(&[tag::MAP])?.split_first_chunk()?;
         self.input.0 = rest;
@@ -112,7 +114,8 @@ impl<'a> Reader<'a> {
         match self.input.u8()? {
             tag::NIL => Ok(Term::List(items)),
             _ if self.limits.keeps_all => {
-                // The bytes count, or nested lists would each read them again.
+                // The improper list is now read a second time, as bytes. Each byte counts towards `max_terms`, because
+                // nested improper lists read the same bytes again at every level.
                 self.count_terms(self.input.since(start).len())?;
                 self.opaque(start)
             }

@@ -1,5 +1,5 @@
 //! Deserializes Erlang terms with serde. Atoms are read as strings, and tuples as lists. Terms come from this server
-//! and from Elixir, so both ways to write a value are accepted.
+//! and from Elixir, so a name may be a binary, as this server writes it, or an atom, as is usual in Elixir.
 
 use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{self, DeserializeOwned, IntoDeserializer, Visitor, value::Error};
@@ -73,7 +73,7 @@ impl<'de> de::Deserializer<'de> for Term {
         }
     }
 
-    /// Unlike a value, the name of a field or variant may be `nil` or `true`.
+    /// Reads every atom as a string, even `nil` and `true`, because a field or variant may have such a name.
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self {
             Self::Atom(name) => visitor.visit_string(name),
@@ -81,7 +81,7 @@ impl<'de> de::Deserializer<'de> for Term {
         }
     }
 
-    /// Does not turn bytes into a string, even if they are valid UTF-8.
+    /// Does not convert bytes to a string, even if they are valid UTF-8.
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self {
             Self::Binary(bytes) => visitor.visit_byte_buf(bytes),

@@ -35,7 +35,7 @@ fn put(term: &Term, output: &mut Vec<u8>) {
     }
 }
 
-/// A tag and a count of four bytes. Tokens and packets are far shorter than four GiB, so the count always fits.
+/// Writes a tag and a count of four bytes. Tokens and packets are far shorter than four GiB, so the count always fits.
 fn put_count(tag: u8, count: usize, output: &mut Vec<u8>) {
     output.push(tag);
     output.extend((count as u32).to_be_bytes());
@@ -73,7 +73,8 @@ fn put_big(negative: bool, magnitude: &[u8], output: &mut Vec<u8>) {
     output.extend(&magnitude[..len]);
 }
 
-/// A list of at most 65,535 bytes has a shorter form of its own.
+/// Writes a list. If it has at most 65,535 items, and all are integers from 0 to 255, it gets a shorter form with one
+/// byte for each item.
 fn put_list(items: &[Term], output: &mut Vec<u8>) {
     if items.is_empty() {
         output.push(tag::NIL);

@@ -1,4 +1,4 @@
-//! The bytes of a term: its version and compression, its numbers and lengths, and where it ends.
+//! Reads the bytes of a term: its version and compression, its numbers and lengths, and where it ends.
 
 use std::borrow::Cow;
 use std::io::Read as _;
@@ -80,17 +80,17 @@ impl<'a> Input<'a> {
         self.array().map(|bytes| u16::from_be_bytes(bytes).into())
     }
 
-    /// A count or length of four bytes.
+    /// Reads a count or length of four bytes.
     pub(super) fn count(&mut self) -> Result<usize, DecodeError> {
         self.array().map(|bytes| u32::from_be_bytes(bytes) as usize)
     }
 
-    /// The bytes that were read since this input was `start`.
+    /// The bytes that were read since the position `start`, which is an earlier copy of this input.
     pub(super) fn since(self, start: Self) -> &'a [u8] {
         &start.0[..start.0.len() - self.0.len()]
     }
 
-    /// The name of an atom with this tag.
+    /// Reads the name of an atom whose tag is `tag`.
     pub(super) fn name(&mut self, tag: u8) -> Result<&'a [u8], DecodeError> {
         let len = match tag {
             tag::ATOM | tag::ATOM_UTF8 => self.u16()?,
@@ -111,7 +111,8 @@ impl<'a> Input<'a> {
         Ok(self.since(start))
     }
 
-    /// Reads the beginning of a term. Returns how many bytes, and then how many terms, are the rest of it.
+    /// Reads the beginning of a term. Returns the size of its remainder: a number of plain bytes, and the number of
+    /// nested terms that follow them.
     fn head(&mut self) -> Result<(usize, usize), DecodeError> {
         Ok(match self.u8()? {
             tag::NIL => (0, 0),
@@ -122,7 +123,7 @@ impl<'a> Input<'a> {
             tag::LARGE_BIG | tag::BIT_BINARY => (self.count()?.saturating_add(1), 0),
             tag::BINARY => (self.count()?, 0),
             tag::STRING => (self.u16()?, 0),
-            // The size of a function includes its own four bytes.
+            // The size of a function includes the four bytes of the size field itself.
             tag::FUNCTION => (self.count()?.checked_sub(4).ok_or(DecodeError::Truncated)?, 0),
             tag::EXPORT => (0, 3),
             tag::SMALL_TUPLE => (0, self.u8()?.into()),
@@ -140,7 +141,8 @@ impl<'a> Input<'a> {
         })
     }
 
-    /// A process, port or reference has the name of its node, and then `bytes` bytes of numbers.
+    /// Reads the node name with which a process id, port or reference begins. Returns the size of the remainder, which
+    /// is `bytes` bytes of numbers and no nested terms.
     fn node(&mut self, bytes: usize) -> Result<(usize, usize), DecodeError> {
         let tag = self.u8()?;
         self.name(tag).map(|_| (bytes, 0))

@@ -23,13 +23,13 @@ pub use term::Term;
 /// How deep the terms of a token may nest: 64 levels.
 pub(crate) const MAX_DEPTH: usize = 64;
 
-/// How large the compressed term of a token may become: 1 MiB.
+/// The largest size of a token's compressed term after it is inflated: 1 MiB.
 const MAX_INFLATED_BYTES: usize = 1 << 20;
 
-/// The first byte of every term.
+/// The version of the format, which is the first byte of the encoded data.
 const VERSION: u8 = 131;
 
-/// The byte before each term, which is its type.
+/// The tags: the first byte of each term, which gives its type.
 mod tag {
     pub(super) const FLOAT: u8 = 70;
     pub(super) const BIT_BINARY: u8 = 77;

@@ -1,5 +1,6 @@
 //! Converts values to terms with serde: strings become binaries, structs become maps with string keys, and `None`
-//! becomes `nil`. Clients keep tokens with these terms, and [`from_term`](super::from_term) reads them back.
+//! becomes `nil`. Clients hold tokens that contain these terms, so [`from_term`](super::from_term) must stay able to
+//! read them.
 
 use serde::ser::{self, Serialize};
 
@@ -145,7 +146,8 @@ impl ser::Serializer for TermSerializer {
     }
 }
 
-/// A variant with content is a map of one entry.
+/// Wraps `term`, the content of an enum variant, in a map whose only key is the variant's name. Without a variant,
+/// returns `term` unchanged.
 fn under(variant: Option<&'static str>, term: Term) -> Term {
     match variant {
         Some(variant) => Term::Map(vec![(Term::Binary(variant.into()), term)]),

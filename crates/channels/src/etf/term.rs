@@ -13,13 +13,13 @@ pub enum Term {
         negative: bool,
         magnitude: Vec<u8>,
     },
-    /// Always finite.
+    /// A floating-point number, which is always finite.
     Float(f64),
-    /// Bytes; Elixir's strings are these.
+    /// Bytes. Elixir's strings are binaries, too.
     Binary(Vec<u8>),
     List(Vec<Term>),
     Tuple(Vec<Term>),
-    /// Pairs in their original order.
+    /// The keys and values of a map, in their original order.
     Map(Vec<(Term, Term)>),
     /// A process, port or reference: its original bytes, with the tag. It has a meaning only on the node that created
     /// it. With [`Limits::keeps_all`](super::Limits::keeps_all), also a function, a bit string or an improper list.
@@ -46,12 +46,12 @@ impl Term {
         Self::BigInteger { negative, magnitude: magnitude.to_vec() }
     }
 
-    /// A string of Elixir.
+    /// Creates an Elixir string, which is a binary.
     pub fn text(text: &str) -> Self {
         Self::Binary(text.into())
     }
 
-    /// A struct of Elixir. `module` begins with `Elixir.`.
+    /// Creates an Elixir struct. `module` begins with `Elixir.`.
     pub fn structure<const N: usize>(module: &str, fields: [(&str, Self); N]) -> Self {
         let fields = [("__struct__", Self::atom(module))].into_iter().chain(fields);
         Self::Map(fields.map(|(name, value)| (Self::atom(name), value)).collect())
@@ -72,7 +72,7 @@ impl Term {
         entries.iter().find(|(key, _)| key.as_atom() == Some(name)).map(|(_, value)| value)
     }
 
-    /// The module of a struct.
+    /// The name of the module, if this term is an Elixir struct.
     pub fn module(&self) -> Option<&str> {
         self.field("__struct__")?.as_atom()
     }
@@ -81,7 +81,7 @@ impl Term {
         Self::atom("nil")
     }
 
-    /// How many levels lie below this one.
+    /// How many levels of nested terms this term contains; 0 if it contains none.
     pub(crate) fn depth(&self) -> usize {
         let below = |term: &Self| 1 + term.depth();
         match self {
@@ -91,8 +91,9 @@ impl Term {
         }
     }
 
-    /// Compares the keys of a small map: by type, then integers, atoms and binaries by value. Others keep their order,
-    /// and so do big integers of one sign. The order must be total, or the sort can panic.
+    /// Compares two keys of a small map: first by type, then integers, atoms and binaries by value. Other keys of one
+    /// type count as equal, so they keep their order, and so do big integers of one sign. The order must be total, or
+    /// the sort can panic.
     pub(super) fn compare_keys(&self, other: &Self) -> Ordering {
         let rank = |term: &Self| match term {
             Self::BigInteger { negative: true, .. } => 0,

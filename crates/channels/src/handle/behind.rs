@@ -1,5 +1,6 @@
-//! Closes all clients of a node that has [fallen behind](crate::history::Loss::Behind) the shared log, or may have missed
-//! a logout in another way. The node cannot know whom that concerns, so each client must log in and load its state again.
+//! Closes all clients of a node that has [fallen behind](crate::history::Loss::Behind) the shared log, or may have
+//! missed a logout in another way. The node cannot know which clients are affected, so each client must log in and load
+//! its state again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,8 @@ const BATCH_SIZE: usize = 500;
 const BATCH_INTERVAL: Duration = Duration::from_millis(100);
 
 impl EndpointHandle {
-    /// Starts a task on each worker. The tasks hold no handle, so they do not keep the adapter running.
+    /// Starts the task that closes the clients on each worker. The tasks hold no `EndpointHandle`, so they do not keep
+    /// the adapter running.
     pub(super) fn close_clients_when_behind(&self, workers: &Workers) {
         for worker in workers.ids() {
             let clients = Clients { workers: workers.clone(), worker, lists: self.listing().lists() };
@@ -37,7 +39,8 @@ struct Clients {
 }
 
 impl Clients {
-    /// If the node falls behind again during the batches, one more round follows, for the clients that have come back.
+    /// Closes all clients of the worker, in batches, each time that the node may have missed a logout. If that happens
+    /// again during the batches, one more round follows, for the clients that have reconnected meanwhile.
     async fn close_after_each(self, mut misses: watch::Receiver<u64>) {
         let mut handled = 0;
         while let Ok(newest) = misses.wait_for(|count| *count != handled).await.map(|count| *count) {
@@ -49,7 +52,8 @@ impl Clients {
         }
     }
 
-    /// Unlike [`EndpointHandle::list_sockets`], this gets an answer from a worker whose inbox is full.
+    /// Lists the connections of the worker. Unlike [`EndpointHandle::list_sockets`], this gets an answer even if the
+    /// worker's inbox is full.
     async fn connections(&self) -> Vec<ConnectionId> {
         let (lists, (answer, connections)) = (self.lists.clone(), oneshot::channel());
         // A worker that has ended drops the job, and has no clients.

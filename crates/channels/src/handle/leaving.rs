@@ -6,8 +6,8 @@ use super::EndpointHandle;
 
 impl EndpointHandle {
     /// Returns the task that tells the other nodes that this node and its presences are gone, and flushes the adapter.
-    /// The server runs it after the workers have ended, when no callback or room can broadcast any more. Until then it is
-    /// no handle, so it does not keep the adapter running.
+    /// The server runs it after the workers have ended, when no callback or room can broadcast any more. Until then the
+    /// task holds only a weak reference to the endpoint, so it does not keep the adapter running.
     pub(crate) fn leave_cluster(&self) -> impl Future<Output = ()> + Send + use<> {
         let endpoint = Arc::downgrade(&self.0);
         async move {

@@ -20,9 +20,9 @@ pub struct ListedSocket {
     pub socket: &'static str,
     /// What [`Socket::id`](crate::Socket::id) returned.
     pub id: Option<String>,
-    /// How many topics it has joined, or is joining.
+    /// How many topics the client has joined, or is joining.
     pub channels: usize,
-    /// The number of bytes in its output queue. They wait because the client reads too slowly.
+    /// The number of bytes in the connection's output. They wait because the client reads too slowly.
     pub waiting_bytes: usize,
 }
 
@@ -32,7 +32,7 @@ pub struct ListedSocket {
 pub struct ListedChannel {
     /// The topic.
     pub topic: Topic,
-    /// Whether the client is joining it, has joined it or is leaving it.
+    /// Whether the client is joining the topic, has joined it or is leaving it.
     pub status: ChannelStatus,
 }
 
@@ -42,13 +42,14 @@ pub struct ListedChannel {
 pub enum ChannelStatus {
     /// `join` is still running, or waits until the previous join of the topic has ended.
     Joining,
-    /// It has joined.
+    /// The client has joined the topic.
     Joined,
     /// `terminate` is still running.
     Leaving,
 }
 
-/// Lists the clients of one type of socket in one worker: all of them, or one and its topics.
+/// A function that lists one worker's clients of one socket type. With a connection's id, it lists only that client,
+/// with its topics.
 pub(crate) type List = fn(&Turn, Option<ConnectionId>) -> Vec<(ListedSocket, Vec<ListedChannel>)>;
 
 /// How to list the clients of each type of socket that is mounted.
@@ -69,7 +70,7 @@ impl Listing {
         self.0.lock().iter().map(|(_, list)| *list).collect()
     }
 
-    /// Asks all workers. Each of them lists its clients in a later turn.
+    /// Asks all workers for their clients, or only for the client `only`. Each worker answers in a later turn.
     pub(crate) async fn ask(
         &self,
         workers: &Workers,
@@ -77,7 +78,7 @@ impl Listing {
     ) -> Vec<(ListedSocket, Vec<ListedChannel>)> {
         let lists = self.lists();
         let (sender, mut listed) = mpsc::unbounded_channel();
-        // A worker that has stopped drops its sender, so this channel always ends.
+        // A worker that has stopped drops its sender, so the loop that receives the answers always ends.
         for worker in workers.ids() {
             let (lists, sender) = (lists.clone(), sender.clone());
             let _ = post::question(workers, worker, move |turn| {

@@ -52,8 +52,8 @@ pub(crate) struct EndpointState<A> {
 /// ```
 ///
 /// Broadcasts never wait. When the call returns, the message is in the inboxes of this node's workers and in the
-/// adapter's queue for other nodes. An error says whom it did not reach. Broadcasts that are made one after the other,
-/// for example under one mutex, reach all subscribers in this order, whichever threads make them.
+/// adapter's queue for other nodes. An error says which subscribers the message did not reach. Broadcasts that are made
+/// one after the other, for example under one mutex, reach all subscribers in this order, whichever threads make them.
 ///
 /// The table [Ways to send](crate::Context#ways-to-send) compares its methods with those of channels and rooms.
 #[derive(Clone, Debug)]
@@ -376,8 +376,9 @@ impl EndpointHandle {
 
     /// Subscribes to `topic` until the returned [`Subscription`] is dropped. Subscriptions are independent: two to the
     /// same topic both get every message. If the adapter routes by topic, broadcasts of other nodes arrive once the
-    /// broker has the subscription; [`flush`](Self::flush) waits for that. Later broadcasts of this node wait for it, too,
-    /// so the subscription gets the answers to them.
+    /// broker has the subscription; [`flush`](Self::flush) waits for that. Later broadcasts of this node also wait
+    /// until the broker has the subscription. If another node answers one of them with a broadcast to `topic`, the
+    /// subscription therefore gets that answer.
     ///
     /// ```
     /// # use serde_json::json;

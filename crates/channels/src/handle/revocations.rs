@@ -1,5 +1,6 @@
 //! Remembers whose tokens are revoked. Each revoked id has a topic with a history of one message, so the shared log
-//! brings it to every node, also to one that starts later. Nodes of different releases read the topic and the payload.
+//! brings the revocation to every node, also to one that starts later. Nodes of different releases read the topic's
+//! name and the payload, so their format must not change.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -13,19 +14,20 @@ use crate::cluster::BatchMessage;
 use crate::history::History;
 use crate::refusal::{Refusal, to_millis};
 
-/// The topics begin with this. No client may join them.
+/// The prefix of the topics that hold revocations. No client may join these topics.
 pub(crate) const TOPIC_PREFIX: &str = "phx_revoked:";
 
-/// The memory from which a node refuses further revocations, in bytes.
+/// A node refuses further revocations once the stored ones take this many bytes of memory.
 pub(crate) const MAX_BYTES: usize = 24 << 20;
 
-/// A full history would drop the oldest revocations. So it has this much space for those that are still on their way.
+/// Extra space in the history, beyond `MAX_BYTES`, for revocations that were accepted but have not arrived yet. Without
+/// it, the history could fill up and drop the oldest revocations.
 const SPARE_BYTES: usize = 8 << 20;
 
 /// How long a login waits for a node that still reads the shared log.
 const READY_WITHIN: Duration = Duration::from_secs(3);
 
-/// Tokens that were issued before this time are revoked.
+/// Revokes all tokens of one id that were issued before `at_ms`.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Revocation {
     /// Milliseconds since 1970.
@@ -45,8 +47,8 @@ impl Revocation {
         (pattern, history.with_max_bytes(MAX_BYTES + SPARE_BYTES))
     }
 
-    /// The batch that revokes the tokens of `id`. The logout follows the revocation in the shared log, so a node closes
-    /// every connection that it has accepted before it knew of the revocation.
+    /// The batch that revokes the tokens of `id`, and then logs that id out. The logout follows the revocation in the
+    /// shared log, so a node closes every connection that it accepted before it received the revocation.
     pub(crate) fn messages(&self, id: &str) -> Vec<BatchMessage> {
         let payload = to_raw_value(self).expect("a number");
         let nothing = to_raw_value(&serde_json::Map::new()).expect("an empty object");
@@ -56,7 +58,8 @@ impl Revocation {
         ]
     }
 
-    /// Most tokens have their time in whole seconds. A new one therefore looks revoked until the next second begins.
+    /// The time until the first whole second after the revocation. Most tokens give their time of issue in whole
+    /// seconds, so a new token that is issued before then would look revoked.
     pub(crate) fn time_until_next_second(&self) -> Duration {
         let next = Duration::from_secs(self.at_ms.div_ceil(1_000));
         next.saturating_sub(since_1970(SystemTime::now())).min(Duration::from_secs(1))

@@ -10,7 +10,8 @@ use crate::cluster::BoxFuture;
 use crate::pubsub::PubSub;
 use crate::worker::post;
 
-/// The tasks that wait for the start of the endpoint, because only workers can count them.
+/// The tasks that were spawned before the endpoint started. They wait for the start, because a shutdown waits only for
+/// tasks that a worker has counted.
 #[derive(Default)]
 pub(super) struct Tasks(Mutex<Vec<BoxFuture<'static, ()>>>);
 
@@ -20,7 +21,7 @@ impl Tasks {
             return spawn(task, workers);
         }
         self.early().push(Box::pin(task));
-        // The endpoint may have started meanwhile.
+        // Checks again: if the endpoint has started since the first check, nothing else would start the new task.
         if let Some(workers) = pubsub.workers() {
             self.start(workers);
         }

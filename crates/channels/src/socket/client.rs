@@ -37,7 +37,7 @@ impl<S: Socket> TypedClient<S> {
         Self { socket, client }
     }
 
-    /// Gives `client` its type back.
+    /// Restores the type of `client`, which routes get with its type erased.
     pub(crate) fn of(client: &dyn Any) -> Arc<Self> {
         client.downcast_ref().cloned().expect("a route gets only the clients of its socket")
     }
@@ -63,16 +63,17 @@ pub(crate) struct Client {
     pub(crate) transport: Transport,
     /// The application has disconnected the client by its id, or the socket has expired.
     pub(crate) logged_out: AtomicBool,
-    /// The removals up to this time have been carried out.
+    /// The time up to which all logouts and kicks have been applied to this client.
     pub(crate) checked: CheckedUpTo,
-    /// When the client last sent a heartbeat, or else connected, in the time of [`Mounted::now_ms`].
+    /// When the client last sent a heartbeat, or when it connected if it has sent none, as a value of
+    /// [`Mounted::now_ms`].
     pub(crate) heartbeat_ms: AtomicU32,
     pub(crate) connection: ConnectionHandle,
     pub(crate) mounted: Arc<Mounted>,
 }
 
 impl Client {
-    /// Log lines have the client's address and socket id until the result is dropped.
+    /// Adds the client's address and socket id to all log lines, until the result is dropped.
     #[cold]
     pub(crate) fn name_in_log(&self) -> EnteredSpan {
         client_span(self.peer, self.id.as_deref()).entered()
@@ -85,7 +86,8 @@ impl Client {
         wingbeat_transport::note_limit(limit, topic.map(shorten));
     }
 
-    /// Whether the client gets server-sent events. Only these have this serializer, so other clients need no field for it.
+    /// Whether the client gets server-sent events. Only such clients use the serializer `OneLineJson`, so checking the
+    /// serializer saves a field in every client.
     pub(crate) fn is_sse(&self) -> bool {
         (self.serializer() as &dyn Any).is::<OneLineJson>()
     }
@@ -94,7 +96,8 @@ impl Client {
         self.logged_out.load(Ordering::Relaxed) || self.removal(None).is_some()
     }
 
-    /// A logout, or a kick from `topic`, that the node has learnt of and the connection has not carried out.
+    /// The reason of a logout, or of a kick from `topic`, that the node has received but not yet applied to this
+    /// connection.
     #[inline]
     pub(crate) fn removal(&self, topic: Option<&str>) -> Option<&'static Reason> {
         self.mounted.removals.find(self.id.as_deref(), topic, &self.checked)
@@ -130,16 +133,17 @@ pub(crate) struct Mounted {
     pub(crate) routes: RouteTable,
     /// Whether messages other than joins have a rate limit.
     pub(crate) limits_messages: bool,
-    /// How many buckets of topics and events one client may have.
+    /// How many token buckets one client may have for the rate limits of topics and events.
     pub(crate) max_buckets: usize,
     pub(crate) limits: Limits,
     pub(crate) options: MountOptions,
     pub(crate) endpoint: EndpointHandle,
     /// The [`EndpointState`], whose type depends on the application.
     pub(crate) state: Arc<dyn Any + Send + Sync>,
-    /// The endpoint's telemetry. It is also here for fast access, because every event needs it.
+    /// The endpoint's telemetry. `endpoint` has it too, but every event needs it, and this field is faster to reach.
     pub(crate) telemetry: Arc<Telemetry>,
-    /// The removals of the node, which every message needs, too.
+    /// The node's recent logouts and kicks. Every message is checked against them, so they have a field for fast
+    /// access.
     pub(crate) removals: Arc<Removals>,
     pub(crate) connect_durations: Histogram,
     pub(crate) serializers: Arc<Serializers>,
@@ -159,7 +163,7 @@ impl Mounted {
         self.state.clone().downcast().expect(STATE_OF_SOCKET)
     }
 
-    /// The milliseconds since the start, modulo 2^32, so that a client needs only four bytes for a time.
+    /// The milliseconds since `started_at`, modulo 2^32, so that a client needs only four bytes for a time.
     fn now_ms(&self) -> u32 {
         self.started_at.elapsed().as_millis() as u32
     }

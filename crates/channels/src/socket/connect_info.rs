@@ -1,5 +1,5 @@
-//! Information about a client that wants to connect. It shows only some header fields: a page of another site could
-//! abuse others, such as cookies.
+//! Information about a client that wants to connect. It exposes only some header fields, because a page of another site
+//! could abuse the other fields, such as cookies.
 
 use std::any::{Any, TypeId};
 use std::fmt;
@@ -160,7 +160,7 @@ impl<A> fmt::Debug for ConnectInfo<A> {
     }
 }
 
-/// Values of any types, one of each type. Cloning is cheap.
+/// A map that holds at most one value of each type. Cloning is cheap.
 #[derive(Clone, Default)]
 pub(crate) struct Values(Arc<Vec<(TypeId, Arc<dyn Any + Send + Sync>)>>);
 

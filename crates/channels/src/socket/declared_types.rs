@@ -99,7 +99,8 @@ impl ChannelTypes {
     }
 }
 
-/// A type whose schema is made only when it is needed, so that a server does not pay for it.
+/// A Rust type of a message. Its JSON Schema is generated only when it is needed, so that a running server spends no
+/// time on it.
 #[derive(Clone, Copy)]
 pub(crate) struct RustType {
     pub(crate) name: &'static str,

@@ -1,6 +1,8 @@
-//! How the connections of a mount are closed when the server drains. Asking for the plan also marks the node as
-//! draining, so that [`is_ready`](crate::EndpointHandle::is_ready) tells load balancers to use other nodes. Without
-//! connections nobody asks for it, but then the workers end at once, which does the same.
+//! How the connections of a mount are closed when the server drains.
+//!
+//! When the server asks a mount for its drain plan, the node is also marked as draining, so that
+//! [`is_ready`](crate::EndpointHandle::is_ready) tells load balancers to use other nodes. A server without connections
+//! asks for no plan. But its workers then end at once, which also makes `is_ready` false.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -46,7 +48,7 @@ impl DrainOptions {
         Self { batch_size, batch_interval, ..self }
     }
 
-    /// Sets the total time.
+    /// Sets how long the mount's drain may take.
     #[must_use]
     pub fn with_shutdown(self, shutdown: Duration) -> Self {
         Self { shutdown, ..self }
@@ -118,7 +120,7 @@ struct MountDrainer {
     drainer: Drainer,
     socket: &'static str,
     log: Option<Level>,
-    /// The log level of the first plan, if there was one.
+    /// The field `log` of the first `DrainOptions` that the plan has returned. Unset if it has returned none.
     planned_log: OnceLock<Option<Option<Level>>>,
     telemetry: Arc<Telemetry>,
 }
@@ -137,7 +139,7 @@ impl wingbeat_transport::Drainer for MountDrainer {
     }
 
     fn handle_round(&self, round: &DrainRound) {
-        // Without a plan, the mount does not drain.
+        // The mount does not drain if its `Drainer` has returned no options, so there is no batch to report.
         let Some(planned) = self.planned_log.get() else { return };
         self.telemetry.notify_observers(|observer| observer.handle_drain(self.socket, round));
         if let Some(level) = enabled(planned.unwrap_or(self.log)) {

@@ -1,4 +1,5 @@
-//! The moment from which a logout concerns a client that is still connecting.
+//! The time at which the check of a login began. A logout after this time also closes a client that is still
+//! connecting.
 
 use std::time::Instant;
 

@@ -70,7 +70,8 @@ pub struct MountOptions {
     /// How long a client may be silent before the server closes the connection with 1002; `None` for no limit. Default:
     /// 60 s.
     pub timeout: Option<Duration>,
-    /// The largest frame, and the largest message, in bytes. Default: 10,000,000. Beyond it: Close 1009.
+    /// The largest frame, and the largest message, in bytes. Default: 10,000,000. For a larger one, the server closes
+    /// the connection with 1009.
     pub max_frame_size: usize,
     /// Whether the server checks that text is UTF-8 before it decodes the JSON. If it is not, the server closes the
     /// connection with 1007. Default: yes. Without the check, such text is a malformed message, see
@@ -86,7 +87,8 @@ pub struct MountOptions {
     /// With this option, a refusal that comes from a [`PayloadError`](crate::PayloadError) also names the field, for
     /// example after `payload.parse()?` in `join`.
     pub tells_payload_errors: bool,
-    /// How many channels one client may have at once. Default: 100. Beyond it: `too many channels joined`.
+    /// How many channels one client may have at once. Default: 100. A further join is refused with the reason `too many
+    /// channels joined`.
     pub max_channels_per_transport: usize,
     /// How many [subscriptions](crate::Context::subscribe) a channel may have. Two subscriptions to the same topic
     /// count twice. Default: 100.
@@ -95,8 +97,8 @@ pub struct MountOptions {
     /// its later messages run without the refused one. One `phx_leave` may wait in addition. Default: `usize::MAX`; the
     /// server then slows the client down, see [`max_waiting_bytes`](Self::max_waiting_bytes).
     pub max_mailbox_messages: usize,
-    /// How many bytes of payload may wait for a channel. Beyond it: `busy`. Default: `usize::MAX`, as for
-    /// [`max_mailbox_messages`](Self::max_mailbox_messages).
+    /// How many bytes of payload may wait for a channel. Beyond the limit, the client gets the error `busy`. Default:
+    /// `usize::MAX`, as for [`max_mailbox_messages`](Self::max_mailbox_messages).
     pub max_mailbox_bytes: usize,
     /// How many bytes of payload may wait for all channels of one client together. The payloads of callbacks that have
     /// not finished count, too. Beyond the limit, the client gets the error `busy`. A single message is always
@@ -115,7 +117,8 @@ pub struct MountOptions {
     /// [`Config::rate_limits`](crate::Config::rate_limits).
     pub rate_limits: Option<RateLimits>,
     /// How many connections may have the same [`Socket::id`](crate::Socket::id) at once, on this node. Default: `None`,
-    /// no limit, because an id may be one person or a whole company. Beyond it: 429.
+    /// no limit, because an id may be one person or a whole company. A further connection is refused with the status
+    /// 429.
     pub max_connections_per_id: Option<usize>,
     /// How long `join` may take. Default: 30 s. Beyond it, the client gets the error `join timeout`.
     pub join_timeout: Duration,
@@ -124,7 +127,7 @@ pub struct MountOptions {
     ///
     /// In a drain, this grace period begins when the connection ends. Events and infos that are queued behind the
     /// callback run only if they can begin within the period. Each of them gets a full period of its own. `terminate`
-    /// gets one, too, but does not run if a callback was cancelled.
+    /// also gets a full period, but does not run if a callback was cancelled.
     pub shutdown_grace: Duration,
     /// How messages are compressed if the client offers it. Default: `None`, no compression. A broadcast is compressed
     /// once for all clients that get it.
@@ -414,7 +417,8 @@ impl MountOptions {
         Self { transport_log, ..self }
     }
 
-    /// Whether any page could act for a logged-in user. The endpoint does not start then.
+    /// Whether a page of any site could act for a logged-in user: the mount has sessions, but checks neither the origin
+    /// nor a CSRF token. The endpoint does not start then.
     pub(crate) fn is_unguarded(&self) -> bool {
         let of_longpoll = self.longpoll.iter().filter_map(|longpoll| longpoll.check_origin.as_ref());
         let is_any = [&self.check_origin].into_iter().chain(of_longpoll).any(|check| matches!(check, CheckOrigin::Any));
@@ -431,7 +435,8 @@ impl MountOptions {
         options
             .with_limits(limits)
             .with_idle_timeout(self.timeout)
-            // The same code as in Bandit. After 1000, phoenix.js would not reconnect.
+            // Closes an idle connection with 1002, as Phoenix's web server Bandit does. After the code 1000, phoenix.js
+            // would not reconnect.
             .with_idle_close(CloseCode::PROTOCOL_ERROR)
             .with_checked_text(self.validate_utf8)
             .with_check_origin(self.check_origin.clone())

@@ -1,5 +1,6 @@
-//! Checks the fresh credentials of an open socket, with the application's `connect`. Header fields, the session and
-//! extensions are not kept for this: they are as old as the connection, and would renew it for ever.
+//! Checks the fresh credentials of an open socket, with the application's `connect`. `connect` does not get the header
+//! fields, the session and the extensions of the original request again. Credentials in them are as old as the
+//! connection, and could otherwise renew it for ever.
 
 use std::any::type_name;
 use std::cell::RefCell;
@@ -23,7 +24,7 @@ use crate::token::TokenError;
 /// The largest payload of a `reauth`, in bytes.
 const MAX_PAYLOAD_BYTES: usize = 64 << 10;
 
-/// How long the check may take, as `connect` may by default.
+/// How long the check of new credentials may take. It equals the default time limit of `connect`.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
 
 /// The parts of a socket's request that `connect` gets again at each renewal.
@@ -32,16 +33,18 @@ pub(crate) struct KeptRequest {
     peer_addr: Option<SocketAddr>,
 }
 
-/// What a client has connected to.
+/// The URI that a client has connected to, and the variables of its path.
 #[derive(Default, PartialEq)]
 struct Target {
-    /// Without the query. It is a copy, because a `Uri` would keep the buffer of the whole request.
+    /// The URI without its query. It is a copy of the text, because a `Uri` would keep the buffer of the whole request
+    /// alive.
     uri: Box<str>,
     path_params: PathParams,
 }
 
 thread_local! {
-    /// Most clients have the same target as the one before them, and share its memory.
+    /// The target of the last client that connected on this thread. Most clients have the same target, so they can
+    /// share its memory.
     static LAST_TARGET: RefCell<Arc<Target>> = RefCell::default();
 }
 
@@ -88,7 +91,7 @@ impl KeptRequest {
 }
 
 impl<S: Socket> Renewal<S> {
-    /// Reads the payload of a `reauth`. The refusal does not quote it.
+    /// Reads the payload of a `reauth`. A refusal never quotes the payload, which holds credentials.
     pub(crate) fn read(payload: PayloadRef<'_>, kept: &KeptRequest, mounted: &Mounted) -> Result<Self, Refusal> {
         let Credentials { auth_query, auth_token } = Credentials::read(payload)?;
         let params = Params::with_path(&auth_query, &kept.target.path_params).map_err(Refusal::reason)?;
@@ -108,7 +111,7 @@ impl<S: Socket> Renewal<S> {
         Ok(Self { params, info })
     }
 
-    /// Returns the new expiry of `client`.
+    /// Checks the new credentials with `connect` and `Socket::reauth`, and returns the new expiry of `client`.
     pub(crate) async fn check(self, client: Arc<TypedClient<S>>) -> Result<Option<SystemTime>, Refusal> {
         let checked = pin!(Some(async {
             let renewed = S::connect(&self.params, &self.info).await?;
@@ -130,8 +133,9 @@ impl<S: Socket> Renewal<S> {
     }
 }
 
-/// The expiry of a socket that `connect` has returned. If it has passed, the client is refused: a client whose
-/// connection opens and closes would try again sooner.
+/// The expiry of a socket that `connect` has returned. If that time has passed, the client is refused. Accepting the
+/// connection and closing it at once would be worse, because a client retries sooner after a connection that has
+/// opened.
 pub(crate) fn expiry_of<S: Socket>(socket: &S) -> Result<Option<SystemTime>, Refusal> {
     match socket.expires_at() {
         Some(at) if at <= SystemTime::now() => Err(TokenError::Expired.into()),

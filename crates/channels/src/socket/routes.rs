@@ -44,14 +44,15 @@ pub(crate) struct RouteTable {
 pub(crate) struct Route {
     pattern: TopicPattern,
     pub(crate) entry: Entry,
-    /// Whether its channel intercepts broadcasts.
+    /// Whether the route's channel intercepts broadcasts.
     intercepts: bool,
     pub(crate) assigns: Option<Box<dyn Any + Send + Sync>>,
     options: RouteOptions,
-    /// How its broadcasts are dropped for slow clients; `None` if they never are.
+    /// How the route's broadcasts are dropped for slow clients; `None` if they never are.
     pub(crate) slow: Option<Arc<SlowPolicy>>,
     pub(crate) histograms: RouteHistograms,
-    /// Whether one of its channels has asked a client. Until then, `phx_answer` is an event like any other.
+    /// Whether any channel of this route has asked a client a question. Until then, `phx_answer` is an event like any
+    /// other.
     pub(crate) has_asked: AtomicBool,
 }
 
@@ -146,7 +147,7 @@ impl RouteOptions {
     }
 }
 
-/// How to join a route.
+/// The function that joins a topic of a route, for a channel or for a raw channel.
 #[derive(Clone, Copy)]
 pub(crate) enum Entry {
     Channel(JoinChannel),
@@ -280,7 +281,8 @@ impl RouteTable {
         Some(&self.find(name)?.options)
     }
 
-    /// The most buckets that one topic needs: its own, and those of its events.
+    /// The highest number of token buckets that one topic needs: one for the topic's rate limit, and one for each event
+    /// with a rate limit.
     pub(crate) fn max_buckets_per_topic(&self) -> usize {
         let of = |route: &Route| usize::from(route.options.topic.is_some()) + route.options.events.len();
         self.routes.iter().map(of).max().unwrap_or_default()

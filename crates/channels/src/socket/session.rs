@@ -32,7 +32,8 @@ impl<'a> SessionRequest<'a> {
     /// not UTF-8 are left out.
     pub fn cookie(&self, name: &str) -> Option<&'a str> {
         let mut pairs = self.fields.iter().flat_map(|field| field.split(';')).filter_map(|pair| pair.split_once('='));
-        // `trim` would also remove the spaces of Unicode, with which any cookie could pass for one named `__Host-..`.
+        // Trims only ASCII spaces. `trim` would also remove Unicode spaces, so a cookie whose name begins with one
+        // could pose as a cookie with the protected prefix `__Host-`.
         pairs.find(|(key, _)| key.trim_ascii() == name).map(|(_, value)| value.trim_ascii().trim_matches('"'))
     }
 
@@ -52,7 +53,7 @@ impl fmt::Debug for SessionRequest<'_> {
 
 type Find = dyn Fn(&SessionRequest<'_>) -> Option<Session> + Send + Sync;
 
-/// Finds a session.
+/// The application's function that finds the session of a request.
 #[derive(Clone)]
 pub(crate) struct SessionHook(Arc<Find>);
 

@@ -1,5 +1,5 @@
-//! Tests that every [`Adapter`] must pass. Any crate can run them for its own adapter. To show that a node does not get
-//! a message, a test sends another one and expects that as the next.
+//! The tests that every [`Adapter`] must pass. Any crate can run them for its own adapter. To show that a node does not
+//! get a message, a test sends a second message, and expects the second one to arrive next.
 
 mod epochs;
 mod expectation;
@@ -40,9 +40,9 @@ const TOPIC: &str = "suite:1";
 
 const LOG_LIMITS: LogLimits = LogLimits::new(Duration::from_secs(600), 1 << 20);
 
-/// Runs all tests of adapters with clusters of three nodes, and panics at the first that fails. Also tests the
-/// [shared log](Adapter::log) and the [leases](Adapter::leases), if the adapter has them. The tests of leases wait some
-/// seconds for one to end.
+/// Runs all tests of adapters with clusters of three nodes, and panics at the first that fails. Also tests the [shared
+/// log](Adapter::log) and the [leases](Adapter::leases), if the adapter has them. The tests of leases wait some seconds
+/// for a lease to end.
 ///
 /// `connect(cluster, node)` creates the adapter of one node. Nodes of the same cluster must reach each other, but no
 /// other nodes. Each run uses new names for its clusters, so you can use a broker that is already running.
@@ -96,7 +96,7 @@ pub async fn adapter_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> 
         leases::run(&connect).await;
         leases::order_is_kept_across_threads_and_receivers(&cluster("threads").await).await;
     }
-    // These send the most data, so they come last.
+    // These two tests send the most data, so they come last.
     order_is_kept(&cluster("order").await).await;
     sizes_up_to_the_limit(&cluster("sizes").await).await;
 }
@@ -188,7 +188,7 @@ async fn next(subscription: &mut Subscription, who: &str) -> Broadcast {
     expect_ok(&expected, in_time(&expected, subscription.recv()).await)
 }
 
-/// The number of the next broadcast.
+/// Waits for the next broadcast, and returns the number `n` in its payload.
 async fn next_number(subscription: &mut Subscription, who: &str) -> usize {
     let broadcast = next(subscription, who).await;
     let number = broadcast.payload().parse::<serde_json::Value>().ok().and_then(|payload| payload["n"].as_u64());
@@ -232,7 +232,7 @@ async fn every_node_receives_once<A: Adapter>(cluster: &Cluster<A>) {
     for (n, sender) in cluster.nodes().into_iter().enumerate() {
         sender.say(n);
         for (subscription, node) in heard.iter_mut().zip(cluster.nodes()) {
-            // A duplicate of the previous broadcast would arrive before this one.
+            // This also finds duplicates: a second copy of the previous broadcast would arrive before number `n`.
             expect(subscription, &node.name, &[n]).await;
         }
     }
@@ -324,7 +324,7 @@ async fn bytes_and_unicode<A: Adapter>(cluster: &Cluster<A>) {
     let every_byte: Bytes = (0..=255).collect();
     let payloads = [
         json!({ "m": "\u{0}\n\"☃ 𝄞" }).into_payload().expect("JSON"),
-        // Every digit must be kept.
+        // The adapter must pass on the numbers exactly as they are written.
         serde_json::value::RawValue::from_string(r#"{"f":1.0,"i":10000000000000000000000}"#.into())
             .map(Payload::Json)
             .expect("JSON"),
@@ -343,7 +343,7 @@ async fn bytes_and_unicode<A: Adapter>(cluster: &Cluster<A>) {
     }
 }
 
-/// A real connection to another node is closed with 1001.
+/// A `disconnect` on one node closes a real connection to another node with 1001.
 async fn a_disconnect_reaches_every_node<A: Adapter>(cluster: &Cluster<A>) {
     let address = cluster.b.running.as_ref().expect("it runs").local_addr();
     let mut stream = expect_ok("a connection to node b", TcpStream::connect(address).await);
@@ -394,7 +394,8 @@ async fn a_closed_adapter_returns_errors<A: Adapter>(cluster: &Cluster<A>) {
         both.sort_unstable();
         expect_eq(format!("the broadcasts on node {who} after `shutdown` on node c"), [4, 5], both);
     }
-    // Subscribers on the same node still get its broadcast, and nothing else.
+    // A node whose adapter is closed still delivers its own broadcasts to its subscribers, but gets none from other
+    // nodes.
     expect_sent(cluster.c.handle.local_broadcast(TOPIC, "said", json!({ "n": 6 })));
     expect(&mut heard[2], "c", &[2, 6]).await;
     expect_nothing(&mut heard[2], "from other nodes after `shutdown`");

@@ -1,4 +1,4 @@
-//! A topic that the client has joined: pushes messages and leaves.
+//! A topic that a test's client has joined, with the methods to push messages and to leave.
 
 use std::fmt;
 use std::rc::Rc;
@@ -124,7 +124,8 @@ impl TestChannel {
         };
         let Question { id, payload, .. } = frame.payload.parse().expect("the question was read before");
         let answer = self.push(events::ANSWER, Answer { id, status: &reply.status, response });
-        // The reply would otherwise count as an unexpected message. A channel that is ending sends none.
+        // Takes the server's reply to the answer, which would otherwise count as an unexpected message. A channel that
+        // is ending sends no reply, so a timeout is no error.
         let _ = timeout(QUESTION, self.client.take(|frame| frame.answers(&self.topic, &answer))).await;
         PayloadRef::Json(payload).to_payload()
     }

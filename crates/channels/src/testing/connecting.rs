@@ -107,7 +107,7 @@ impl Connecting {
             Ok((connection, client)) => (connection, Rc::new(client)),
             Err(response) => return Err(Refused { refusal, status: response.status(), body: response.into_body() }),
         };
-        // A mount with `with_told_refusals` opens the connection only to close it.
+        // A mount with `with_told_refusals` refuses a client by opening the connection and closing it at once.
         if let Some(close) = client.closed().filter(|_| refusal.is_some() || is_limited)
             && let Some(status) = close.code().value().checked_sub(4000).and_then(|status| status.try_into().ok())
         {
@@ -142,10 +142,10 @@ impl IntoFuture for Connecting {
 pub struct Refused {
     /// What [`Socket::connect`](crate::Socket::connect) returned; `None` if it did not run, or panicked.
     pub refusal: Option<Refusal>,
-    /// The status that the client sees. With [told refusals](crate::MountOptions::with_told_refusals), the close code is
-    /// 4000 plus this.
+    /// The HTTP status that the client sees. With [told refusals](crate::MountOptions::with_told_refusals), the close
+    /// code is 4000 plus this status.
     pub status: StatusCode,
-    /// The body of the response, or the close reason of a told refusal.
+    /// The body of the response, or the reason in the Close frame if the mount has `with_told_refusals`.
     pub body: Bytes,
 }
 

@@ -51,7 +51,7 @@ pub struct TestEndpoint(pub(super) Rc<Kit>);
 /// What all clones of a [`TestEndpoint`] and its clients share.
 #[derive(Debug)]
 pub(super) struct Kit {
-    /// `None` once it has ended.
+    /// The endpoint's only worker; `None` once it has ended.
     worker: RefCell<Option<LocalWorker>>,
     pub(super) running: RwLock<Running>,
     pub(super) handle: EndpointHandle,
@@ -130,7 +130,7 @@ impl TestEndpoint {
         self.0.recorder.state().subscribed.insert(topic, interest);
     }
 
-    /// Awaits any other future while the worker runs.
+    /// Awaits a future that is not from this module, and runs the worker meanwhile.
     pub async fn run<F: Future>(&self, future: F) -> F::Output {
         self.0.run(future).await
     }

@@ -1,5 +1,5 @@
-//! Waits for expected messages, and explains what came instead. The macros in `macros.rs` call the functions with `__`
-//! from the crates of users, so they are public but hidden.
+//! Waits for expected messages, and explains what came instead. The functions whose names begin with `__` are public
+//! but hidden, because the macros in `macros.rs` call them from the crates of users.
 
 use std::fmt::Write;
 use std::task::Poll;
@@ -13,7 +13,7 @@ use super::channel::{MessageRef, TestChannel};
 use super::frame::{Frame, Shown};
 use super::recorder::Broadcast;
 
-/// How long to wait by default.
+/// How long an assertion waits for a message by default.
 const WITHIN: Duration = Duration::from_millis(100);
 
 /// The expected message.
@@ -21,7 +21,7 @@ const WITHIN: Duration = Duration::from_millis(100);
 #[derive(Clone, Debug)]
 pub enum __Wanted<'a> {
     Push(&'a str),
-    /// With this status, or with any.
+    /// The reply to this message, with the given status, or with any status for `None`.
     Reply(MessageRef, Option<&'a str>),
     Broadcast(&'a str),
 }
@@ -34,7 +34,7 @@ use __Wanted as Wanted;
 pub enum __Match {
     Yes,
     No,
-    /// It cannot be deserialized as the expected type.
+    /// The payload cannot be deserialized as the expected type.
     Unreadable(String),
 }
 
@@ -208,7 +208,7 @@ fn why(payload: &Payload, (_, matches): Pattern<'_>) -> String {
     }
 }
 
-/// Adds hints at possible causes.
+/// Adds hints to `text` about why the expected message may not have come.
 fn hint(channel: &TestChannel, wanted: &Wanted<'_>, text: &mut String) {
     let client = &channel.client;
     if client.is_closed() {

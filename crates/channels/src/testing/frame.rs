@@ -16,7 +16,7 @@ use wingbeat_transport::OwnedMessage;
 /// A received message.
 #[derive(Clone, Debug)]
 pub(super) struct Frame {
-    /// As JSON: `null`, or a string with its quotes.
+    /// The `join_ref` as JSON text: `null`, or a string with its quotes.
     pub(super) join_ref: String,
     pub(super) message_ref: String,
     pub(super) topic: String,
@@ -36,7 +36,7 @@ struct Reply<'a> {
 /// The event of all broadcasts for Supabase clients.
 const SUPABASE_BROADCAST: &str = "broadcast";
 
-/// The payload of such a broadcast in a text frame.
+/// The payload that a broadcast for Supabase clients has in a text frame.
 #[derive(Serialize)]
 struct SupabaseBroadcast<'a> {
     event: &'a str,
@@ -48,7 +48,7 @@ struct SupabaseBroadcast<'a> {
 
 impl Frame {
     /// # Panics
-    /// If the message is invalid, which is a bug in the server.
+    /// If the server's message cannot be decoded, which is a bug in the server.
     pub(super) fn read(message: &OwnedMessage) -> Self {
         let read = match message {
             OwnedMessage::Text(text) => Self::read_text(text),
@@ -98,8 +98,9 @@ impl Frame {
         Some(Self { join_ref, message_ref, topic, event, is_reply: kind == 1, payload })
     }
 
-    /// Reads a broadcast for Supabase clients, without its kind. JSON gets the form that it has in a text frame. Bytes
-    /// stay as the server has broadcast them, with the application's event before them.
+    /// Reads a binary broadcast for Supabase clients, after its first byte. A JSON payload is converted to the form
+    /// that it has in a text frame. A binary payload stays as the server has broadcast it, with the application's event
+    /// name before the data.
     fn read_supabase(bytes: &[u8]) -> Option<Self> {
         let (&[topic_bytes, event_bytes, meta_bytes, encoding], rest) = bytes.split_first_chunk()?;
         let (topic, content) = rest.split_at_checked(topic_bytes.into())?;

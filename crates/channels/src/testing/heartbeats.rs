@@ -1,5 +1,5 @@
-//! The heartbeats of clients that send them, as real clients do. The worker runs only while the test awaits something,
-//! so they are sent right before it runs.
+//! Sends heartbeats for the test clients that ask for them, as real clients do. The worker runs only while the test
+//! awaits something, so the heartbeats are sent right before the worker runs.
 
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
@@ -12,10 +12,10 @@ use wingbeat_transport::MemoryClient;
 
 use super::frame::{self, Frame};
 
-/// The interval of npm `phoenix`.
+/// The time between two heartbeats, as in npm `phoenix`.
 const INTERVAL: Duration = Duration::from_secs(30);
 
-/// The refs of the test's own messages are numbers.
+/// The ref of all automatic heartbeats. It cannot collide with the refs of the test's own messages, which are numbers.
 const REF: &str = "heartbeat";
 
 #[derive(Debug, Default)]
@@ -42,7 +42,7 @@ impl Heartbeats {
     }
 }
 
-/// Whether `frame` is the reply to such a heartbeat, which the test need not see.
+/// Whether `frame` is the reply to an automatic heartbeat, which the test need not see.
 pub(super) fn is_reply(frame: &Frame) -> bool {
     frame.is_reply && frame.topic == events::PHOENIX && frame.message_ref.trim_matches('"') == REF
 }

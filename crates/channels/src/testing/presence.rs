@@ -53,7 +53,7 @@ const WITHIN: Duration = Duration::from_secs(5);
 pub struct TestPresence {
     channel: TestChannel,
     state: BTreeMap<String, Vec<Value>>,
-    /// Diffs that came before the state; `None` after the state has come.
+    /// The diffs that came before the first `presence_state`; `None` once that has come.
     waiting: Option<Vec<Diff>>,
 }
 
@@ -103,10 +103,10 @@ impl TestPresence {
         presences.iter().map(|listed| (listed.key().to_owned(), of(listed))).collect()
     }
 
-    /// Applies messages until `is_so` returns true.
+    /// Applies presence messages until `is_so` returns true.
     ///
     /// # Panics
-    /// If that takes more than 5 s, or the connection ends before. The message begins with `what`.
+    /// If that takes more than 5 s, or the connection ends before. The panic message begins with `what`.
     pub async fn wait_for(&mut self, what: &str, is_so: impl Fn(&Self) -> bool) {
         let waiting = async {
             while !is_so(self) {

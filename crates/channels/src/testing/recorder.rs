@@ -1,5 +1,5 @@
 //! Records events that a client does not see: broadcasts, refusals, and the ends of channels. Also wakes the waiting
-//! tasks of a test when there may be something new.
+//! tasks of a test when a broadcast or the end of a channel is recorded.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -43,16 +43,18 @@ pub(super) struct Broadcast {
 
 #[derive(Debug, Default)]
 pub(super) struct State {
-    /// Without an interest, presence would make no diffs for a topic that has no members.
+    /// The topics whose broadcasts are recorded. Each has an `Interest`, which registers the worker for the topic.
+    /// Otherwise presence would make no diffs for a topic that has no members.
     pub(super) subscribed: HashMap<Topic, Interest>,
     pub(super) broadcasts: VecDeque<Broadcast>,
-    /// Joins that no client has taken from here yet. Raw channels are not included, because their end is not reported.
+    /// The successful joins that no test client has moved to its own list yet. Raw channels are not included, because
+    /// their end is not reported.
     pub(super) joined: Vec<(ConnectionId, Topic)>,
     pub(super) terminated: Vec<(ConnectionId, Topic)>,
     refusal: Option<Refusal>,
     /// Whether a client has exceeded a limit before it was connected.
     is_limited: bool,
-    /// Set while the test itself broadcasts, because that is not recorded.
+    /// Set while the test itself broadcasts, because such broadcasts must not be recorded.
     pub(super) is_paused: bool,
 }
 

@@ -78,7 +78,7 @@ impl TestSocket {
         }))
     }
 
-    /// The endpoint it is connected to.
+    /// The endpoint that this client is connected to.
     pub fn endpoint(&self) -> TestEndpoint {
         TestEndpoint(self.0.kit.clone())
     }
@@ -309,7 +309,7 @@ impl Client {
         }
     }
 
-    /// Whether every channel that joined here has ended.
+    /// Whether every channel that this client has joined has ended.
     fn has_terminated(&self) -> bool {
         let mut state = self.kit.recorder.state();
         let mut joined = self.joined.borrow_mut();
@@ -321,7 +321,7 @@ impl Client {
     }
 }
 
-/// Messages that the test has not read must fit their types, too.
+/// Checks the messages that the test has not read, too, against the declared types of their routes.
 impl Drop for Client {
     fn drop(&mut self) {
         if self.types.is_some() && !std::thread::panicking() {

@@ -1,5 +1,5 @@
-//! Checks each message that a test's client receives against the types that its route declares. The compiler cannot
-//! do this, because replies and metas are any JSON to it.
+//! Checks each message that a test's client receives against the types that its route declares. The compiler cannot do
+//! this, because a channel may pass any serializable value as a reply or a meta.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -15,7 +15,7 @@ use crate::typescript::catalog::{Catalog, RouteShapes};
 use crate::typescript::shape::Shape;
 use crate::typescript::{self, mismatch};
 
-/// The types of one client's socket.
+/// Checks the messages of one client against the types that the routes of its socket declare.
 #[derive(Debug)]
 pub(super) struct TypeCheck {
     catalog: Catalog,
@@ -24,7 +24,7 @@ pub(super) struct TypeCheck {
 }
 
 impl TypeCheck {
-    /// `None` if no route of `S` has types.
+    /// Creates the check for a client of the socket `S`; `None` if no route of `S` has types.
     ///
     /// # Panics
     /// If the types are declared wrongly.
@@ -42,7 +42,8 @@ impl TypeCheck {
     }
 
     /// # Panics
-    /// If the frame does not fit. Bytes and replies with a custom status have no types, so they always do.
+    /// If the frame does not fit the types of its route. Bytes and replies with a custom status have no types, so they
+    /// always fit.
     pub(super) fn assert_fits(&self, frame: &Frame) {
         let route = self.catalog.routes.iter().find(|route| route.pattern.matches(&frame.topic));
         let (Some(route), Ok(payload)) = (route.filter(|route| route.is_typed), frame.payload.parse()) else { return };
@@ -97,7 +98,8 @@ impl TypeCheck {
         let (Some(shape), Value::Object(presences)) = (&route.meta, presences) else { return Ok(()) };
         let metas = presences.values().filter_map(|entry| entry["metas"].as_array()).flatten();
         metas.filter_map(Value::as_object).cloned().try_for_each(|mut meta| {
-            // The server adds these, and the client's types have them.
+            // The server adds `phx_ref` and `phx_ref_prev` to each meta. The browser client's types include them, so
+            // the declared type need not.
             meta.retain(|name, _| !matches!(name.as_str(), "phx_ref" | "phx_ref_prev"));
             self.check(&meta.into(), shape, "with_meta")
         })

@@ -16,13 +16,13 @@ use super::{Dated, MAX_TOKEN_BYTES, TokenError, Tokens, VerifyOptions};
 /// How a token of plug_crypto 1 begins: `A128GCM` in base64.
 const LEGACY_PREFIX: &str = "QTEyOEdDTQ.";
 
-/// Bytes of a tag, with either cipher.
+/// The length of the authentication tag in bytes, with either cipher.
 const TAG_BYTES: usize = 16;
 
-/// Bytes of a nonce of AES-GCM.
+/// The length of an AES-GCM nonce in bytes.
 const LEGACY_NONCE_BYTES: usize = 12;
 
-/// The associated data of the wrapped key. plug_crypto leaves it empty.
+/// The associated data with which plug_crypto 1 encrypts the key inside a token. plug_crypto leaves it empty.
 const LEGACY_WRAP_DATA: &[u8] = b"";
 
 impl Tokens {

@@ -18,7 +18,7 @@ pub(super) const ASSOCIATED_DATA: &[u8] = b"A128GCM";
 /// The prefix of a token that is encrypted with XChaCha20-Poly1305.
 pub(super) const PREFIX: &str = "XCP.";
 
-/// The bytes of a nonce. They are so many that random nonces are never the same.
+/// The length of a nonce in bytes. It is so long that two random nonces are in practice never the same.
 pub(super) const NONCE_BYTES: usize = 24;
 
 impl Tokens {

@@ -75,7 +75,7 @@ type Derived = HashMap<(Box<str>, KeyOptions), Arc<[u8]>>;
 /// The secret, and the keys that were derived from it.
 pub(super) struct Keys {
     secret: Box<[u8]>,
-    /// Read at each token, written once per salt.
+    /// The cache of derived keys. It is read for each token, and written once for each salt.
     derived: RwLock<Derived>,
 }
 
@@ -86,7 +86,8 @@ impl Keys {
 
     pub(super) fn derive(&self, salt: &str, options: KeyOptions) -> Arc<[u8]> {
         let name = (Box::from(salt), options);
-        // Even after a panic, the table has only correct keys, because entries are inserted complete.
+        // `Tokens` is declared unwind safe: a panic cannot leave a wrong key in the cache, because each entry is
+        // inserted complete.
         if let Some(key) = self.derived.read().get(&name) {
             return Arc::clone(key);
         }

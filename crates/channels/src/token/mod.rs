@@ -62,7 +62,8 @@ pub struct Tokens {
 wingbeat_base::unwind_safe!(Tokens);
 
 impl Tokens {
-    /// Uses the secret as it is written in the configuration: its bytes are the password, without decoding.
+    /// Uses the secret as it is written in the configuration: its bytes are the input of the key derivation, and are
+    /// not decoded from base64 first.
     ///
     /// # Errors
     /// [`SecretError::TooShort`] below [`MIN_SECRET_BYTES`].
@@ -74,7 +75,8 @@ impl Tokens {
         Ok(Self { keys: Arc::new(Keys::new(secret)), key_options: KeyOptions::DEFAULT })
     }
 
-    /// The same secret with other settings for deriving keys. Both sides of a token must agree on them.
+    /// Returns `Tokens` with the same secret, and other settings for deriving keys. The servers that sign and that
+    /// verify a token must use the same settings.
     #[must_use]
     pub fn with_key_options(&self, key_options: KeyOptions) -> Self {
         Self { keys: Arc::clone(&self.keys), key_options }
@@ -84,8 +86,8 @@ impl Tokens {
         self.keys.derive(salt, self.key_options)
     }
 
-    /// Shows whether two nodes have the same secret. It is four bytes of a key that nothing else uses, so it reveals less
-    /// than any token does.
+    /// A short text with which two nodes can check that they have the same secret. It is four bytes of a derived key
+    /// that nothing else uses, so it reveals less about the secret than any token does.
     pub(crate) fn fingerprint(&self) -> String {
         let key = self.keys.derive("\0fingerprint", KeyOptions::DEFAULT);
         key[..4].iter().map(|byte| format!("{byte:02x}")).collect()
@@ -102,7 +104,7 @@ impl fmt::Debug for Tokens {
 /// How long a token is valid after it was signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MaxAge {
-    /// For this time. With zero, it is never valid.
+    /// The token is valid for this duration. With zero, it is never valid.
     Within(Duration),
     /// Forever. Only a change of the secret or the salt makes such a token invalid.
     Infinite,
@@ -118,7 +120,7 @@ impl From<Duration> for MaxAge {
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SecretError {
-    /// It has fewer than [`MIN_SECRET_BYTES`]. The value is its length.
+    /// The secret has fewer than [`MIN_SECRET_BYTES`]. The value is its length.
     #[error("secret key base is {0} bytes long, at least {MIN_SECRET_BYTES} are needed")]
     TooShort(usize),
 }

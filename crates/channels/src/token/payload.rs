@@ -40,7 +40,8 @@ impl Payload {
         encode(&Term::Tuple(vec![self.data, Term::Integer(self.signed_at_ms), max_age]))
     }
 
-    /// Decodes the triple, and the two older forms: a pair without a maximum age, and a map with `data` and `signed`.
+    /// Decodes the tuple of data, time of signing and maximum age. Also accepts the two older forms: a pair without a
+    /// maximum age, and a map with `data` and `signed`.
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         match decode(bytes)? {
             Term::Tuple(items) => Self::from_tuple(items),
@@ -84,7 +85,7 @@ fn max_age_of(term: &Term) -> Result<MaxAge, DecodeError> {
         Term::Float(seconds) => *seconds,
         _ => return Err(DecodeError::Shape),
     };
-    // An age that is too large for a `Duration` is longer than any clock can show.
+    // An age that is too large for a `Duration` becomes the largest `Duration`, which no token can reach either.
     Ok(MaxAge::Within(Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX)))
 }
 

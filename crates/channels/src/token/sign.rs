@@ -15,9 +15,9 @@ use crate::etf::MAX_DEPTH;
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct SignOptions {
-    /// How long it is valid, unless the options for verifying it say otherwise. Default: one day.
+    /// How long the token is valid, unless the options for verifying it say otherwise. Default: one day.
     pub max_age: MaxAge,
-    /// When it was signed, in whole milliseconds. Default: now.
+    /// When the token was signed, in whole milliseconds. Default: now.
     pub signed_at: Option<SystemTime>,
 }
 
@@ -48,10 +48,10 @@ impl Default for SignOptions {
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SignError {
-    /// It cannot be converted to a term: it has a float that is not finite, or its `Serialize` returns an error.
+    /// The data cannot be converted to a term: it has a float that is not finite, or its `Serialize` returns an error.
     #[error("data cannot be signed: {0}")]
     Unserializable(String),
-    /// It is nested too deeply to be decoded again.
+    /// The data is nested too deeply to be decoded again.
     #[error("data nests deeper than {MAX_DEPTH} levels")]
     TooDeep,
     /// The token would be longer than [`MAX_TOKEN_BYTES`]. The value is its length.

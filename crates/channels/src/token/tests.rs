@@ -134,7 +134,8 @@ fn ch_k1_ch_k2_ch_k14_recorded_tokens_are_ours() {
         assert_eq!(payload.data, data, "{vector}");
         assert_eq!(payload.signed_at_ms, (vector["signed_at"].as_f64().unwrap() * 1000.0) as i128, "{vector}");
         read += 1;
-        // Atoms are encoded as in OTP 26 and later, so only tokens without atoms have the same bytes.
+        // Wingbeat encodes atoms as OTP 26 and later do, but the tokens were recorded on OTP 25. So only tokens without
+        // atoms have the same bytes.
         if !has_atom(&data) && payload.max_age != MaxAge::Infinite {
             let signed = Payload { data, ..payload }.encode();
             assert_eq!(tokens.sign_payload(salt, &signed).unwrap(), vector["token"].as_str().unwrap());
@@ -146,7 +147,8 @@ fn ch_k1_ch_k2_ch_k14_recorded_tokens_are_ours() {
 
 #[test]
 fn ch_k7_recorded_ages_are_judged_alike() {
-    // In 2100 the recorded tokens have all expired, and one was signed ten seconds before.
+    // The time is ten seconds into the year 2100. One recorded token was signed at the start of that year; all earlier
+    // ones are past their maximum age, unless it is infinite.
     let now = at(4_102_444_810.0);
     for vector in of(&vectors(), "sign") {
         for check in vector["checks"].as_array().unwrap() {
@@ -193,7 +195,7 @@ fn ch_k7_recorded_edges_of_age() {
     }
 }
 
-/// As Elixir's `inspect` would show it, for the few kinds that the recorded results have.
+/// Formats a term as Elixir's `inspect` would, for the few kinds of terms that the recorded results have.
 fn inspect(term: &Term) -> String {
     match term {
         Term::Integer(value) => value.to_string(),

@@ -16,8 +16,8 @@ use super::payload::{Payload, millis, time};
 use super::{MAX_TOKEN_BYTES, MaxAge, Tokens};
 use crate::etf::{Term, from_term};
 
-/// How far the clock of the server that signs a token may always be ahead. A client connects right after its login, so
-/// without this even a few milliseconds between two nodes refuse it.
+/// How far the clock of the server that signs a token may be ahead, even without leeway. A client connects right after
+/// its login, so without this margin, clocks that differ by a few milliseconds would get its token refused.
 const MIN_AHEAD_LEEWAY: Duration = Duration::from_secs(60);
 
 /// Encodes without padding, and decodes with or without it, as the BEAM does.
@@ -75,13 +75,13 @@ pub enum TokenError {
     /// There is no token.
     #[error("token is missing")]
     Missing,
-    /// It is not a token, has another secret or salt, was changed, or has data of another type.
+    /// The text is not a token, or the token has another secret or salt, was changed, or has data of another type.
     #[error("token is invalid")]
     Invalid,
     /// The token is older than its maximum age.
     #[error("token has expired")]
     Expired,
-    /// It was signed in the future, by more than 60 s and more than [`VerifyOptions::leeway`].
+    /// The token was signed in the future, by more than 60 s and more than [`VerifyOptions::leeway`].
     #[error("token was signed in the future: the clock of the server that signed it is ahead of this server's clock")]
     NotYet,
 }
@@ -92,9 +92,9 @@ pub enum TokenError {
 pub struct Dated<T> {
     /// The data that was signed or encrypted.
     pub data: T,
-    /// When it was signed or encrypted, in whole milliseconds.
+    /// When the token was signed or encrypted, in whole milliseconds.
     pub signed_at: SystemTime,
-    /// When it expires, without leeway. `None`: never, or later than the system's clock can show.
+    /// When the token expires, without leeway. `None`: never, or later than the system's clock can show.
     pub expires_at: Option<SystemTime>,
 }
 
@@ -177,7 +177,7 @@ pub(super) struct VerifiedPayload {
     max_age: MaxAge,
 }
 
-/// Checks the age.
+/// Checks that the token has not expired, and was not signed too far in the future.
 pub(super) fn verify_age(payload: Payload, options: VerifyOptions) -> Result<VerifiedPayload, TokenError> {
     let Payload { data, signed_at_ms, max_age } = payload;
     let max_age = options.max_age.unwrap_or(max_age);
@@ -186,7 +186,8 @@ pub(super) fn verify_age(payload: Payload, options: VerifyOptions) -> Result<Ver
     Ok(VerifiedPayload { data, signed_at_ms, max_age })
 }
 
-/// An infinite age is always valid, an age of zero never. A token from the far future is refused.
+/// Checks the age of a token. It is always valid if its maximum age is infinite, and never if that is zero. Otherwise a
+/// token that was signed too far in the future is refused, too.
 fn check_age(signed_at_ms: i128, max_age: MaxAge, now_ms: i128, leeway: Duration) -> Result<(), TokenError> {
     let leeway_ms = leeway.as_millis() as i128;
     let ahead_ms = signed_at_ms.saturating_sub(now_ms);
@@ -204,7 +205,8 @@ fn check_age(signed_at_ms: i128, max_age: MaxAge, now_ms: i128, leeway: Duration
     }
 }
 
-/// A browser does not show why it was refused, so only the log can name the clocks.
+/// Warns that the clocks of the nodes differ. A browser does not show why its connection was refused, so only the
+/// server's log can point to this cause.
 fn warn_of_clocks(ahead_ms: i128) {
     static THROTTLE: LogThrottle = LogThrottle::new(Duration::from_secs(10));
     if let Some(suppressed) = THROTTLE.admit() {
@@ -231,7 +233,7 @@ impl VerifiedPayload {
     }
 }
 
-/// The hash function of the signature. The first part of a token names it. New tokens use the first one, and all are
+/// The hash function of the signature, which the first part of a token names. New tokens use `Hs256`, and all three are
 /// accepted.
 #[derive(Clone, Copy)]
 pub(super) enum Algorithm {
@@ -241,7 +243,7 @@ pub(super) enum Algorithm {
 }
 
 impl Algorithm {
-    /// The first part of the token, which is the name in base64.
+    /// The first part of the token, which is the algorithm's name in base64.
     pub(super) const fn header(self) -> &'static str {
         match self {
             Self::Hs256 => "SFMyNTY",

@@ -10,7 +10,8 @@ use super::schema::Schemas;
 use super::shape::{Definition, Definitions, Field, Fields, Shape};
 use crate::socket::declared_types::{ChannelTypes, QuestionTypes, RustType};
 
-/// The key of the definition of errors with a `reason`. No Rust type has this name.
+/// The key under which the definitions hold the type of errors with a `reason`. It begins with a space, so no Rust type
+/// has this name.
 pub(super) const REFUSAL: &str = " Refusal";
 
 #[derive(Debug)]
@@ -28,14 +29,14 @@ pub(crate) struct RouteShapes {
     pub(crate) pattern: TopicPattern,
     pub(super) join_payload: Shape,
     pub(crate) join_reply: Shape,
-    /// The payloads by event. That of a variant without fields is optional.
+    /// The payloads of the client's pushes, by event. The payload of an enum variant without fields is optional.
     pub(super) pushes: Option<Fields>,
     pub(crate) replies: BTreeMap<String, Shape>,
     pub(crate) error: Shape,
     pub(crate) events: Option<Fields>,
     pub(crate) meta: Option<Shape>,
     pub(crate) questions: BTreeMap<String, QuestionShapes>,
-    /// Whether anything is declared.
+    /// Whether the application has declared any type for this route.
     pub(crate) is_typed: bool,
 }
 
@@ -111,7 +112,8 @@ fn payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<Fields, 
     Ok(payloads)
 }
 
-/// As [`payloads`], for events of the server, which can send only objects.
+/// As [`payloads`], for the events that the server sends. Fails if a payload is not a JSON object, because the server
+/// can send only objects.
 fn sent_payloads(schemas: &mut Schemas, of: RustType, route: &str) -> Result<Fields, Fault> {
     let mut payloads = payloads(schemas, of, route)?;
     let definitions = schemas.definitions();
@@ -134,6 +136,7 @@ fn refusal() -> Definition {
     ];
     let fields = fields.map(|(name, field)| (name.to_owned(), field)).into();
     let doc = "An error of the channel, of the server, or of the client itself.";
-    // With further fields of any name, TypeScript could not tell it from a declared error.
+    // The type allows no further fields. If it allowed fields of any name, TypeScript could not distinguish it from an
+    // error type that the application has declared.
     Definition { shape: Shape::Object(fields, None), doc: Some(doc.to_owned()) }
 }

@@ -17,7 +17,8 @@ pub(crate) struct Mismatch {
     /// The keys and indexes that lead to the value, the innermost first.
     path: Vec<String>,
     fault: String,
-    /// Whether the value is not the literal that it must be. In a tagged enum, it then belongs to another variant.
+    /// Whether the shape is a literal, and the value differs from it. For the tag of an enum, this means that the value
+    /// belongs to another variant.
     is_other_literal: bool,
 }
 
@@ -38,7 +39,8 @@ impl fmt::Display for Mismatch {
     }
 }
 
-/// Checks `value`. Of the alternatives of a union, the error is about the one that it comes closest to.
+/// Checks `value` against `shape`. If no alternative of a union fits, the error is about the alternative that comes
+/// closest to the value.
 pub(crate) fn check(value: &Value, shape: &Shape, definitions: &Definitions) -> Result<(), Mismatch> {
     let mut mismatches = Vec::new();
     for shape in shape.alternatives(definitions) {
@@ -105,6 +107,6 @@ fn check_object(
     });
     let missing = fields.iter().filter(|(name, field)| !field.is_optional && !values.contains_key(*name));
     let missing = missing.map(|(name, _)| Mismatch::new("it is missing".to_owned()).within(format!(".{name}")));
-    // A wrong tag explains all other mismatches.
+    // Reports a wrong enum tag first, because the object is then another variant, which explains all other mismatches.
     wrong.chain(missing).min_by_key(|mismatch| !mismatch.is_other_literal).map_or(Ok(()), Err)
 }

@@ -9,7 +9,7 @@ use super::shape::{Definitions, Fields, Shape};
 /// The name of the list of all routes.
 pub(super) const ROUTES: &str = "Routes";
 
-/// The names in TypeScript, by the keys of the definitions. Only types that a route uses have one.
+/// Maps the key of each definition to its name in TypeScript. Only the types that a route uses have a name.
 pub(super) type NameTable = BTreeMap<String, String>;
 
 pub(super) struct Names {
@@ -90,7 +90,7 @@ fn used<'a>(shapes: impl Iterator<Item = &'a Shape>, definitions: &'a Definition
     found
 }
 
-/// Whether a type, and all that it refers to, is the same in both directions.
+/// Whether the server reads and writes a type in the same form, including all types that it refers to.
 fn is_the_same(key: &str, Catalog { input, output, .. }: &Catalog) -> bool {
     let named = Shape::Named(key.to_owned());
     used([&named].into_iter(), input).into_iter().all(|key| input.get(key) == output.get(key))

@@ -11,7 +11,7 @@ use crate::socket::declared_types::RustType;
 /// The longest array of a fixed length that becomes a tuple.
 const MAX_TUPLE_ITEMS: u64 = 16;
 
-/// The schemas of the types that travel in one direction.
+/// Generates the schemas for one direction: of the types that the server reads, or of those that it writes.
 pub(super) struct Schemas(SchemaGenerator);
 
 impl Schemas {
@@ -36,14 +36,14 @@ impl Schemas {
         Reader(self.0.definitions()).variants(schema.as_value(), 0)
     }
 
-    /// The named types that the shapes so far refer to.
+    /// The definitions of the named types that the shapes generated so far refer to.
     pub(super) fn definitions(&self) -> Definitions {
         let reader = Reader(self.0.definitions());
         reader.0.iter().map(|(name, schema)| (name.clone(), reader.define(schema))).collect()
     }
 }
 
-/// The schemas of the named types.
+/// Converts schemas to shapes. It holds the schemas of the named types, to resolve references.
 struct Reader<'a>(&'a Map<String, Value>);
 
 impl Reader<'_> {
@@ -64,8 +64,8 @@ impl Reader<'_> {
         self.narrow(Shape::Any, schema, depth)
     }
 
-    /// The values of `shape` that fit each keyword of a schema. `#[serde(flatten)]` and `#[serde(tag)]` put several
-    /// side by side.
+    /// Narrows `shape` to the values that fit every keyword of `schema`. With `#[serde(flatten)]` and `#[serde(tag)]`,
+    /// one schema has several keywords, such as `properties` and `oneOf`.
     fn narrow(&self, shape: Shape, schema: &Value, depth: usize) -> Shape {
         if *schema == false || schema.get("not").is_some_and(|not| *not == true || *not == Value::Object(Map::new())) {
             return Shape::Union(Vec::new());
@@ -74,8 +74,8 @@ impl Reader<'_> {
         if let Some(name) = name(schema) {
             shape = self.intersect(shape, Shape::Named(name), depth);
         }
-        // Each alternative narrows the shape by itself. The `None` of a flattened `Option` allows any value, so a
-        // union of the bare alternatives would lose the fields of the others.
+        // Narrows the shape by each alternative separately, and only then forms the union. The `None` of a flattened
+        // `Option` allows any value, so a union that was formed first would lose the fields of the other alternatives.
         for alternatives in ["oneOf", "anyOf"].into_iter().filter_map(|key| list(schema, key)) {
             shape = Shape::union(alternatives.iter().map(|one| self.narrow(shape.clone(), one, depth)));
         }
@@ -122,7 +122,7 @@ impl Reader<'_> {
             let is_optional = !required.iter().any(|required| required == name);
             (name.clone(), Field { shape: self.read(schema, depth), is_optional, doc: doc(schema) })
         });
-        // A map with integers as keys has a pattern for them.
+        // The schema of a map with integer keys describes its values in `patternProperties`.
         let patterns = schema["patternProperties"].as_object().into_iter().flat_map(Map::values);
         let others = ["additionalProperties", "unevaluatedProperties"].into_iter().filter_map(|key| schema.get(key));
         let rest: Vec<_> = patterns.chain(others).filter(|rest| **rest != false).collect();
@@ -130,7 +130,8 @@ impl Reader<'_> {
         object(fields.collect(), rest.map(Box::new))
     }
 
-    /// The shape of the values that fit both. Objects are merged, which reads better than `A & B` does.
+    /// The shape of the values that fit both `left` and `right`. Objects are merged, which reads better than `A & B`
+    /// does.
     fn intersect(&self, left: Shape, right: Shape, depth: usize) -> Shape {
         match (left, right) {
             (Shape::Any, shape) | (shape, Shape::Any) => shape,
@@ -154,7 +155,8 @@ impl Reader<'_> {
     }
 }
 
-/// In TypeScript the type of all other fields must include the types of the named ones.
+/// Creates the shape of an object. `rest` is the shape of all fields that `fields` does not name. TypeScript requires
+/// it to include the types of the named fields, so it becomes `Any` if there are named fields.
 fn object(fields: Fields, rest: Option<Box<Shape>>) -> Shape {
     let rest = rest.map(|rest| if fields.is_empty() { rest } else { Box::new(Shape::Any) });
     Shape::Object(fields, rest)

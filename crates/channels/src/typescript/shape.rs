@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-/// How deep names are followed without a field or an item between them. Only a type that contains itself directly gets
-/// there, and no finite value has such a type.
+/// How many references from one named type directly to another are followed in a row. Only a type that contains itself
+/// without a field or an array in between reaches this limit, and no finite value has such a type.
 pub(super) const MAX_ALIASES: usize = 32;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -23,13 +23,14 @@ pub(crate) enum Shape {
     Tuple(Vec<Self>),
     /// The fields by name, and the shape of all other fields if there may be any.
     Object(Fields, Option<Box<Self>>),
-    /// One of several; without any, no value fits.
+    /// A value that fits any of these shapes. No value fits an empty union.
     Union(Vec<Self>),
-    /// A key of the [`Definitions`].
+    /// A reference to a named type, by its key in the [`Definitions`].
     Named(String),
 }
 
-/// Sorted, because the order in a schema depends on the features of `serde_json`.
+/// The fields of an object. They are sorted by name, because their order in a schema depends on the features of
+/// `serde_json`.
 pub(crate) type Fields = BTreeMap<String, Field>;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -49,7 +50,8 @@ impl Field {
     }
 }
 
-/// The named types of one direction. serde may read a type differently than it writes it.
+/// The named types that the server reads, or those that it writes. The two are kept apart, because serde may read a
+/// type differently than it writes it.
 pub(crate) type Definitions = BTreeMap<String, Definition>;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -59,7 +61,7 @@ pub(crate) struct Definition {
 }
 
 impl Shape {
-    /// `{}`
+    /// The shape of the empty object, `{}`.
     pub(super) fn empty() -> Self {
         Self::Object(Fields::new(), None)
     }
@@ -102,7 +104,7 @@ impl Shape {
         found
     }
 
-    /// The names in this shape, without those in their definitions.
+    /// The keys of the named types that this shape refers to directly, and not through another named type.
     pub(super) fn names(&self) -> Vec<&str> {
         match self {
             Self::Named(name) => vec![name],

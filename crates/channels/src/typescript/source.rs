@@ -62,7 +62,8 @@ fn topic(route: &RouteShapes, names: &Names) -> String {
         format!("{}{}: {exchange};", comment(payload.doc.as_deref()), key(event))
     };
     let pushes = |pushes: &Fields| {
-        // `Channel::reauth` gets this event, so the application's enum lacks it.
+        // Adds the event `reauth`. The application's enum normally lacks it, because it goes to `Channel::reauth` and
+        // not to `handle_in`.
         let reauth =
             (!pushes.contains_key(events::REAUTH)).then(|| format!("{}: {{ payload: unknown }};", events::REAUTH));
         block(pushes.iter().map(push).chain(reauth))
@@ -94,7 +95,8 @@ fn shape(of: &Shape, names: &NameTable) -> String {
         Shape::Array(item) if matches!(**item, Shape::Union(_)) => format!("({})[]", shape(item, names)),
         Shape::Array(item) => format!("{}[]", shape(item, names)),
         Shape::Tuple(items) => format!("[{}]", list(items, ", ")),
-        // `{}` would accept any value.
+        // An empty object is not written as `{}`, because that TypeScript type accepts any value except `null` and
+        // `undefined`.
         Shape::Object(fields, None) if fields.is_empty() => "{ [key: string]: never }".into(),
         Shape::Object(fields, Some(rest)) if fields.is_empty() => {
             format!("{{ [key: string]: {} }}", shape(rest, names))
@@ -114,7 +116,7 @@ fn member(name: &str, field: &Field, names: &NameTable) -> String {
     format!("{doc}{}{mark}: {};", key(name), shape(&field.shape, names))
 }
 
-/// The members in braces, each on its own lines.
+/// Writes the members of a TypeScript object type in braces, each on its own lines.
 fn block(members: impl IntoIterator<Item = String>) -> String {
     let members: Vec<_> = members.into_iter().collect();
     let lines: String =
@@ -131,7 +133,7 @@ fn quote(text: &str) -> String {
     Value::from(text).to_string()
 }
 
-/// A doc comment with its line end, or nothing.
+/// Writes `doc` as a TypeScript doc comment with its line end. Returns an empty string if there is no text.
 fn comment(doc: Option<&str>) -> String {
     let doc = doc.unwrap_or_default().replace("*/", "*\\/");
     match doc.lines().collect::<Vec<_>>()[..] {

@@ -1,4 +1,5 @@
-//! Tests of an adapter's leases after its broker has lost data: a lease of an earlier epoch has no rights.
+//! Tests of an adapter's leases after its broker has lost data. The loss begins a new epoch, and a lease of an earlier
+//! epoch can neither be renewed nor claim a topic.
 
 use super::expectation::{answer_with_retries, expect_eq, in_time};
 use super::leases::{Holder, LONG, expect_greater};
@@ -58,14 +59,16 @@ pub async fn epoch_suite<A: Adapter>(connect: impl AsyncFn(String, String) -> A,
     }
 }
 
-/// Two nodes whose leases began before the loss.
+/// Two nodes whose leases began before the broker lost its data. One tries to renew its lease, the other to claim a
+/// topic.
 struct Pair<A> {
     renews: Holder<A>,
     claims: Holder<A>,
 }
 
 impl<A> Pair<A> {
-    /// Errors are allowed until a node begins a lease, because only that may create the broker's tables or streams.
+    /// Expects that `renew` and `claim` are refused, or fail. Errors are allowed until some node begins a new lease,
+    /// because an adapter may create the broker's tables or streams only in `begin`.
     async fn expect_refusals_or_errors(&self) {
         let Self { renews, claims } = self;
         if let Ok(is_renewed) = in_time("an answer to `renew`", renews.leases.renew(renews.lease)).await {
@@ -85,7 +88,7 @@ impl<A> Pair<A> {
     }
 }
 
-/// The lease that a node begins after the loss.
+/// The id of the lease that a node begins after the broker has lost its data.
 fn next_lease<A>(holder: &Holder<A>) -> u64 {
     !holder.lease
 }

@@ -27,7 +27,7 @@ pub(super) struct Holder<A> {
     pub(super) leases: Arc<dyn Leases>,
     pub(super) lease: u64,
     pub(super) epoch: u64,
-    /// A moment before the lease began.
+    /// A time just before the lease began.
     begun: Instant,
 }
 
@@ -60,7 +60,7 @@ impl<A: Adapter> Holder<A> {
         answer("renew", self.leases.renew(self.lease)).await
     }
 
-    /// The answer to other nodes that claim a topic of this one.
+    /// The answer that other nodes get when they claim a topic that this node owns.
     fn held(&self) -> Claim {
         Claim::Held { node: self.node.name.clone() }
     }
@@ -120,7 +120,8 @@ async fn any_text_is_a_topic<A: Adapter>(a: &Holder<A>, b: &Holder<A>) {
     for topic in short.into_iter().chain(long.iter().map(String::as_str)) {
         owned.push((topic, a.take(topic).await));
     }
-    // If two topics shared a record, the release of the first would do nothing.
+    // Checks that each topic has its own record. If two topics shared a record, the second claim would have replaced
+    // its generation, and the release of the first topic would do nothing.
     for (topic, generation) in owned {
         expect_eq(format!("`claim` of \"{topic:.40}\", which has an owner"), a.held(), b.claim(topic).await);
         answer("release", a.leases.release(topic, generation)).await;
@@ -169,7 +170,8 @@ async fn an_ended_lease_owns_nothing<A: Adapter>(ended: &Holder<A>, others: [&Ho
     others[0].take("ended:free").await;
 }
 
-/// A busy machine may be too late to claim or to renew. So the lease may end at any step, but never before its time.
+/// A lease ends only after its full duration has passed since its last renewal. On a busy machine, the test may claim
+/// or renew too late. So it accepts the end of the lease at any step, as long as that duration has passed.
 async fn a_lease_lasts_from_its_last_renewal<A: Adapter>(short: &Holder<A>, other: &Holder<A>) {
     let assert_is_due = |renewed: Instant| {
         let lasted = renewed.elapsed();
@@ -194,7 +196,7 @@ async fn a_lease_lasts_from_its_last_renewal<A: Adapter>(short: &Holder<A>, othe
         renewed = asked;
     }
     let latest_end = Instant::now() + SHORT + Duration::from_secs(1);
-    // No broker reports the end of a lease.
+    // No broker reports the end of a lease, so another node claims the topic repeatedly until it succeeds.
     loop {
         let asked = Instant::now();
         match other.claim("short").await {
@@ -212,7 +214,8 @@ async fn a_lease_lasts_from_its_last_renewal<A: Adapter>(short: &Holder<A>, othe
     expect_eq("`claim` with a lease whose time is over", Claim::NoLease, short.claim("short").await);
 }
 
-/// Each broadcast comes from another thread, and every second one is for one node.
+/// Broadcasts keep their order, although each is sent from a new thread, and every second one is a direct broadcast to
+/// one node.
 pub(super) async fn order_is_kept_across_threads_and_receivers<A: Adapter>(cluster: &Cluster<A>) {
     let (mut heard, sender) = (cluster.b.subscribe(TOPIC).await, &cluster.a.adapter);
     let (numbers, receiver) = (Vec::from_iter(0..200), cluster.b.adapter.node_name());

@@ -8,7 +8,8 @@ use crate::history::History;
 
 const TOPIC: &str = "log:1";
 
-/// How many messages each node sends. A history and a subscription have space for those of three nodes.
+/// How many messages each node sends. The messages of all three nodes fit into a history, and into the queue of a
+/// subscription.
 const COUNT: usize = 300;
 
 async fn start<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A, case: &str, name: &str) -> Node<A> {
@@ -26,7 +27,7 @@ async fn hear(subscription: &mut Subscription, who: &str, count: usize) -> Vec<u
     heard
 }
 
-/// All nodes get one order, even if all of them send at once.
+/// All nodes get the broadcasts in the same order, even if all of them send at once.
 pub(super) async fn all_hear_one_order<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
     let nodes = [start(connect, "one", "a").await, start(connect, "one", "b").await, start(connect, "one", "c").await];
     let mut subscriptions = nodes.each_ref().map(|node| node.handle.subscribe(TOPIC));

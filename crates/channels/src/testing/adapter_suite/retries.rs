@@ -12,10 +12,11 @@ use super::{Adapter, LOG_LIMITS, Node};
 use crate::callback::poll_once;
 use crate::cluster::SharedLog;
 
-/// Marks the entries of these tests. An adapter or its endpoint may append others.
+/// The prefix of the log entries of these tests. An adapter or its endpoint may append other entries, which the tests
+/// skip.
 pub(super) const PREFIX: &str = "suite:";
 
-/// The entry that follows those of one test.
+/// The text of the log entry that marks the end of one test's entries.
 const END: &str = "end";
 
 pub(super) async fn run<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
@@ -36,7 +37,7 @@ pub(super) async fn run<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
     append(&*b, first, "first").await;
     reader.expect("another node has repeated `append` with the same id", &[]).await;
 
-    // A race between the check of an id and the write does not show in every round.
+    // Repeats the test, because a race between the check of an id and the write does not show in every round.
     for _ in 0..20 {
         let id = new_id();
         let appends = [&a, &b, &a, &b].map(Arc::clone).map(|log| async move { append(&*log, id, "raced").await });
@@ -44,13 +45,13 @@ pub(super) async fn run<A: Adapter>(connect: &impl AsyncFn(&str, &str) -> A) {
         reader.expect("two nodes have called `append` with the same id at once", &["raced"]).await;
     }
 
-    // The caller's timeout drops an append, which may or may not have reached the broker.
+    // Simulates a caller's timeout: it drops an append, which may or may not have reached the broker.
     let id = new_id();
     drop(poll_once(&mut a.append(id, entry("dropped"))));
     append(&*a, id, "dropped").await;
     reader.expect("a node has dropped an `append` and repeated it", &["dropped"]).await;
 
-    // All 64 bits of an id count, and the content of its entry does not.
+    // The log must recognise a repeated append by all 64 bits of its id, and not by the content of its entry.
     let id = new_id();
     for id in [id, id ^ 1, id ^ (1 << 63)] {
         append(&*a, id, "equal").await;
@@ -65,7 +66,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Compares the entries since the last call.
+    /// Asserts that the entries that were appended since the last call are `expected`.
     async fn expect(&mut self, case: &str, expected: &[&str]) {
         append(self.log, new_id(), END).await;
         let read = in_time("`read` to return an entry that `append` has confirmed", self.read_to_end()).await;

@@ -1,4 +1,5 @@
-//! Tests the suites with hubs that have one fault each: a suite must fail, and its message must name the fault.
+//! Tests the suites with in-memory adapters that have one fault each: a suite must fail, and its message must name the
+//! fault.
 
 use std::collections::{HashMap, HashSet};
 
@@ -13,7 +14,7 @@ type Answer<'a, T> = BoxFuture<'a, Result<T, AdapterError>>;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Fault {
-    /// Keeps all rules, and appends entries of its own.
+    /// No fault. The adapter only appends extra entries to the shared log, which is allowed.
     None,
     SendsTwice,
     IgnoresIds,
@@ -107,7 +108,8 @@ impl SharedLog for FaultyLog {
                 yield_now().await;
             }
             let append = |entry| self.log.append(u64::from_be_bytes(random_bytes()), entry);
-            // Only where the suite reads the log itself: a history takes an unreadable entry for a loss.
+            // Appends an extra, empty entry, but only in the tests that read the log directly. A history would treat
+            // that unreadable entry as a lost message.
             if entry.starts_with(retries::PREFIX.as_bytes()) {
                 append(Bytes::new()).await?;
             }
@@ -143,7 +145,8 @@ impl FaultyLeases {
         epoch == Some(&self.epoch())
     }
 
-    /// A new epoch has no owners.
+    /// The key under which the owner of `topic` is stored. It includes the epoch, so that no topic has an owner in a
+    /// new epoch.
     fn key(&self, topic: &str) -> String {
         format!("{}:{topic}", self.epoch())
     }

@@ -1,5 +1,5 @@
-//! Tests encrypted tokens and their leeway with vectors recorded from plug_crypto 2.1.1, one of plug_crypto 1's own,
-//! and some in its format that OpenSSL made.
+//! Tests encrypted tokens, and the leeway for clocks that differ. The vectors are tokens recorded from plug_crypto
+//! 2.1.1, one message that plug_crypto 1 wrote, and some tokens in the format of version 1 that were made with OpenSSL.
 
 use super::*;
 use crate::token::decrypt::open_legacy;
@@ -123,7 +123,7 @@ fn ch_k10_tokens_of_plug_crypto_1_decrypt() {
     }
 }
 
-/// A message from the tests of plug_crypto, which keep it from version 1.
+/// Decrypts a message that plug_crypto 1 wrote. It comes from the test suite of plug_crypto.
 #[test]
 fn ch_k10_a_message_written_by_plug_crypto_1() {
     let key = "abcdefgh".repeat(4).into_bytes();
