@@ -51,7 +51,7 @@ impl Failure {
         Self::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", why).with_header(RETRY_AFTER, &seconds)
     }
 
-    /// RFC 9110 §15.5.16
+    /// The request's body is compressed, which the API does not support (RFC 9110 §15.5.16).
     pub(super) fn compressed(coding: &str) -> Self {
         let why = format!("expected a body without compression, found {coding}");
         let failure = Self::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_encoding", why);
@@ -71,7 +71,8 @@ impl Failure {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", why).with_header(RETRY_AFTER, "1")
     }
 
-    /// A disconnect or a kick still takes effect where it can, and a retry does no harm.
+    /// A disconnect or a kick may not have reached all clients. It still takes effect for those that it has reached,
+    /// and a retry does no harm.
     pub(super) fn incomplete(why: impl std::fmt::Display) -> Self {
         Self::unavailable(format!("some clients may not have been reached, try again: {why}"))
     }

@@ -1,7 +1,8 @@
 //! Recognises the retry of a call by its `Idempotency-Key`.
 //!
-//! A node remembers the keys of its own calls. Other nodes do not know them, but compute the same id for the entry in the
-//! shared log, and the broker appends an id once. That also settles a retry of a call whose outcome is unknown.
+//! A node remembers the keys of the calls that it has received. Other nodes do not know these keys. But they compute
+//! the same id for the call's entry in the shared log, and the broker appends each id only once. The same id also makes
+//! it safe to retry a call whose outcome is unknown.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -22,17 +23,18 @@ const MAX_KEY_BYTES: usize = 255;
 /// How long a key is remembered: as long as a broker remembers the id of an entry.
 const KNOWN_FOR: Duration = Duration::from_secs(120);
 
-/// The number of keys that are remembered; they take about 50 MiB. Beyond it the node refuses new keys, because a key
-/// that it forgot early would make a retry unsafe.
+/// The most idempotency keys that are remembered; they take about 50 MiB. At the limit, the node refuses new keys,
+/// because forgetting a key early would make a retry unsafe.
 const MAX_KEYS: usize = 400_000;
 
 type KeyHash = [u8; 16];
 
-/// A call with a key. Nodes of all releases must compute the same `id`.
+/// A call with an `Idempotency-Key`. Nodes of all releases must compute the same `id` for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct KeyedCall {
     key: KeyHash,
-    /// Depends on the messages, too: the broker would otherwise drop other messages with the same key, and confirm them.
+    /// The id of the call's entry in the shared log: a hash of the key and the messages. With a hash of the key alone,
+    /// the broker would drop different messages that reuse the key, and still confirm them.
     id: u64,
 }
 
@@ -46,7 +48,8 @@ pub(super) struct RecentCalls {
 
 struct Begun {
     id: u64,
-    /// `false` until a caller has seen the broker's confirmation.
+    /// Whether the messages are known to be sent. If the broker must confirm them, this is `false` until a request has
+    /// seen that confirmation.
     is_sent: bool,
 }
 
@@ -58,7 +61,7 @@ impl KeyedCall {
         if fields.next().is_some() {
             return Err(Invalid::new(HEADER, "expected this field once, found it twice"));
         }
-        // The draft of the IETF puts the key in quotes, and most callers do not.
+        // The IETF's draft for this header field puts the key in quotes, but most callers do not. Accept both forms.
         let ([b'"', key @ .., b'"'] | key) = key.as_bytes();
         if !(1..=MAX_KEY_BYTES).contains(&key.len()) {
             return Err(Invalid::new(HEADER, format!("expected 1 to {MAX_KEY_BYTES} bytes, found {}", key.len())));
@@ -76,8 +79,8 @@ impl KeyedCall {
 }
 
 impl RecentCalls {
-    /// Calls `send`, unless the messages are known to be sent. If `send` fails, it has sent nothing, so a new key stays
-    /// unused.
+    /// Calls `send`, unless an earlier call with the same key is known to have sent the messages. If `send` fails, it
+    /// has sent nothing, so a new key is not remembered.
     pub(super) fn begin(
         &mut self,
         KeyedCall { key, id }: KeyedCall,
@@ -107,7 +110,8 @@ impl RecentCalls {
         }
     }
 
-    /// The broker has the messages, so a retry does not need it.
+    /// Records that the broker has confirmed the messages of `call`. A retry then succeeds without contacting the
+    /// broker.
     pub(super) fn handle_confirmed(&mut self, call: KeyedCall) {
         if let Some(begun) = self.calls.get_mut(&call.key).filter(|begun| begun.id == call.id) {
             begun.is_sent = true;

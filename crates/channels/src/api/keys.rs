@@ -5,14 +5,15 @@ use http::header::AUTHORIZATION;
 use sha2::{Digest as _, Sha256};
 use subtle::{Choice, ConstantTimeEq as _};
 
-/// The shortest key. Wrong keys have no rate limit, so a key must be too long to guess.
+/// The minimum length of an API key. Requests with a wrong key have no rate limit, so a key must be too long to guess.
 const MIN_KEY_CHARACTERS: usize = 16;
 
-/// The hashes of the keys. They have one length, so the time of a comparison does not show the length of a key.
+/// The hashes of the API keys. All hashes are equally long, so the time of a comparison does not reveal the length of a
+/// key.
 pub(super) struct Keys(Vec<[u8; 32]>);
 
 impl Keys {
-    /// The error says what is wrong with a key, without the key.
+    /// Checks and hashes the keys. The error describes why a key is invalid, but does not contain the key.
     pub(super) fn new(keys: &[String]) -> Result<Self, String> {
         let hash = |key: &String| match key.len() {
             _ if !key.bytes().all(|byte| byte.is_ascii_graphic()) => {
@@ -26,7 +27,8 @@ impl Keys {
         keys.iter().map(hash).collect::<Result<_, _>>().map(Self)
     }
 
-    /// Compares the bearer token (RFC 6750 §2.1) with all keys, in constant time. The error is for the caller.
+    /// Compares the bearer token (RFC 6750 §2.1) with all keys, in constant time. The error is the text for the 401
+    /// response.
     pub(super) fn check(&self, headers: &HeaderMap) -> Result<(), &'static str> {
         let field = headers.get(AUTHORIZATION).ok_or("expected `Bearer KEY`, found no such header field")?;
         let token = field.to_str().ok().and_then(|field| field.split_once(' '));

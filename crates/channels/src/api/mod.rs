@@ -1,8 +1,8 @@
 //! The HTTP API, with which other programs broadcast, disconnect and kick clients, and list presences.
-//! `docs/openapi.yaml` describes it, and must change with it.
+//! `docs/openapi.yaml` describes the API, and must change with it.
 //!
-//! A request passes the key, the method and the rate limit before its body is read. So a caller without the key uses
-//! neither memory nor the rate of the others.
+//! The server checks the key, the method and the rate limit of a request before it reads the body. So a caller without
+//! a valid key takes no memory for a body, and does not use up the rate limit of other callers.
 
 use parking_lot::Mutex;
 use wingbeat_base::LogThrottle;
@@ -89,7 +89,8 @@ struct Api {
     is_dry_run: bool,
     bucket: Mutex<Bucket>,
     recent: Mutex<RecentCalls>,
-    /// Each kind of warning has its own throttle, so that strangers cannot hide the others.
+    /// Each kind of warning has its own throttle, so that a flood of requests with wrong keys cannot suppress the other
+    /// warnings.
     key_warnings: LogThrottle,
     rate_warnings: LogThrottle,
     server_warnings: LogThrottle,
@@ -154,14 +155,15 @@ impl Api {
 
     async fn read(&self, route: Route, request: &Request, body: RequestBody) -> Result<Call, Failure> {
         let body = body.read(self.max_body_bytes, BODY_TIMEOUT).await?;
-        // Only a body that cannot be read counts as compressed: a proxy may have inflated it and left the header field.
+        // A body counts as compressed only if it cannot be parsed: a proxy may have decompressed it and kept
+        // `Content-Encoding`.
         Call::parse(route, request, &body).map_err(|invalid| match compression(&request.head.headers) {
             Some(coding) if invalid.field == "body" => Failure::compressed(coding),
             _ => invalid.into(),
         })
     }
 
-    /// Returns the body of the response.
+    /// Carries out the call, and returns the body of the response.
     async fn run(&self, call: Call) -> Result<String, Failure> {
         let route = match call {
             Call::Send(messages, keyed) => {
@@ -186,11 +188,12 @@ impl Api {
         }
     }
 
-    /// Waits for the shared log if a history keeps one of the messages.
+    /// Broadcasts the messages. If one of their topics has a history, waits until the broker has confirmed that the
+    /// shared log has them.
     async fn send(&self, messages: Vec<BatchMessage>, keyed: Option<KeyedCall>) -> Result<(), Failure> {
         let send = |attempt| self.handle.pubsub().begin_batch(messages, attempt);
         let confirmed = match keyed {
-            // Sends under the lock, so that a retry on another thread cannot send, too.
+            // Send while holding the lock, so that a retry on another thread cannot send the messages a second time.
             Some(call) => self.recent.lock().begin(call, Instant::now(), send)?,
             None => send(Attempt::default())?,
         };
@@ -202,7 +205,8 @@ impl Api {
         Ok(())
     }
 
-    /// Returns when the broker has the revocation, and a token that the caller signs afterwards is valid.
+    /// Revokes the tokens of `id`, and disconnects its clients. Returns only when the broker has the revocation, and
+    /// late enough that a token which the caller signs afterwards is valid.
     async fn revoke(&self, id: &str) -> Result<(), Failure> {
         if !self.handle.has_space_for_revocation() {
             let mib = revocations::MAX_BYTES >> 20;
@@ -212,7 +216,8 @@ impl Api {
         }
         let revocation = Revocation::now();
         self.send(revocation.messages(id), None).await?;
-        // A node that falls behind the shared log skips the logout there, but it catches up on this one.
+        // Also send an ordinary logout. A node that falls behind the shared log skips the logout in that log, but it
+        // fetches a missed ordinary logout from the other nodes.
         self.handle.disconnect(id)?;
         tokio::time::sleep(revocation.time_until_next_second()).await;
         Ok(())
@@ -222,12 +227,13 @@ impl Api {
     fn admit(&self, calls: usize) -> Result<(), Failure> {
         let Some(rate) = self.rate else { return Ok(()) };
         let taken = {
-            // One token must be there, and the bucket owes the others, so that a batch above the burst is not refused
-            // forever.
+            // The bucket needs only one token, and goes into debt for the rest. Otherwise a batch that is larger than
+            // the burst would always be refused.
             let (mut bucket, now) = (self.bucket.lock(), rate::now());
             bucket.check(rate.refill(), 1, now).map(|()| bucket.charge(rate.refill(), calls, now))
         };
-        // A dry run goes on to the second check, which counts the request.
+        // In a dry run, the first check (with 0 `calls`) reports nothing. The request goes on to the second check, and
+        // would otherwise be reported twice.
         let Some(wait) = taken.err().filter(|_| calls > 0 || !self.is_dry_run) else { return Ok(()) };
         let tally = self.handle.telemetry().shared_tally();
         if self.is_dry_run { &tally.would_limit } else { &tally.rate_limited }.increment();
@@ -270,7 +276,8 @@ impl Call {
     }
 }
 
-/// The compression that a request names. Some callers put their character set into this header field instead.
+/// The compression that a request names in `Content-Encoding`. Other values are ignored, because some callers put their
+/// character set into this header field.
 fn compression(headers: &HeaderMap) -> Option<&'static str> {
     let field = String::from_utf8_lossy(headers.get(CONTENT_ENCODING)?.as_bytes()).to_ascii_lowercase();
     ["gzip", "deflate", "br", "zstd", "compress"].into_iter().find(|coding| field.contains(coding))

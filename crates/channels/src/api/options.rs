@@ -12,7 +12,7 @@ pub struct ApiOptions {
     pub(super) keys: Vec<String>,
     pub(super) path: String,
     pub(super) max_body_bytes: usize,
-    /// How long a revocation lasts; `None` if the API has no such route.
+    /// How long a revocation lasts; `None` if the API has no route `/revoke`.
     pub(crate) revocations: Option<Duration>,
 }
 
@@ -32,8 +32,8 @@ impl ApiOptions {
     }
 
     /// Adds a key: at least 16 visible ASCII characters, such as the output of `openssl rand -hex 32`. To replace a
-    /// key, accept both until all callers use the new one. White space around the key is ignored, and an empty key is
-    /// no key.
+    /// key, accept both until all callers use the new one. White space around the key is ignored, and so is an empty
+    /// key.
     #[must_use]
     pub fn with_key(mut self, key: impl AsRef<str>) -> Self {
         self.keys.extend(Some(key.as_ref().trim()).filter(|key| !key.is_empty()).map(str::to_owned));
@@ -57,9 +57,9 @@ impl ApiOptions {
     /// Adds the route `/revoke`, which disconnects an id, and revokes its earlier tokens for the time `lasting`. Your
     /// `connect` must call [`check_revocation`](crate::EndpointHandle::check_revocation). Default: no such route.
     ///
-    /// The revocations are a [history](crate::Endpoint::with_history), so a broker needs its shared log, and a server
-    /// without a broker forgets them when it stops. A node without a key keeps them, too. When they take 24 MiB, the
-    /// route answers 503.
+    /// The server keeps the revocations in a [history](crate::Endpoint::with_history). So a broker must have a shared
+    /// log, and a server without a broker forgets the revocations when it stops. A node without an API key keeps them,
+    /// too. When they take 24 MiB, the route answers 503.
     #[must_use]
     pub fn with_revocations(self, lasting: Duration) -> Self {
         Self { revocations: Some(lasting), ..self }

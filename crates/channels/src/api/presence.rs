@@ -23,7 +23,7 @@ pub(super) struct PageRequest {
 
 #[derive(Serialize)]
 pub(super) struct Page {
-    /// Of the whole topic.
+    /// The number of presences in the whole topic, not only on this page.
     count: PresenceCount,
     presences: Presences,
     /// The `after` of the next page, if there are more keys.
@@ -65,7 +65,7 @@ impl PageRequest {
         let is_later = |listed: &&Listed| self.after.as_deref().is_none_or(|after| listed.key() > after);
         let mut later: Vec<_> = all.iter().filter(is_later).collect();
         let remaining = later.len();
-        // This runs on a worker, and a topic may have 100,000 keys. So only the page is sorted.
+        // Only the keys of the page are sorted, because this code runs on a worker, and a topic may have 100,000 keys.
         if remaining > self.limit {
             later.select_nth_unstable_by_key(self.limit, |listed| listed.key());
             later.truncate(self.limit);

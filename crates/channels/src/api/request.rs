@@ -1,7 +1,7 @@
 //! Parses the bodies of requests. A payload stays JSON text. An error names its field, such as `messages[2].event`.
 //!
-//! serde reads a broadcast or a batch in one pass. If that fails, or a check does, the body is read again field by field,
-//! which finds the words for the error.
+//! serde reads a broadcast or a batch in one pass. If parsing or a check fails, the body is read again field by field,
+//! to find the field at fault and describe the error.
 //!
 //! This file does no IO. The fuzzer compiles it alone, so it imports nothing of this crate.
 
@@ -14,7 +14,8 @@ use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use wingbeat_phoenix::{events, from_json, from_utf8, shorten};
 
-/// The most messages of a batch. By default, 1,024 may wait for a client.
+/// The most messages of a batch. A whole batch fits into a client's output queue, which holds 1,024 messages by
+/// default.
 pub(crate) const MAX_MESSAGES: usize = 1_000;
 
 /// The longest topic, event or id.
@@ -23,7 +24,8 @@ pub(crate) const MAX_NAME_CHARACTERS: usize = 1_024;
 /// How deep a payload may be nested. MessagePack clients and many JSON parsers cannot read more than about 128 levels.
 pub(crate) const MAX_DEPTH: usize = 100;
 
-/// The largest id with a fraction or an exponent, such as `7.0`. A larger one may have been rounded to that of another user.
+/// The largest id that may be written with a fraction or an exponent, such as `7.0`. A larger float may have been
+/// rounded to the id of another user.
 const MAX_FLOAT_ID: f64 = 9_007_199_254_740_991.0;
 
 /// The prefix of the topics that nodes use among themselves.
@@ -51,7 +53,7 @@ struct Batch {
     messages: Vec<Object<Message>>,
 }
 
-/// The caller has to change the request.
+/// An invalid request, which the caller has to correct: the field at fault, and the reason.
 #[derive(Debug)]
 pub(crate) struct Invalid {
     pub(crate) field: String,
@@ -138,7 +140,8 @@ fn message(json: &str, parent: &str) -> Result<Message, Invalid> {
     Ok(Message { topic: topic.name(check_topic)?, event: event.name(check_event)?, payload: payload.object()? })
 }
 
-/// A member of the object at `parent`, which is empty for the body.
+/// One field of a JSON object in the request. `parent` is the path of that object, such as `messages[2]`, and is empty
+/// for the body itself.
 struct Field<'a> {
     parent: &'a str,
     name: &'a str,
@@ -161,7 +164,7 @@ impl Field<'_> {
         Ok(name)
     }
 
-    /// Many backends have numbers as the ids of their users.
+    /// Reads an id, which is a string or a whole number: many backends have numbers as the ids of their users.
     fn id(&self) -> Result<String, Invalid> {
         match self.json.parse::<f64>() {
             Ok(_) if self.json.bytes().all(|byte| byte.is_ascii_digit()) => {
@@ -181,8 +184,8 @@ impl Field<'_> {
     }
 }
 
-/// Finds the members `names` of an object. It must have no others, and none twice: another reader of the request, such
-/// as a gateway, could choose the other one.
+/// Finds the fields `names` of a JSON object. The object must have no other fields, and no field twice: another reader
+/// of the request, such as a gateway, could use the other of the two values.
 fn fields<'a, const N: usize>(json: &'a str, parent: &'a str, names: [&'a str; N]) -> Result<[Field<'a>; N], Invalid> {
     let Members(members) = from_json(json).map_err(|error| {
         let found = if error.is_data() { format!(", found {}", kind(json)) } else { format!(": {error}") };
@@ -248,7 +251,8 @@ fn string_len(json: &[u8]) -> usize {
     }
 }
 
-/// Returns the length of the number at the start of `json`. Refuses one such as `1e400`, which MessagePack cannot carry.
+/// Returns the length of the number at the start of `json`. Refuses a number that does not fit a 64-bit float, such as
+/// `1e400`, because MessagePack cannot carry it.
 fn check_number(json: &str) -> Result<usize, String> {
     let len = json.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E')).count();
     match from_json::<f64>(&json[..len]) {
@@ -257,7 +261,8 @@ fn check_number(json: &str) -> Result<usize, String> {
     }
 }
 
-/// A struct that is written as an object. serde alone would also accept an array of its fields.
+/// A struct that must be written as a JSON object. Without this wrapper, serde would also accept an array of its
+/// fields.
 struct Object<T>(T);
 
 struct ObjectVisitor<T>(PhantomData<T>);
@@ -280,7 +285,7 @@ impl<'a, T: Deserialize<'a>> Visitor<'a> for ObjectVisitor<T> {
     }
 }
 
-/// The members of an object in their order, with duplicates.
+/// The fields of a JSON object in their order, with duplicates.
 struct Members<'a>(Vec<(String, &'a RawValue)>);
 
 impl<'a> Deserialize<'a> for Members<'a> {

@@ -1,4 +1,5 @@
-//! Tests the parser of requests. They are not in its file, because that must not import this crate.
+//! Tests the parser of requests. The tests are not in `request.rs`, because that file must not import anything of this
+//! crate.
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};

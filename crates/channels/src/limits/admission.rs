@@ -1,5 +1,6 @@
-//! The rate limits of a mount with the counters that its connections share, and the log line when a client exceeds one.
-//! In a dry run, `take_connect` still reports an exceeded limit: the caller counts it, and then lets the client in.
+//! The rate limits of a mount with the counters that its connections share, and the log line when a client exceeds a
+//! limit. In a dry run, `take_connect` still reports an exceeded limit: the caller counts that, and then accepts the
+//! client.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +56,8 @@ pub(crate) struct Limits {
     pub(crate) rates: RateLimits,
     connects: Option<AddressLimiter>,
     pub(crate) ids: Option<Arc<IdLimiter>>,
-    /// Each limit has its own throttle, so that a flood does not hide the line about the close that ends it.
+    /// Each limit has its own log throttle. Otherwise a flood of refused messages would suppress the line which reports
+    /// that their connection is closed.
     log: LogThrottles<Limit>,
 }
 
@@ -66,8 +68,8 @@ impl Limits {
         Self { rates, connects, ids, log: LogThrottles::new(Duration::from_secs(1)) }
     }
 
-    /// Counts a connection of the client that sent `request`. If it is over the limit, returns the time after which the
-    /// client may try again.
+    /// Counts a connection of the client that sent `request`. If the client's address exceeds its rate limit, returns
+    /// the time after which the client may try again.
     pub(crate) fn take_connect(&self, request: &Request) -> Result<(), Duration> {
         match (&self.connects, request.peer_addr) {
             (Some(connects), Some(address)) => connects.take(address.ip(), rate::now()),
@@ -75,8 +77,8 @@ impl Limits {
         }
     }
 
-    /// Logs that a client has exceeded a limit, at most once a second. `unsaid` in the log is the number of lines that
-    /// were left out since the last one.
+    /// Logs that a client has exceeded a limit, at most once a second for each limit. The log's field `unsaid` is the
+    /// number of lines that were suppressed since the last one.
     pub(crate) fn log(&self, limit: Limit, topic: Option<&str>, peer: Option<impl Value>, socket_id: Option<&str>) {
         let Some(suppressed) = self.log.admit(limit) else { return };
         let (limit, topic) = (limit.name(), topic.map(shorten));

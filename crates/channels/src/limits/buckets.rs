@@ -1,6 +1,6 @@
-//! The token buckets of one connection: for its messages, its refusals, and its topics and events. Those of topics and
-//! events outlive the channel: otherwise a client could refill them by leaving and joining again. So their number is
-//! limited, too.
+//! The token buckets of one connection: for its messages, its refusals, and its topics and events. The buckets of
+//! topics and events outlive their channel: otherwise a client could refill them by leaving and joining again. They
+//! could therefore pile up, so their number has a limit.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
@@ -11,17 +11,18 @@ use wingbeat_base::bucket::Bucket;
 
 use super::rate::Rate;
 
-/// A connection removes full buckets of topics and events only if it has at least this many.
+/// A connection may always have this many buckets for topics and events. Only from this number on does it remove those
+/// that have refilled completely.
 const MIN_KEPT: usize = 16;
 
 /// Buckets that only some connections need. A connection that is limited only in its joins has none of them.
 #[derive(Debug, Default)]
 pub(crate) struct Buckets {
-    /// Of all messages.
+    /// The bucket for all messages of the connection.
     pub(crate) messages: Bucket,
-    /// Of refusals.
+    /// The bucket for the connection's refused messages.
     pub(crate) refusals: Bucket,
-    /// By topic, and by topic and event.
+    /// The buckets for single topics, and for single events in a topic, each with its `BucketKey`.
     by_key: Vec<(u64, Bucket)>,
 }
 
@@ -38,7 +39,7 @@ impl BucketKey {
 
 impl Buckets {
     /// Checks that the bucket of `key` has a token. If there is no such bucket yet, checks that the connection, which
-    /// may have `most` buckets, has space for it. Otherwise returns the time after which to try again.
+    /// may have `most` buckets, has space for a new one. The error is the time after which the client may try again.
     pub(crate) fn check(&mut self, key: BucketKey, rate: Rate, most: usize, now: u64) -> Result<(), Duration> {
         if let Some((_, bucket)) = self.by_key.iter().find(|(other, _)| *other == key.0) {
             return bucket.check(rate.refill(), 1, now);
@@ -67,7 +68,7 @@ impl Buckets {
         taken
     }
 
-    /// Removes the full buckets, because a new one is full, too.
+    /// Removes the buckets that have refilled completely. This loses nothing, because a new bucket starts full.
     fn forget(&mut self, now: u64) {
         self.by_key.retain(|(_, bucket)| !bucket.is_full(now));
         if self.by_key.capacity() > MIN_KEPT.max(4 * self.by_key.len()) {

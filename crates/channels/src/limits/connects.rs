@@ -9,11 +9,12 @@ use wingbeat_base::bucket::BucketTable;
 
 use super::rate::Rate;
 
-/// The size of the table. When it is full, addresses that have not connected for a while are removed. If there are
-/// none, new addresses are not limited here, only by [`max_connections`](wingbeat_transport::Config::max_connections).
+/// The most addresses in the table. When the table is full, addresses that have not connected for a while are removed.
+/// If there are none, new addresses have no rate limit, and only
+/// [`max_connections`](wingbeat_transport::Config::max_connections) applies.
 const MAX_ADDRESSES: usize = 1 << 16;
 
-/// The time between two sweeps of a full table.
+/// The shortest time between two searches of a full table for addresses that can be removed.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 /// A token bucket for each address.
@@ -29,8 +30,8 @@ impl AddressLimiter {
         Self { rate, counts_private, table: BucketTable::new(MAX_ADDRESSES, SWEEP_EVERY) }
     }
 
-    /// Counts a connection from `address`. If it is over the limit, returns the time after which the client may try
-    /// again.
+    /// Counts a connection from `address`. If the address exceeds its rate limit, returns the time after which the
+    /// client may try again.
     pub(crate) fn take(&self, address: IpAddr, now: u64) -> Result<(), Duration> {
         if !self.counts_private && is_private(address) {
             return Ok(());

@@ -1,5 +1,5 @@
 //! Limits the number of connections with the same socket id on this node. A connection counts as long as its
-//! [`CountedConnection`] exists, so the two must end together.
+//! [`CountedConnection`] exists, so that value must be dropped when the connection ends.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ pub(crate) struct IdLimiter {
     counts: Mutex<HashMap<Box<str>, usize>>,
 }
 
-/// A connection that is counted until this is dropped.
+/// Counts one connection towards the limit of its socket id, until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct CountedConnection {
     ids: Arc<IdLimiter>,

@@ -1,7 +1,8 @@
 //! Rate limits: how often clients may connect, join and push, and how many connections may have the same id. Size
 //! limits are in [`MountOptions`](crate::MountOptions).
 //!
-//! A token bucket takes eight bytes. Every connection has one, for its joins, and gets others only when it needs them.
+//! A token bucket takes eight bytes. Every connection has one bucket, for its joins, and gets further buckets only when
+//! it needs them.
 
 mod admission;
 mod buckets;

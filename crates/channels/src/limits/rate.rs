@@ -43,13 +43,14 @@ impl Rate {
         Self { count, is_per_minute, burst: count }
     }
 
-    /// Sets how many may happen at once after a pause. 0 counts as 1.
+    /// Sets the burst: the number that is allowed at once after a pause. 0 counts as 1.
     #[must_use]
     pub const fn with_burst(self, burst: u32) -> Self {
         Self { burst: if burst == 0 { 1 } else { burst }, ..self }
     }
 
-    /// How a bucket with this rate fills, in the time of [`now`].
+    /// The refill interval and the capacity of a token bucket with this rate. Times are nanoseconds, as [`now`] returns
+    /// them.
     #[inline]
     pub(crate) fn refill(self) -> Refill {
         let per = if self.is_per_minute { 60_000_000_000 } else { 1_000_000_000 };
@@ -106,7 +107,7 @@ mod tests {
 
     use super::*;
 
-    /// How many of `tries` at `now` are let through.
+    /// Tries `tries` times to take a token at the time `now`, and returns how many tries succeed.
     fn taken(bucket: &mut Bucket, rate: Rate, now: u64, tries: u32) -> u32 {
         (0..tries).map(|_| u32::from(bucket.take(rate.refill(), 1, now).is_ok())).sum()
     }

@@ -30,8 +30,8 @@ pub struct RateLimits {
     /// be a whole server. For the app of one user, 100 a second with bursts of 1,000 are plenty.
     pub messages: Option<Rate>,
     /// How often one socket may be refused before the server closes it with 1008. Default: 10 a second, bursts of
-    /// 1,000. That is enough for a client that retries its joins as `phoenix.js` does, but not for one that ignores
-    /// refusals. `None`: the server does not close it.
+    /// 1,000. That is enough for a client that retries its joins as `phoenix.js` does, but not for a client that
+    /// ignores refusals. With `None`, the server never closes a socket because of refusals.
     pub refusals: Option<Rate>,
     /// Calls of the [HTTP API](crate::Endpoint::with_api) on one node; each message of a batch counts as one, and calls
     /// without the key do not count. Default: 10,000 a second. Beyond it the server answers 429 with `Retry-After`.

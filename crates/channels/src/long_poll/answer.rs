@@ -16,10 +16,10 @@ use crate::over_http::cors::{JSON, Response, bare};
 #[repr(u16)]
 pub(super) enum Status {
     Ok = 200,
-    /// No message for the client came within the window.
+    /// No message for the client arrived while the poll waited (`LongPollOptions::window`).
     Nothing = 204,
     Forbidden = 403,
-    /// One of the client's messages was not accepted. It and those behind it are dropped.
+    /// One of the client's messages was not accepted. That message and the later ones of the POST are dropped.
     Timeout = 408,
     /// There is no such session.
     Gone = 410,
@@ -34,7 +34,8 @@ impl Serialize for Status {
 /// The response to a poll. The fields have Phoenix's order.
 #[derive(Serialize)]
 pub(super) struct Polled<'a> {
-    /// How the messages encode binary data; sent only to clients that asked for it.
+    /// How the response encodes binary messages. Only clients that have selected an encoding with `_wingbeat_binary`
+    /// get this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) binary: Option<&'a str>,
     /// How many messages the session has sent so far; only for clients that acknowledge messages with `cursor`.
@@ -45,8 +46,9 @@ pub(super) struct Polled<'a> {
     pub(super) token: &'a str,
 }
 
-/// Text messages are strings. Binary messages are `{"binary": "<base64>"}` if `marks_bytes` is set. Otherwise they are
-/// strings of base64, for clients that decode every string that does not begin like JSON.
+/// The messages of a response, as a JSON array. Text messages are strings. Binary messages are `{"binary": "<base64>"}`
+/// if `marks_bytes` is set. Otherwise they are strings of base64, for clients that decode every string that does not
+/// begin like JSON.
 pub(super) struct Messages<'a> {
     pub(super) messages: &'a [OwnedMessage],
     pub(super) marks_bytes: bool,
@@ -89,9 +91,9 @@ pub(super) fn failed(status: StatusCode) -> Response {
     bare(status, ResponseBody::default())
 }
 
-/// Refuses a session as `refusal` refuses a WebSocket, with the same status and header fields. Phoenix clients read
-/// only the body: `{"status":403}` means that they are not allowed, anything else that they should try again. As in
-/// Phoenix, a plain 403 has the HTTP status 200.
+/// Refuses a session with the status and header fields of `refusal`, the response that a WebSocket would get. Phoenix
+/// clients read only the body: `{"status":403}` means that they are not allowed, and anything else that they should try
+/// again. As in Phoenix, a plain 403 has the HTTP status 200.
 pub(super) fn refused(refusal: http::Response<Bytes>) -> Response {
     let (mut head, body) = refusal.into_parts();
     let mut response = if head.status == StatusCode::TOO_MANY_REQUESTS || head.status.is_server_error() {

@@ -1,9 +1,9 @@
-//! The handler of a session's connection. It wraps the socket's handler, which need not know about long polling. Every
-//! callback of [`Handler`] must be forwarded here, except for Pings, or the socket would miss it.
+//! The handler of a session's connection. It wraps the socket's handler, which need not know about long polling. This
+//! wrapper must forward every callback of [`Handler`] except for Pings, or the socket would miss the callback.
 //!
-//! Clients that poll send no heartbeats, whose replies tell other clients their positions in histories. In a quiet topic,
-//! such a client would keep an old position, and be told of a gap when it comes back. So it is told its positions from
-//! time to time while it polls.
+//! Other clients get their positions in histories in the replies to their heartbeats, but long-poll clients send no
+//! heartbeats. In a quiet topic, such a client would keep an old position, and get a gap when it reconnects. So the
+//! server sends a long-poll client its positions from time to time while it polls.
 
 use std::any::Any;
 use std::sync::Weak;
@@ -27,8 +27,8 @@ struct Part {
     is_final: bool,
 }
 
-/// Tells the session which messages were accepted, and the table of sessions when the connection has ended. Does not
-/// pass on Pings, because they come from [`Session`], not from the client.
+/// Reports to the session which messages were accepted, and to the table of sessions when the connection has ended.
+/// Does not forward Pings, because they come from [`Session`], not from the client.
 pub(crate) struct SessionHandler {
     pub(super) handler: Box<dyn Handler>,
     pub(super) sessions: Weak<Sessions>,
@@ -38,13 +38,15 @@ pub(crate) struct SessionHandler {
     pub(super) runtime: Handle,
     /// Whether a worker has opened the connection.
     pub(super) is_open: bool,
-    /// The message that arrives in fragments now is being handled.
+    /// Whether the fragments of the current message are passed to the handler. `false` between messages, and for a
+    /// message that is skipped.
     pub(super) is_in_message: bool,
     /// `None` for raw handlers.
     pub(super) socket: Option<PolledSocket>,
 }
 
-/// A socket with channels, and when its client is told its positions in histories.
+/// The state with which a session of a socket with channels sends the client its positions in histories, once in each
+/// `interval`.
 pub(super) struct PolledSocket {
     pub(super) hooks: SocketHooks,
     pub(super) interval: Duration,
@@ -58,7 +60,8 @@ impl SessionHandler {
         handler.downcast_ref()
     }
 
-    /// Passes on a message or a part of one, unless its POST has given it up.
+    /// Passes a message or a fragment to the socket's handler, unless the message's POST has stopped waiting for it or
+    /// the session has ended.
     fn pass_on(&mut self, part: Part, cx: &mut Context<'_>, handle: impl FnOnce(&mut dyn Handler, &mut Context<'_>)) {
         let Some(session) = self.session.upgrade() else { return };
         if part.is_first {
@@ -77,7 +80,8 @@ impl SessionHandler {
         }
     }
 
-    /// The Close may wait behind many messages, but POSTs must be refused from now on.
+    /// If the connection is closing, makes the session refuse further POSTs. This cannot wait until the session reads
+    /// the Close frame, which may be queued behind many messages.
     fn note_closing(&mut self, cx: &Context<'_>) {
         if !cx.is_open()
             && let Some(session) = self.session.upgrade()
@@ -107,7 +111,8 @@ impl Handler for SessionHandler {
         self.pass_on(WHOLE, cx, |handler, cx| handler.handle_unchecked_text(text, cx));
     }
 
-    /// The session sends a Ping whenever the client polls.
+    /// Sends the client its positions in histories if they are due. A Ping shows that the client is still there: the
+    /// session sends one whenever the client polls.
     fn handle_ping(&mut self, _: &[u8], cx: &mut Context<'_>) {
         if let Some(socket) = &mut self.socket
             && socket.sent_at.elapsed() >= socket.interval

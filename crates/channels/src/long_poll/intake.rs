@@ -1,29 +1,31 @@
-//! Counts the client's messages on their way from a POST to the handler. The status of a POST must say what became of
-//! them, but a message cannot be taken out of the connection again. So the handler asks here before each one, and skips
-//! those that were given up.
+//! Counts the client's messages on their way from a POST to the handler. The status of a POST must report whether its
+//! messages were handled, but a message that is written to the connection cannot be taken back. So the handler checks
+//! the [`Intake`] before each message, and skips the messages that a POST has reported as dropped.
 
 use std::task::{Context, Poll, Waker};
 
 use parking_lot::{Mutex, MutexGuard};
 
-/// The messages of one session that its handler has not accepted yet. Only one POST at a time uses this.
+/// Counts the messages of one session that its handler has not accepted yet. Only one POST at a time uses the intake.
 #[derive(Default)]
 pub(super) struct Intake(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// The oldest messages in the connection, whose POSTs were answered with 408.
+    /// The number of messages that the handler must skip, because their POSTs were answered with 408. They are the
+    /// oldest messages in the connection.
     given_up: u32,
-    /// The messages behind these, including the one that is being handled.
+    /// The number of messages that a POST still waits for, including the one that is being handled. In the connection,
+    /// they follow those counted in `given_up`.
     pending: u32,
     is_handling: bool,
-    /// No further message is accepted.
+    /// Whether the session accepts no further messages.
     has_ended: bool,
-    /// The POST that waits.
+    /// Wakes the POST that waits for its messages to be accepted.
     waker: Option<Waker>,
 }
 
-/// For a POST.
+/// The methods that a POST calls.
 impl Intake {
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock()
@@ -35,7 +37,7 @@ impl Intake {
 
     /// Counts the message that `send` writes to the connection.
     pub(super) fn add<E>(&self, send: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
-        // The worker may handle it before `send` returns.
+        // Count the message first, because the worker may handle it before `send` returns.
         self.state().pending += 1;
         send().inspect_err(|_| self.state().pending -= 1)
     }
@@ -58,12 +60,13 @@ impl Intake {
         Poll::Pending
     }
 
-    /// Accepts no further message. The handler may be in the middle of one on another thread, and finishes it.
+    /// Makes the session accept no further message. If the handler is handling a message on another thread, it still
+    /// finishes that message.
     pub(super) fn close(&self) {
         self.change(|state| state.has_ended = true);
     }
 
-    /// Gives up the messages that the handler has not begun with: it never gets them. Returns their number.
+    /// Cancels the messages that the handler has not begun to handle: the handler will skip them. Returns their number.
     pub(super) fn give_up(&self) -> usize {
         let mut state = self.state();
         let waiting = state.pending - u32::from(state.is_handling);
@@ -74,9 +77,10 @@ impl Intake {
     }
 }
 
-/// For the handler.
+/// The methods that the session's handler calls.
 impl Intake {
-    /// The next message has arrived. If this returns `true`, handle it and call [`end_message`](Self::end_message).
+    /// Call this when the next message reaches the handler. After `true`, handle the message and call
+    /// [`end_message`](Self::end_message). After `false`, skip the message.
     pub(super) fn begin_message(&self) -> bool {
         let mut state = self.state();
         if state.given_up > 0 {
@@ -87,7 +91,7 @@ impl Intake {
         state.is_handling
     }
 
-    /// The message was handled. If it was not accepted, no later one is.
+    /// Call this after a message was handled. If the message was not accepted, the session accepts no later message.
     pub(super) fn end_message(&self, is_accepted: bool) {
         self.change(|state| {
             state.is_handling = false;
@@ -96,7 +100,8 @@ impl Intake {
         });
     }
 
-    /// The connection is closing. The client may still poll its last messages.
+    /// Call this when the connection is closing. The session accepts no further message, but the client may still poll
+    /// its last messages.
     pub(super) fn handle_end(&self) {
         self.change(|state| (state.has_ended, state.is_handling) = (true, false));
     }

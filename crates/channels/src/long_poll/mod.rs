@@ -46,16 +46,16 @@ use crate::token::Tokens;
 /// The header field with the session's token, which clients send since Phoenix 1.8.10.
 const TOKEN_HEADER: &str = "x-phoenix-longpoll-token";
 
-/// The parameter in which some clients send how many messages they have received. The prefix keeps it apart from the
-/// application's own parameters.
+/// The query parameter in which some clients send how many messages they have received. The prefix keeps it apart from
+/// the application's own parameters.
 const CURSOR: &str = "_wingbeat_cursor";
 
-/// The parameter in which clients that send [`CURSOR`] select how they get binary messages. The default is plain
-/// base64, which old versions of these clients expect. With [`OBJECT`], the response has the same parameter, and every
-/// string in it is a text message.
+/// The query parameter in which clients that send [`CURSOR`] select how they get binary messages. The default is plain
+/// base64, which old versions of these clients expect. With the value [`OBJECT`], the response repeats that value in
+/// its field `binary`, and every string among its messages is a text message.
 const BINARY: &str = "_wingbeat_binary";
 
-/// Binary messages are sent as `{"binary": "<base64>"}`.
+/// The value of `BINARY` that selects binary messages in the form `{"binary": "<base64>"}`.
 const OBJECT: &str = "object";
 
 /// A socket that is mounted for long polling.
@@ -110,7 +110,7 @@ impl Polling {
     fn find(&self, request: &Request, params: &Params) -> Option<(Arc<Session>, String)> {
         let token = request.header(TOKEN_HEADER).or_else(|| params.get("token"))?;
         let session = self.sessions.find(&self.tokens, token, self.options.max_age)?;
-        // This is the span of the request.
+        // Add the socket id to the current span, which is the span of this HTTP request.
         Span::current().record("socket_id", session.name.socket_id.as_deref());
         Some((session, token.to_owned()))
     }
@@ -172,8 +172,8 @@ impl Polling {
     async fn publish(&self, request: &Request, params: &Params, body: RequestBody) -> Response {
         let Some((session, _)) = self.find(request, params) else { return answer::status(Status::Gone) };
         let begun_at = Instant::now();
-        // Wait before reading the body, so that a session has only one body in memory, however many requests the client
-        // sends.
+        // Wait for the session's earlier POSTs before reading the body. A session then has only one body in memory,
+        // however many requests the client sends.
         let Some(permit) = session.post_permit(self.options.window).await else {
             return answer::status(Status::Timeout);
         };
@@ -228,7 +228,7 @@ impl Polling {
 }
 
 /// Removes the token of an ended session from the query, so that the application does not get it. The application may
-/// have a parameter of its own with the same name, which stays: clients append the session's token after it.
+/// have its own parameter named `token`, which stays: clients append the session's token as a second parameter.
 fn forget_token(request: &mut Request, token: &str) -> Result<Params, ParamsError> {
     forget(request, |pair| pair.strip_prefix("token=") == Some(token))
 }
@@ -238,7 +238,8 @@ fn is_ours(pair: &str) -> bool {
     [CURSOR, BINARY].contains(&pair.split('=').next().unwrap_or_default())
 }
 
-/// Removes parameters from the query. If the URI has a scheme and host, they stay.
+/// Removes from the request's query each `name=value` pair for which `is_forgotten` returns `true`, and returns the
+/// remaining parameters. The rest of the URI stays, including a scheme and host.
 fn forget(request: &mut Request, is_forgotten: impl Fn(&str) -> bool) -> Result<Params, ParamsError> {
     let mut parts = request.head.uri.clone().into_parts();
     let query = request.head.uri.query().unwrap_or_default();

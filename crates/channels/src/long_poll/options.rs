@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use wingbeat_transport::{CheckOrigin, SocketOptions};
 
-/// The slowest link on which a session outlasts a large response, in bytes per second.
+/// The lowest speed, in bytes per second, at which a client can download a large response without its session timing
+/// out.
 const MIN_BYTES_PER_SECOND: u64 = 2_000;
 
-/// The longest time for one body, in either direction. A message on a WebSocket may take as long.
+/// The longest time for the transfer of one request body or response body. A message on a WebSocket has the same limit.
 const MAX_TRANSFER_TIME: Duration = Duration::from_secs(5 * 60);
 
 /// How long a response of this size may take to arrive. `None` if that is less than a second.
@@ -37,10 +38,10 @@ pub struct LongPollOptions {
     /// poll the session's last messages. After a large response, the server first waits as long as the response takes
     /// at 2,000 bytes per second, but at most 5 min.
     pub window: Duration,
-    /// The largest body of a POST, in bytes. Default: 8,000,000. Beyond it: 400.
+    /// The largest body of a POST, in bytes. Default: 8,000,000. The server answers a larger POST with 400.
     pub max_body_bytes: usize,
     /// How long the client may send nothing in the middle of a body. Default: 15 s. The whole body may take 5 min, or
-    /// this time if it is longer. Beyond either limit: 400.
+    /// this time if it is longer. Beyond either limit, the server answers 400.
     pub body_timeout: Duration,
     /// The number of lines of a body that are read. Default: 100, the most that `phoenix.js` sends. The rest is
     /// dropped, and the status is 408.
@@ -113,13 +114,13 @@ impl LongPollOptions {
     pub(crate) fn socket_options(&self, options: &SocketOptions) -> SocketOptions {
         let mut options = options.clone();
         options.idle_timeout = Some(self.idle_timeout());
-        // The stream in memory would answer Pings even if the client is gone.
+        // Keep-alive Pings are useless, because the session's stream in memory answers them even if the client is gone.
         options.keep_alive = None;
         options.with_reading_during_bursts()
     }
 
-    /// How often a client that polls is told its positions in histories. With the default window this is as often as
-    /// other clients send heartbeats.
+    /// How often the server sends a long-poll client its positions in histories. With the default `window`, this is as
+    /// often as other clients send heartbeats.
     pub(super) fn position_interval(&self) -> Duration {
         self.window * 3
     }
@@ -129,7 +130,7 @@ impl LongPollOptions {
         self.body_timeout.max(MAX_TRANSFER_TIME)
     }
 
-    /// Silence after which a session ends.
+    /// How long a client may send no request before its session ends.
     pub(super) fn idle_timeout(&self) -> Duration {
         self.window * 3 / 2
     }

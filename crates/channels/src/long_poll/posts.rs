@@ -18,10 +18,11 @@ use super::answer::Status;
 use super::batch::Frame;
 use crate::header_parts::header_parts;
 
-/// The number of POSTs that a session remembers. A client sends one POST at a time, but a copy can be delayed.
+/// The number of POSTs that a session remembers. A client sends one POST at a time, but a repeat of an older POST can
+/// arrive late.
 const MAX_POSTS: usize = 4;
 
-/// How long a body counts as a repeat. Clients give up on a request after 20 s.
+/// How long after a POST an identical body counts as a repeat of that POST. Clients give up on a request after 20 s.
 const MAX_AGE: Duration = Duration::from_secs(30);
 
 /// Identifies a POST. A repeat of the POST has the same value.
@@ -32,8 +33,9 @@ pub(super) enum PostId {
 }
 
 impl PostId {
-    /// The number is a parameter of the field `Accept`, as in `application/json; post=7`. With a number in the URL, a
-    /// page of another origin would need a CORS preflight for each POST.
+    /// Identifies a POST by the number that its client has given it, or else by the hash of its body. The number is a
+    /// parameter of the header field `Accept`, as in `application/json; post=7`. With a number in the URL, a page of
+    /// another origin would need a CORS preflight for each POST.
     pub(super) fn of(headers: &HeaderMap, body: &[u8]) -> Self {
         let number = || {
             let mut parameters = header_parts(headers.get(ACCEPT)?, b';');
@@ -47,7 +49,7 @@ impl PostId {
 /// One POST whose body has been read.
 pub(super) struct Post<'a> {
     pub(super) id: PostId,
-    /// When its head arrived.
+    /// When the head of the HTTP request arrived.
     pub(super) begun_at: Instant,
     pub(super) frames: &'a [Frame<'a>],
 }
@@ -57,7 +59,7 @@ pub(super) struct Posts {
     /// `None` for a raw handler, whose messages have no refs.
     serializer: Option<Arc<dyn Serializer>>,
     highest_number: u64,
-    /// The newest is last.
+    /// The remembered POSTs, the newest last.
     recent: VecDeque<Seen>,
 }
 
@@ -73,16 +75,18 @@ impl Posts {
         Self { serializer, highest_number: 0, recent: VecDeque::new() }
     }
 
-    /// Returns how many frames at the end of `post` must be sent. The caller keeps this number up to date, so that a
-    /// repeat continues where its original has stopped.
+    /// Returns how many frames at the end of `post` must be sent. The caller lowers this number as it sends frames, so
+    /// that a repeat of the POST continues where the original has stopped.
     ///
     /// # Errors
-    /// The status for a repeat that a newer POST has overtaken. Its frames would be out of order, so none is sent.
+    /// `post` is a repeat, and a newer POST has arrived before it. Its frames would be out of order, so none is sent.
+    /// The error is the status for the response.
     pub(super) fn begin(&mut self, post: &Post<'_>) -> Result<&mut usize, Status> {
         let mut original = self.recent.iter().rposition(|seen| seen.id == post.id);
         match post.id {
             PostId::Number(number) if original.is_none() && number.get() <= self.highest_number => {
-                // The client has sent a later POST, so it has seen this one succeed.
+                // This POST is too old to be remembered. The client has sent a later POST, which it does only after
+                // this one has succeeded.
                 return Err(Status::Ok);
             }
             PostId::Number(number) => self.highest_number = self.highest_number.max(number.get()),
@@ -106,8 +110,9 @@ impl Posts {
         Ok(&mut self.recent.back_mut().expect("the POST is the newest").unsent)
     }
 
-    /// Whether a client would never send these frames a second time on purpose, because each has a ref. Heartbeats
-    /// alone do not count: simple clients give them all the same ref, and a repeat does no harm.
+    /// Whether an identical body must be a repeat: a client never sends the same frames twice on purpose if each has a
+    /// ref. Returns `false` for a body of only heartbeats, because simple clients give all heartbeats the same ref, and
+    /// handling a heartbeat twice does no harm.
     fn is_unique(&self, frames: &[Frame<'_>]) -> bool {
         let Some(serializer) = &self.serializer else { return false };
         let (mut scratch, mut has_push) = (Vec::new(), false);
@@ -119,7 +124,7 @@ impl Posts {
             message.is_ok_and(|message| {
                 let name = (message.topic.as_str(), message.event.as_str());
                 has_push |= name != (Some(events::PHOENIX), Some(events::HEARTBEAT));
-                // A binary frame has no null, so it has an empty ref instead.
+                // The binary format cannot express a null ref, so an empty ref counts as no ref, too.
                 !message.message_ref.is_null() && !message.message_ref.to_text().is_empty()
             })
         });

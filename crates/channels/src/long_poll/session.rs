@@ -1,11 +1,11 @@
 //! One session: a connection in memory, whose messages the client gets by polling.
 //!
-//! Messages stay here until the client has received them. Some clients confirm them with the next poll: its
-//! `_wingbeat_cursor` is the number of messages received so far. For all others, messages count as received when the
-//! response has been written. If a response was never written, because the client had disconnected, the next poll gets
-//! its messages again.
+//! The session keeps each message until the client has received it. Some clients confirm messages with the next poll:
+//! its `_wingbeat_cursor` is the number of messages received so far. For all other clients, messages count as received
+//! when the response has been written. If a response was never written, because the client had disconnected, the next
+//! poll gets its messages again.
 //!
-//! In the other direction, only one POST at a time may send messages, so that those of two requests do not mix.
+//! In the other direction, only one POST at a time may send messages, so that the messages of two requests do not mix.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -34,12 +34,12 @@ pub(super) struct Session {
     client: MemoryClient,
     delivery: Mutex<Delivery>,
     pub(super) intake: Intake,
-    /// Locked by one POST at a time.
+    /// The session's latest POSTs. A POST holds this lock while it reads its body and sends its messages.
     posts: tokio::sync::Mutex<Posts>,
     pub(super) name: Box<ClientName>,
 }
 
-/// The client of a session in the log.
+/// The fields that identify the client of a session in the log.
 pub(super) struct ClientName {
     pub(super) peer: Peer,
     pub(super) socket_id: Option<Box<str>>,
@@ -51,7 +51,7 @@ struct Delivery {
     poll: u64,
     /// The number of messages that were sent in responses so far.
     cursor: u64,
-    /// The newest of these messages, which the client may not have received yet.
+    /// The messages that were sent in responses, but that the client may not have received yet.
     unacknowledged: VecDeque<OwnedMessage>,
     bytes: usize,
 }
@@ -59,7 +59,8 @@ struct Delivery {
 /// Allows one POST to send messages to the session. The next POST waits until this is dropped.
 pub(super) struct PostPermit<'a>(AsyncMutexGuard<'a, Posts>);
 
-/// Tells the connection when a poll has ended, also if its client has closed the request.
+/// A guard that reports the end of a poll to the connection when it is dropped. It therefore also works if the client
+/// cancels the request.
 struct OpenPoll<'a> {
     session: &'a Session,
     poll: u64,
@@ -81,7 +82,7 @@ pub(super) struct Batch {
 }
 
 impl Delivery {
-    /// The first `cursor` messages have arrived.
+    /// Drops the stored messages that the client has received: the first `cursor` messages of the session.
     fn acknowledge(&mut self, cursor: u64) {
         while self.cursor - (self.unacknowledged.len() as u64) < cursor
             && let Some(message) = self.unacknowledged.pop_front()
@@ -124,8 +125,9 @@ impl Session {
         self.client.is_over() && self.delivery().unacknowledged.is_empty()
     }
 
-    /// Returns the messages for the client as soon as there are any. Returns none if nothing comes within `window`, if
-    /// the session ends, or if another poll comes. Cancel-safe: the next poll gets the messages that were not returned.
+    /// Returns the messages for the client as soon as there are any. Returns an empty batch if no message arrives
+    /// within `window`, if the session ends, or if a newer poll begins. Cancel-safe: the next poll gets the messages
+    /// that were not returned.
     pub(super) async fn poll(&self, cursor: Option<u64>, window: Duration) -> Batch {
         let (poll, old_cursor) = {
             let mut delivery = self.delivery();
@@ -139,8 +141,8 @@ impl Session {
             (delivery.poll, cursor.map_or(acknowledged, |cursor| cursor.min(delivery.cursor)))
         };
         let _open = OpenPoll { session: self, poll };
-        // A poll shows that the client is there, both when it begins and when it ends. The Ping restarts the idle
-        // timeout.
+        // A poll shows that the client is alive, both when it begins and when it ends. So at both times, a Ping
+        // restarts the connection's idle timeout.
         let _ = self.client.ping();
         self.client.set_transfer(None);
         let batch = timeout(window, poll_fn(|cx| self.poll_batch(poll, cx))).await;
@@ -177,7 +179,7 @@ impl Session {
         }
     }
 
-    /// The first `cursor` messages have arrived.
+    /// Drops the stored messages that the client has received: the first `cursor` messages of the session.
     pub(super) fn acknowledge(&self, cursor: u64) {
         let mut delivery = self.delivery();
         delivery.acknowledge(cursor);
@@ -193,8 +195,8 @@ impl Session {
         }
     }
 
-    /// Frees the messages of a session that was removed, although its requests may still refer to it. These requests
-    /// end, and deliver nothing more.
+    /// Frees the messages of a session that was removed from the table. Running requests may still hold the session;
+    /// they end, and deliver nothing more.
     pub(super) fn abort(&self) {
         self.intake.close();
         let mut delivery = self.delivery();
@@ -209,9 +211,11 @@ impl Session {
         timeout(window, self.posts.lock()).await.ok().map(PostPermit)
     }
 
-    /// Runs beside a POST, so that it succeeds on a slow link. It restarts the idle timeout while the body arrives. If
-    /// the client still receives a response, it also makes the worker read the POST's messages although much output is
-    /// queued: the client cannot fetch that output before the POST times out.
+    /// Runs concurrently with a POST, so that the POST succeeds on a slow link. It restarts the idle timeout while the
+    /// body arrives.
+    ///
+    /// If the client is still downloading a response, this also makes the worker read the POST's messages although much
+    /// output is queued. The client could not fetch that output before the POST times out.
     pub(super) async fn keep_post_alive(&self, window: Duration) -> Infallible {
         loop {
             tokio::time::sleep(window / 4).await;
@@ -220,9 +224,9 @@ impl Session {
         }
     }
 
-    /// Sends the frames of `post` to the connection in order, and waits until its handler has accepted them. After any
-    /// status but [`Status::Ok`], the frames that it has not accepted are dropped. If `post` repeats an earlier one, no
-    /// frame is handled a second time, even if the earlier call was cancelled.
+    /// Sends the frames of `post` to the connection in order, and waits until the connection's handler has accepted
+    /// them. After any status but [`Status::Ok`], the frames that the handler has not accepted are dropped. If `post`
+    /// repeats an earlier POST, no frame is handled a second time, even if the earlier call was cancelled.
     pub(super) async fn publish(&self, mut permit: PostPermit<'_>, post: &Post<'_>, window: Duration) -> Status {
         if self.intake.has_ended() || self.client.closed().is_some() {
             return Status::Gone;
@@ -244,12 +248,14 @@ impl Session {
             _ = timeout(window, publish) => {}
         }
         let given_up = self.intake.give_up();
-        // Frames of an earlier POST that was cancelled may be among them.
+        // `given_up` may include frames of an earlier POST that was cancelled, so limit the count to the frames of this
+        // POST.
         *unsent = post.frames.len().min(*unsent + given_up);
         if given_up > 0 || *unsent > 0 { Status::Timeout } else { Status::Ok }
     }
 
-    /// Waits until there is space. This may take several attempts, because the Ping of a poll can take the space first.
+    /// Sends `message` to the connection as soon as the connection has space. This may take several attempts, because
+    /// the Ping of a poll can take the space first.
     async fn send(&self, message: Message<'_>) -> Result<(), SendError> {
         loop {
             poll_fn(|cx| self.client.poll_ready(cx)).await?;
@@ -260,8 +266,9 @@ impl Session {
         }
     }
 
-    /// Waits until all messages are accepted, and the next poll gets their replies together: then the Pong arrives. It
-    /// need not arrive if too many messages wait for the next poll.
+    /// Waits until the handler has accepted all messages and their immediate replies are queued, so that the next poll
+    /// gets these replies together. The Pong to a Ping behind the messages shows this. The wait ends without the Pong
+    /// if too many messages are queued for the next poll.
     async fn wait_for_replies(&self) -> Result<(), SendError> {
         let ping = self.client.ping()?;
         poll_fn(|cx| self.client.poll_taken(ping, cx)).await?;
@@ -287,7 +294,7 @@ mod tests {
         (stream, Arc::new(Session::new(client, None)))
     }
 
-    /// Sends messages from the connection.
+    /// Writes text messages for the client, as the session's worker would.
     async fn send_texts(stream: &mut MemoryStream, texts: &[&str]) {
         for text in texts {
             stream.write_all(EncodedMessage::text(text).as_frame()).await.expect("space");
@@ -424,7 +431,8 @@ mod tests {
         assert_eq!(begun.elapsed(), WINDOW, "at once");
     }
 
-    /// An idle session takes this much memory, besides its connection, the client in memory and an entry in the table.
+    /// Checks the memory of an idle session, without its connection, the buffers of its `MemoryClient`, and its entry
+    /// in the table of sessions.
     #[test]
     #[cfg(target_os = "linux")]
     fn a_session_is_small() {

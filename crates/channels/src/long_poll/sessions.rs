@@ -1,5 +1,5 @@
 //! The table of a mount's sessions, and the tokens by which they are found. A session exists only in this process, so
-//! all requests of a client must reach the same one.
+//! all requests of a client must reach the same process.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -28,7 +28,8 @@ pub(super) type SessionId = u128;
 
 /// The sessions of one mount.
 pub(super) struct Sessions {
-    /// A random name for this table. Tokens contain it, so they show where a session is.
+    /// A random name for this table. Session tokens contain the name, so a token of another node or mount is
+    /// recognized.
     node: String,
     shards: [Mutex<HashMap<SessionId, Arc<Session>>>; SHARDS],
     workers: WorkerRotation,
@@ -73,7 +74,7 @@ impl Sessions {
     }
 
     /// Opens a session for the client that sent `request`, and returns its id. Sessions are spread evenly over the
-    /// workers. The client is told its positions in histories once in each `position_interval`.
+    /// workers. The server sends the client its positions in histories once in each `position_interval`.
     pub(super) fn open(
         self: &Arc<Self>,
         request: &Request,
@@ -123,7 +124,8 @@ impl Sessions {
         });
     }
 
-    /// Removes a session with all its messages. A task does this, because the caller may hold a lock of the session.
+    /// Removes a session with all its messages, because a memory budget of the server is used up. The removal runs in a
+    /// task, because the caller may hold a lock of the session.
     fn end_for_budget(sessions: &Weak<Self>, id: SessionId, limit: &'static str, runtime: &Handle) {
         let Some(sessions) = sessions.upgrade() else { return };
         runtime.spawn(async move {
@@ -137,7 +139,7 @@ impl Sessions {
 
     pub(super) fn remove(&self, id: SessionId) {
         let session = self.shard(id).remove(&id);
-        // Drop the session after the lock was released, because this wakes its worker.
+        // Drop the session only after the lock was released, because dropping it wakes the session's worker.
         drop(session);
     }
 }

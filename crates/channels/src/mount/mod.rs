@@ -85,7 +85,8 @@ impl Mounted {
         let telemetry = endpoint.telemetry().clone();
         let rates = options.rate_limits.clone().unwrap_or_else(|| rate_limits.clone());
         let limits = Limits::new(rates, options.max_connections_per_id);
-        // Leaves space for topics that the client has left recently: three times as many as it may have joined.
+        // The rate limit buckets of a topic outlive its channel. So allow buckets for four times as many topics as a
+        // client may join: the joined ones, and those that it has left recently.
         let max_buckets =
             options.max_channels_per_transport.saturating_mul(4).saturating_mul(routes.max_buckets_per_topic());
         let limits_messages = limits.rates.messages.is_some() || routes.are_limited();
@@ -186,7 +187,8 @@ impl Mounted {
         connected
     }
 
-    /// Call this for every request, before any check.
+    /// Logs the request, and starts the endpoint's `PubSub` if it has not started yet. Call this for every request,
+    /// before any check.
     fn note(&self, request: &Request) {
         self.endpoint.pubsub().start(&request.workers);
         note_request(self.options.transport_log, request, &self.telemetry.redaction);
@@ -212,14 +214,14 @@ impl Mounted {
     /// dry run).
     fn note_limit(&self, limit: Limit, socket_id: Option<&str>) -> bool {
         let is_dry = self.limits.rates.dry_run;
-        // The span of the request has the client's address.
+        // The line needs no `peer` field, because the span of the request has the client's address.
         self.limits.log(limit, None, None::<&str>, socket_id.map(logged_id));
         self.telemetry.note_limit(&ObservedLimit { connection: None, limit, topic: None, event: None, is_dry });
         is_dry
     }
 
-    /// Checks a request before the application's `connect` runs. An error is the status of an empty response. Removes a
-    /// token among the subprotocols from the request.
+    /// Checks a request before the application's `connect` runs. The error is the status for a response without a body.
+    /// If the client has sent an auth token as a subprotocol, removes the token from the request.
     fn check(&self, request: &mut Request) -> Result<Checked, StatusCode> {
         // Over HTTP/1.1 the method is GET, over HTTP/2 it is an extended CONNECT (RFC 8441 §5).
         if request.head.method != Method::GET && request.protocol().is_none() {
@@ -243,7 +245,8 @@ impl Mounted {
         params: &Params,
         auth_token: Option<String>,
     ) -> ConnectInfo<A> {
-        // The session hook may check the login, so the time is taken before it runs.
+        // Take the time of the login before the session hook runs. The hook may check the login, and a logout during
+        // that check must count as later than the login.
         let login_time = request.head.extensions.get().copied().unwrap_or_else(LoginTime::now);
         forget_tokens(&mut request.head.headers);
         let headers = &request.head.headers;
@@ -254,7 +257,7 @@ impl Mounted {
         ConnectInfo { endpoint, head, peer_addr, scheme, path_params, auth_token, session, values, login_time }
     }
 
-    /// The serializer for a client's `vsn`.
+    /// The serializer for the protocol version in a client's parameter `vsn`.
     fn choose(&self, vsn: Option<&Param>) -> Option<SerializerId> {
         let version = match vsn {
             None => Ok(Version::DEFAULT),
@@ -300,8 +303,8 @@ fn accept(head: &Parts, subprotocol: Option<&str>, handler: Box<dyn Handler>, op
     {
         return respond(StatusCode::BAD_REQUEST, &why);
     }
-    // This also refuses requests that Phoenix accepts although RFC 6455 forbids them: an invalid key, two hosts, a
-    // body.
+    // `Handshake::parse` also refuses requests that Phoenix accepts although RFC 6455 forbids them: those with an
+    // invalid key, two hosts, or a body.
     match Handshake::parse(head).and_then(|request| Upgrade::accept(request, subprotocol, handler, options)) {
         Ok(upgrade) => Answer::Upgrade(upgrade),
         Err(error) => respond(StatusCode::BAD_REQUEST, &error.to_string()),

@@ -21,13 +21,13 @@ use crate::socket::{Socket, Transport};
 use crate::sse::{self, IsSse, OneLineJson, SseMount};
 
 impl<S: Socket> SocketMount<S> {
-    /// The same socket for long polling, if the options enable it.
+    /// Creates the mount that serves this socket by long polling, if the options enable that.
     pub(crate) fn long_poll(&self) -> Option<LongPollMount> {
         let options = self.0.options.longpoll.clone()?;
         Some(LongPollMount::new(Box::new(self.clone()), options, self.0.endpoint.tokens().clone()))
     }
 
-    /// The same socket for server-sent events, if the options enable them.
+    /// Creates the mount that serves this socket by server-sent events, if the options enable them.
     pub(crate) fn sse(&self) -> Result<Option<SseMount>, Error> {
         if !self.0.options.sse {
             return Ok(None);
@@ -37,7 +37,7 @@ impl<S: Socket> SocketMount<S> {
         Ok(Some(SseMount::new(Box::new(SseOpener { mount: self.clone(), serializer, options }), S::unscope)))
     }
 
-    /// Checks the rate limit, and calls `connect`. The error is `None` if that has panicked.
+    /// Checks the rate limit, and calls `connect`. The error is `None` if `connect` has panicked.
     async fn accept(
         &self,
         mut request: Request,
@@ -80,7 +80,8 @@ impl<S: Socket> Opener for SocketMount<S> {
     }
 }
 
-/// Accepts streams of server-sent events. The body of a refusal is its payload.
+/// Accepts streams of server-sent events. If `connect` refuses a client, the refusal's payload is the body of the
+/// response.
 struct SseOpener<S: Socket> {
     mount: SocketMount<S>,
     serializer: SerializerId,
@@ -112,7 +113,8 @@ impl<S: Socket> Opener for SseOpener<S> {
     }
 }
 
-/// As in Phoenix, the error handler is only for WebSockets.
+/// The response to a refused client; `None` stands for a panic in `connect`. The mount's error handler is not called:
+/// as in Phoenix, it is only for WebSockets.
 fn response_to(refusal: Option<&Refusal>) -> Response<Bytes> {
     refusal.map_or_else(|| empty(StatusCode::INTERNAL_SERVER_ERROR), plain_response)
 }

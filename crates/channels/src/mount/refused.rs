@@ -1,5 +1,5 @@
 //! Accepts a refused connection only to close it with the reason. A browser does not show a page the status or body of
-//! a failed upgrade, but it does show the code and reason of a Close.
+//! a failed upgrade, but it does show the code and reason of a Close frame.
 
 use wingbeat_transport::{Context, Handler, Message};
 use wingbeat_websocket::CloseCode;
@@ -13,8 +13,8 @@ pub(crate) struct Refused {
 }
 
 impl Refused {
-    /// The close code is 4000 plus the HTTP status, such as 4401, 4403 or 4429. Pages read the code and the reason. The
-    /// close reason is that of the refusal, cut to the length that fits into a Close.
+    /// The close code is 4000 plus the refusal's HTTP status, such as 4401, 4403 or 4429. The close reason is the
+    /// refusal's reason, cut to the length that fits into a Close frame. Web pages read both.
     pub(crate) fn new(refusal: &Refusal) -> Self {
         let code = CloseCode::new(4000 + refusal.status().as_u16()).unwrap_or(CloseCode::POLICY);
         let reason = refusal.as_reason().unwrap_or_default();

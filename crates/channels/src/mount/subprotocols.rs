@@ -1,5 +1,5 @@
-//! Selects the subprotocol, and reads the auth token that a client may send as one. The token is a secret, so it is
-//! removed from the request before the application sees the header fields.
+//! Selects the subprotocol, and reads the auth token that a client may send as a subprotocol. The token is a secret, so
+//! it is removed from the request before the application sees the header fields.
 
 use base64::Engine;
 use base64::engine::DecodePaddingMode;
@@ -11,17 +11,19 @@ use wingbeat_base::warn_throttled;
 use crate::header_parts::header_parts;
 use crate::socket::MountOptions;
 
-/// The prefix of the token that phoenix.js sends. Despite its name, the token is in standard base64, as `btoa` encodes
-/// it.
+/// The prefix of the subprotocol in which phoenix.js sends its token. Despite the `base64url` in the prefix, the token
+/// is in standard base64, as `btoa` encodes it.
 const TOKEN_PREFIX: &str = "base64url.bearer.phx.";
 
 /// The subprotocol that is selected if the mount accepts tokens.
 const PHOENIX: &str = "phoenix";
 
-/// The page cannot tell this mistake from a network failure, so the log must name it.
+/// The warning for a client that sends a token to a mount that accepts none. To the web page, this mistake looks like a
+/// network failure, so the log must name it.
 const OPTION_IS_OFF: &str = "ignoring an auth token: to read it, set MountOptions::with_auth_token(true)";
 
-/// The result of a client's offer. It holds a token, so only tests can print it.
+/// The selected subprotocol, and the auth token that the client has sent among its subprotocols. The token is a secret,
+/// so only tests get `Debug`.
 #[derive(Default, PartialEq, Eq)]
 #[cfg_attr(test, derive(Debug))]
 pub(crate) struct Agreed {
@@ -29,9 +31,9 @@ pub(crate) struct Agreed {
     pub(crate) auth_token: Option<String>,
 }
 
-/// Selects a subprotocol. If the mount accepts tokens, also removes the token from the offer. An error is the status of
-/// an empty response: no offered subprotocol is supported, or the token is invalid. Phoenix answers 500 to an invalid
-/// token, but it is the client's mistake.
+/// Selects a subprotocol. If the mount accepts tokens, also removes the token from the offered subprotocols. The error
+/// is the status for a response without a body: 403 if no offered subprotocol is supported, or 400 if the token is
+/// invalid. Phoenix answers an invalid token with 500, although it is the client's mistake.
 pub(crate) fn agree(headers: &mut HeaderMap, options: &MountOptions) -> Result<Agreed, StatusCode> {
     let mut agreed = Agreed::default();
     if options.auth_token {
@@ -54,7 +56,7 @@ pub(crate) fn agree(headers: &mut HeaderMap, options: &MountOptions) -> Result<A
     match chosen {
         Some(chosen) => agreed.subprotocol = Some(chosen.to_owned()),
         None => {
-            // The offer is not logged, because any part of it may be a token.
+            // The offered subprotocols are not logged, because any of them may be a token.
             let expected = options.subprotocols.as_deref().unwrap_or_default();
             tracing::warn!(?expected, "a client offers none of the subprotocols of MountOptions::with_subprotocols");
             return Err(StatusCode::FORBIDDEN);
@@ -63,7 +65,8 @@ pub(crate) fn agree(headers: &mut HeaderMap, options: &MountOptions) -> Result<A
     Ok(agreed)
 }
 
-/// Removes the token from the offer and returns it, if there is exactly one. The other subprotocols stay.
+/// Removes the token from the offered subprotocols and returns it, if there is exactly one token. The other
+/// subprotocols stay.
 fn take_token(headers: &mut HeaderMap) -> Result<Option<String>, StatusCode> {
     let tokens: Vec<_> = offers(headers).filter(|offered| is_token(offered)).collect();
     if tokens.len() > 1 {
@@ -88,8 +91,8 @@ fn is_token(offered: &str) -> bool {
     offered.starts_with(TOKEN_PREFIX)
 }
 
-/// Removes everything that looks like a token from the offer, even if the mount accepts no tokens, because it is a
-/// secret.
+/// Removes everything that looks like a token from the offered subprotocols. A token is a secret, so this is done even
+/// if the mount accepts no tokens.
 pub(crate) fn forget_tokens(headers: &mut HeaderMap) {
     if !offers(headers).any(is_token) {
         return;
@@ -121,8 +124,8 @@ pub(crate) fn take_header_token(headers: &mut HeaderMap, options: &MountOptions)
     token.inspect_err(|_| warn_throttled!("ignoring an auth token: expected only ASCII in {TOKEN_HEADER}")).ok()
 }
 
-/// All offered subprotocols, even those that are not valid tokens of RFC 9110: the alphabet of `btoa` has a slash,
-/// which is not allowed there.
+/// All offered subprotocols, even those that break the `token` syntax of RFC 9110. An auth token from `btoa` can
+/// contain a slash, which that syntax does not allow.
 fn offers(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     let lines = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter();
     lines.flat_map(|line| header_parts(line, b',')).map(str::trim_ascii).filter(|offered| !offered.is_empty())

@@ -1,8 +1,8 @@
-//! Once the node has learnt of a logout, a kick or an expiry, no message of that client starts, and no join of it is
-//! accepted. [`lost_right`](OpenSocket::lost_right) is this rule.
+//! Once the node has learnt of a client's logout, kick or expiry, it handles no further message of that client, and
+//! accepts no join from it. [`lost_right`](OpenSocket::lost_right) checks this rule.
 //!
-//! The rule itself ends no channel. The event or the alarm that does so is already in the worker's inbox, behind the
-//! earlier broadcasts, which the client must still get.
+//! The check itself ends no channel. An event or an alarm does that later. It is already in the worker's inbox, behind
+//! the earlier broadcasts, which the client must still get.
 
 use wingbeat_phoenix::{Message, Outgoing, Ref, Topic, events};
 use wingbeat_transport as transport;
@@ -21,13 +21,14 @@ impl OpenSocket<'_> {
         if self.has_expired() { Some(&Reason::Expired) } else { self.client.removal(topic) }
     }
 
-    /// Gives the same rule to a channel that goes on without this socket.
+    /// Creates the `Right` with which a channel checks for a logout, a kick or an expiry by itself, when it still runs
+    /// after it has left this socket.
     pub(super) fn right(&self, topic: &Topic, instance: u32) -> Right {
         Right::new(self.client, topic, instance, self.expiry().map(|expiry| expiry.deadline))
     }
 
-    /// The application may have checked the login just before it was revoked. This can be found out only now, when a
-    /// later `disconnect` finds the worker of this socket.
+    /// Closes a new socket if its user was logged out while `connect` was checking the login. This check must wait
+    /// until the socket is open, because only from then on does a later `disconnect` reach the socket's worker.
     pub(super) fn check_login(&mut self, LoginTime(at): LoginTime, cx: &mut transport::Context<'_>) {
         let Some(id) = self.client.id.as_deref() else { return };
         match self.client.mounted.removals.check_login(id, at, &self.client.checked) {
@@ -37,8 +38,8 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Answers a message of a client that has lost its right. Only a kick needs an answer: in the other cases, the
-    /// connection is about to close.
+    /// Answers a message of a client that was kicked, was logged out or has expired. Only a kicked client needs an
+    /// answer: in the other cases, the connection is about to close.
     #[cold]
     pub(super) fn turn_away(&self, message: &Message<'_>, reason: &Reason, cx: &mut transport::Context<'_>) {
         let (Reason::Kicked, Some(topic)) = (reason, message.topic.as_str()) else { return };
@@ -54,7 +55,8 @@ impl OpenSocket<'_> {
 
     /// Carries out a kick that the node has learnt of at `time`. Afterwards the client may join again.
     pub(super) fn handle_kick(&mut self, topic: &Topic, time: u64, cx: &mut transport::Context<'_>) {
-        // The event of an earlier logout may still be on its way, and that logout must hold until then.
+        // Mark the removals up to `time` as carried out, unless an earlier logout is among them. The event of that
+        // logout may still be on its way, and the client must count as logged out until it arrives.
         if !self.client.is_logged_out() {
             self.client.checked.advance(time);
         }

@@ -17,7 +17,7 @@ use crate::telemetry::{ObservedLimit, logged_id};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Admission {
     Admitted,
-    /// It has been answered with an error, or dropped.
+    /// The message has been answered with an error, or dropped.
     Refused,
     /// Too many messages were refused, so the connection must be closed.
     TooMany,
@@ -44,7 +44,8 @@ impl OpenSocket<'_> {
         !mounted.limits_messages && mounted.options.max_waiting_bytes == usize::MAX
     }
 
-    /// Call this after a message of `bytes` was handled. A callback that waits may still hold it.
+    /// Applies backpressure after a message with the size `bytes` was handled, because a waiting callback may still
+    /// hold a large message in memory.
     #[inline]
     pub(super) fn regulate_after(&mut self, bytes: usize, cx: &mut transport::Context<'_>) {
         if bytes > SMALL_BYTES {
@@ -52,7 +53,8 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Refuses a large message if too many bytes wait already: its callback may have to wait and keep it.
+    /// Refuses a large message if the client's waiting messages would then exceed `max_waiting_bytes`. Even a message
+    /// for an idle channel can stay in memory, because its callback may have to wait.
     fn admit_large(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) -> Admission {
         let (topic, event) = (message.topic.as_str(), message.event.as_str());
         let index = topic.and_then(|topic| self.find_slot(topic));
@@ -91,8 +93,8 @@ impl OpenSocket<'_> {
         Admission::Refused
     }
 
-    /// Returns the limit that the message exceeds, and how long the client has to wait. If it exceeds none, it counts
-    /// for all limits that apply to it. Without limits no clock is read.
+    /// Returns the limit that the message exceeds, and how long the client has to wait. If the message exceeds no
+    /// limit, counts it towards all limits that apply. The clock is read only if a limit applies.
     fn exceeded_limit(&mut self, message: &Message<'_>) -> Option<(Limit, Duration)> {
         let mounted = &self.client.mounted;
         let (topic, event) = (message.topic.as_str(), message.event.as_str());
@@ -124,7 +126,7 @@ impl OpenSocket<'_> {
     }
 
     /// Like [`exceeded_limit`](Self::exceeded_limit), for the limits of the topic's route. Messages to topics that the
-    /// client has not joined are refused anyway.
+    /// client has not joined do not count, because they are refused anyway.
     fn exceeded_route_limit(&mut self, topic: &str, event: &str) -> Option<(Limit, Duration)> {
         let mounted = &self.client.mounted;
         let options = mounted.routes.options(topic)?;

@@ -11,10 +11,11 @@ use super::slots::Slots;
 use crate::refusal::Refusal;
 use crate::socket::{KeptRequest, Renewal, Socket, TypedClient};
 
-/// Checks fresh credentials, and returns the new expiry.
+/// A future that checks a client's new credentials, and returns the socket's new expiry time.
 type Check = Pin<Box<dyn Future<Output = Result<Option<SystemTime>, Refusal>> + Send>>;
 
-/// The socket of one client, of any type. A join gets the type back with [`TypedClient::of`].
+/// The application's socket of one client, with its type erased. A join gets the concrete type back with
+/// [`TypedClient::of`].
 pub(super) trait AnySocket: Any {
     /// Calls [`Socket::scope`].
     fn scope(&self, name: &str, join: PayloadRef<'_>) -> Topic;
@@ -22,11 +23,11 @@ pub(super) trait AnySocket: Any {
     /// Calls [`Socket::unscope`].
     fn unscope<'t>(&self, topic: &'t str) -> &'t str;
 
-    /// The slot whose topic the client knows as `name`. With the search here, a push needs one dynamic call, and not one
-    /// for each slot.
+    /// The index of the slot whose topic the client knows as `name`. The search is a method of this trait so that a
+    /// push needs one dynamic call, and not a call of `unscope` for each slot.
     fn find_slot(&self, slots: &Slots, name: &str) -> Option<usize>;
 
-    /// Reads the payload of a `reauth`, and returns the check of its credentials.
+    /// Reads the payload of a `reauth`, and returns a future that checks its credentials.
     fn renew(&self, payload: PayloadRef<'_>, request: &KeptRequest) -> Result<Check, Refusal>;
 }
 

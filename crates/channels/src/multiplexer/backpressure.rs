@@ -1,10 +1,10 @@
-//! Slows down a client that pushes faster than its channels work. No push is refused for that, because later ones would
-//! run without it.
+//! Slows down a client that pushes faster than its channels work. The server refuses no push for that reason, because
+//! later pushes may depend on the refused one.
 //!
-//! Pushes first wait in memory, so that heartbeats and other topics go on. When the client has used up its own limit
-//! or its share of the server's budget for input, the server stops reading, and TCP stops the client. Its next
-//! heartbeat then waits behind its pushes. Before the client would give up on that heartbeat, the server ends the
-//! channel with the most pushes, and reads on.
+//! Pushes first wait in memory, so that heartbeats and other topics are still served. When the client has used up its
+//! own limit or its share of the server's budget for input, the server stops reading, and TCP stops the client. The
+//! client's next heartbeat then waits behind its pushes. Before the client would give up on that heartbeat, the server
+//! ends the channel whose pushes take the most memory, and resumes reading.
 
 use std::time::Duration;
 
@@ -19,13 +19,15 @@ use crate::delivery::SOCKET;
 use crate::reason::Reason;
 use crate::socket::{DEFAULT_TIMEOUT, Transport};
 
-/// The memory for the waiting pushes of one client.
+/// The memory that the waiting pushes of one client may take before the server stops reading from the client.
 const MAX_CLIENT_BYTES: usize = 16 << 20;
 
-/// Smaller messages are checked only if they have to wait, because the callback of a channel holds at most one of them.
+/// A message of up to this size is checked against the memory limits only if it has to wait in a mailbox. Otherwise it
+/// costs little memory, because a channel's callback holds at most one message.
 pub(super) const SMALL_BYTES: usize = 4 << 10;
 
-/// The longest pause for a client that does not depend on heartbeats. A POST of long polling waits twice as long.
+/// How long the server may stop reading from a client that sends no heartbeats, such as a long-poll client. By default,
+/// a long-poll POST waits twice as long before it times out.
 const PAUSE_WITHOUT_HEARTBEATS: Duration = Duration::from_secs(5);
 
 /// The state of a client whose waiting pushes count in the server's budget for input.
@@ -33,18 +35,19 @@ const PAUSE_WITHOUT_HEARTBEATS: Duration = Duration::from_secs(5);
 pub(super) struct Backpressure {
     claim: Option<Claim>,
     pause: Option<Pause>,
-    /// The next heartbeat may be among the input that the server has not read.
+    /// Whether the client is expected to send a heartbeat, which may be among the input that the server has not read.
     awaits_heartbeat: bool,
 }
 
-/// The server does not read from the client.
+/// A period in which the server does not read from the client.
 struct Pause {
-    /// It reads again when no more than this waits.
+    /// The server reads again when the memory of the waiting pushes has fallen to this many bytes.
     resume_bytes: usize,
     _end: Alarm,
 }
 
-/// Counts the messages of a channel that has to end, for its task. The task can outlive the connection.
+/// Counts the `bytes` of messages that an ending channel still holds in the server's budget for input. The channel's
+/// task keeps the claim, because the task can outlive the connection.
 pub(super) fn claim_for_task(bytes: usize, cx: &mut transport::Context<'_>) -> Option<Claim> {
     (bytes > SMALL_BYTES).then(|| {
         let mut claim = cx.claim_input();
@@ -58,8 +61,9 @@ impl OpenSocket<'_> {
         self.rare.as_ref().is_some_and(|rare| rare.backpressure.is_some())
     }
 
-    /// Whether the server has to ignore the client's messages, because it cannot stop reading after its own Close. This
-    /// lasts until the connection ends, so it leaves no hole.
+    /// Whether the server has to ignore the client's messages. It does so if it should pause reading, but cannot,
+    /// because it has sent its Close frame and must read on. The messages are ignored until the connection ends, so no
+    /// later push runs after a skipped one.
     #[inline]
     pub(super) fn ignores_messages(&self, cx: &transport::Context<'_>) -> bool {
         let state = self.rare.as_ref().and_then(|rare| rare.backpressure.as_ref());
@@ -71,8 +75,8 @@ impl OpenSocket<'_> {
         self.rare.iter_mut().for_each(|rare| rare.backpressure = None);
     }
 
-    /// Counts the waiting pushes, and stops or continues reading. Call this when more waits than before, or less while
-    /// there is backpressure.
+    /// Counts the memory of the waiting pushes, and pauses or resumes reading. Call this whenever that memory has
+    /// grown, and also when it has shrunk while the client has a `Backpressure`.
     pub(super) fn regulate(&mut self, cx: &mut transport::Context<'_>) {
         let WaitingPushes { memory_bytes, count } = self.slots.waiting_pushes();
         let is_counted = memory_bytes > Claim::UNCOUNTED_BYTES;
@@ -84,8 +88,9 @@ impl OpenSocket<'_> {
         if is_counted {
             state.claim.get_or_insert_with(|| cx.claim_input()).set(memory_bytes);
         }
-        // The application's `max_waiting_bytes` does not count the overhead of each push. Only memory beyond that
-        // limit stops the reading. A single push never does, because it may take any time.
+        // If the application has set `max_waiting_bytes`, only memory beyond that limit pauses the reading. Such memory
+        // can exist because the limit does not count the overhead of each push. A single push never causes a pause,
+        // because its callback may take any time.
         let allowed = Some(self.client.mounted.options.max_waiting_bytes).filter(|bytes| *bytes != usize::MAX);
         let bytes = if count > 1 { memory_bytes.saturating_sub(allowed.unwrap_or(0)) } else { 0 };
         let is_above_share = || bytes > 0 && state.claim.as_ref().is_some_and(Claim::is_above_share);
@@ -95,7 +100,8 @@ impl OpenSocket<'_> {
                 cx.pause();
                 let max_pause = self.max_pause(&mut state);
                 let end = Alarm::set(self.client.connection.clone(), SOCKET, AlarmKind::Silence, max_pause);
-                // Resuming for each single push would cost more than the push.
+                // Resume only when an eighth of the memory is free again. Pausing and resuming for each push would cost
+                // more than handling the push.
                 state.pause = Some(Pause { resume_bytes: bytes / 8 * 7, _end: end });
             }
             Some(pause) if bytes <= pause.resume_bytes => {
@@ -108,11 +114,12 @@ impl OpenSocket<'_> {
         self.rare().backpressure = is_needed.then_some(state);
     }
 
-    /// How long the server may stop reading from now on. A client sends a heartbeat after half of the mount's timeout,
-    /// and gives up when the next one is due.
+    /// How long the server may stop reading from now on, without the client giving up the connection. A client sends a
+    /// heartbeat after half of the mount's timeout, and gives up if it has no reply when the next heartbeat is due.
     fn max_pause(&self, state: &mut Backpressure) -> Duration {
         let (timeout, since) = (self.idle_timeout(), self.client.since_heartbeat());
-        // If the heartbeat is overdue although the server has been reading, the client sends none.
+        // If the heartbeat is overdue although the server has been reading, assume that this client sends no
+        // heartbeats.
         state.awaits_heartbeat = !self.is_overdue() || state.awaits_heartbeat && since < timeout;
         if self.client.transport == Transport::LongPoll || !state.awaits_heartbeat {
             return PAUSE_WITHOUT_HEARTBEATS;
@@ -129,8 +136,8 @@ impl OpenSocket<'_> {
         self.client.mounted.options.timeout.unwrap_or(DEFAULT_TIMEOUT)
     }
 
-    /// A pause has lasted too long: ends the channel with the most waiting pushes. Returns a close code if that is not
-    /// possible, because its join has no reply yet.
+    /// Ends a pause in reading that has lasted too long, by ending the channel whose waiting pushes take the most
+    /// memory. Returns a close code if that channel cannot be ended, because its join has no reply yet.
     pub(super) fn end_pause(&mut self, alarm: &FiredAlarm, cx: &mut transport::Context<'_>) -> Result<(), CloseCode> {
         let can_free = |slot: &Slot| match &slot.stage {
             Stage::Busy(busy) if busy.mailbox.bytes() > 0 || !matches!(busy.activity, Activity::Ending(_)) => {

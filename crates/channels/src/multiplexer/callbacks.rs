@@ -1,5 +1,6 @@
 //! Runs the callbacks of joined channels: polls them once, continues them as tasks if they wait, and handles their
-//! results. A channel runs one callback at a time: while one waits, further events for the channel wait in its mailbox.
+//! results. A channel runs one callback at a time: while a callback waits, further events for the channel wait in its
+//! mailbox.
 
 use std::task::Poll;
 
@@ -55,12 +56,13 @@ impl OpenSocket<'_> {
                 };
                 self.run(index, join, activation, None, cx);
             }
-            // An expired client must not stay until the callback returns.
+            // Interrupt the callback, because an expired client must not stay in the topic until the callback returns.
             Stage::Busy(busy) if is_expiry && matches!(busy.activity, Activity::Handling(..)) => {
                 self.interrupt(index, busy, Reason::Expired, cx);
             }
             Stage::Busy(mut busy) => {
-                // A `join` that waits is answered first.
+                // If the channel expires while its `join` waits, the client first gets the reply to the join. So the
+                // alarm goes into the mailbox, and only the channel's presences end now.
                 if is_expiry {
                     self.hide_if_dismissed(&self.slots[index].topic, instance, &Reason::Expired);
                 }
@@ -76,7 +78,8 @@ impl OpenSocket<'_> {
             }
             Stage::Raw(join, raw) => match notification {
                 Notification::Info(info) => self.inform_raw(index, join, raw, info, cx),
-                // Raw channels set no alarms, intercept no broadcasts, enter no rooms, and are told of no renewal.
+                // Raw channels ignore these notifications: they set no alarms, intercept no broadcasts, enter no rooms,
+                // and have no callback for renewals.
                 Notification::Alarm(_) | Notification::Broadcast(_) | Notification::End(_) | Notification::Renewal => {
                     self.slots[index].stage = Stage::Raw(join, raw);
                 }
@@ -85,7 +88,8 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Polls a callback once. `message` is the ref and the length of the client's message, if it handles one.
+    /// Polls a callback once, and continues it as a task if it has to wait. If the callback handles a message of the
+    /// client, `message` is the ref and the length of that message.
     pub(super) fn run(
         &mut self,
         index: usize,
@@ -113,7 +117,8 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Keeps an idle channel busy until the client's output has `space`, as if a callback waited for that.
+    /// Keeps an idle channel busy until the future `space` reports that the client's output has space again. The
+    /// channel behaves as if one of its callbacks were waiting.
     #[cold]
     pub(super) fn wait_for_output(
         &mut self,
@@ -178,14 +183,17 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Handles the result of a task, and then the messages that have waited for it.
+    /// Handles the result of a callback that ran as a task, and then the messages that have waited in the channel's
+    /// mailbox.
     pub(super) fn handle_finished(&mut self, mut finished: Box<Finished>, cx: &mut transport::Context<'_>) {
         let Some(index) = self.slots.find_instance(finished.instance) else { return };
         let Stage::Busy(busy) = self.slots.take(index) else { return };
         let (instance, done) = (finished.instance, finished.take_done());
         let topic = self.slots[index].topic.clone();
         let Busy { activity, mut task, mut mailbox, .. } = *busy;
-        // The next callback may use the same task, and the time that the client has not read does not count against it.
+        // If the task has only waited for space in the client's output, clear `wait`, because the next callback may
+        // reuse the task. Also restart the grace period of a queued leave: the time in which the client did not read
+        // must not count against the channel.
         if task.wait.take().is_some() {
             mailbox.restart_leave();
         }
@@ -210,7 +218,8 @@ impl OpenSocket<'_> {
             return self.open_mailbox(&topic, mailbox, cx);
         }
         SpareTask { task, finished }.offer(|| self.open_mailbox(&topic, mailbox, cx));
-        // The next callback may wait only for tasks that are ready. Its reply then shares a write with this one.
+        // If the next callback waits, it may only be waiting for a task that is ready to run. So hold the output
+        // briefly: the reply of that callback can then share one write with the reply that was just sent.
         if self.slots.find(&topic).is_some_and(|index| matches!(self.slots[index].stage, Stage::Busy(_))) {
             cx.hold_output();
         }
@@ -229,7 +238,8 @@ impl OpenSocket<'_> {
         Box::new(Busy { instance, activity, task, mailbox: Mailbox::default(), callback_bytes: 0 })
     }
 
-    /// The grace period of a channel whose callback waits. A shutdown waits while it exists.
+    /// The grace period for which a waiting callback may continue after its channel has ended. A shutdown waits as long
+    /// as the returned value exists.
     pub(super) fn grace(&self, topic: &Topic) -> Grace {
         let workers = self.client.mounted.endpoint.workers().expect("a channel runs on a worker");
         let guard = workers.task_guard(self.client.connection.id().worker());

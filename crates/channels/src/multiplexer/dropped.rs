@@ -9,7 +9,8 @@ use super::slots::ActiveJoin;
 use crate::delivery::DROPPED;
 
 impl OpenSocket<'_> {
-    /// Tells a client that reads again which broadcasts were dropped for it.
+    /// Call this when a slow client reads again. Reports the number of dropped broadcasts in each topic to the
+    /// observers, and to the client if the topic's route asks for that.
     pub(super) fn report_dropped(&mut self, cx: &mut transport::Context<'_>) {
         while let Some((instance, count)) = cx.take_missed() {
             let Some(topic) = self.note_dropped(instance, count) else { continue };

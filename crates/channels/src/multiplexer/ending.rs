@@ -1,6 +1,6 @@
-//! Ends channels that have left, were kicked, have expired or have crashed, and frees their topics. After `phx_close` the
-//! client stays away, after `phx_error` it joins again. As in Phoenix, what `terminate` pushes arrives after `phx_close`, but
-//! before `phx_error`.
+//! Ends channels that have left, were kicked, have expired or have crashed, and frees their topics. After `phx_close`
+//! the client does not join again; after `phx_error` it does. As in Phoenix, the pushes of `terminate` arrive after
+//! `phx_close`, but before `phx_error`.
 
 use std::sync::Arc;
 
@@ -19,8 +19,8 @@ use crate::refusal::Refusal;
 use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {
-    /// Handles a leave: the reply comes first, then the close, then what `terminate` pushes (protocol.md, "Leaving,
-    /// closing, crashing").
+    /// Handles a leave. The client gets the reply first, then `phx_close`, then the pushes of `terminate` (protocol.md,
+    /// "Leaving, closing, crashing").
     pub(super) fn leave(
         &mut self,
         index: usize,
@@ -49,8 +49,8 @@ impl OpenSocket<'_> {
         self.terminate(&slot.topic, join.instance, actor, reason);
     }
 
-    /// Phoenix's `phx_close` has no reason. A client of server-sent events gets that of a kick, because it would come back
-    /// by itself.
+    /// Sends `phx_close`, which has no reason in Phoenix. After a kick, a client of server-sent events does get the
+    /// reason, because it would otherwise reconnect by itself.
     fn send_close(&self, join_ref: &JoinRef, topic: &str, reason: &Reason, cx: &mut transport::Context<'_>) {
         let told = (*reason == Reason::Kicked && self.client.is_sse()).then(|| Refusal::reason(reason));
         let join_ref = join_ref.given();
@@ -60,7 +60,7 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Runs `terminate` of a channel whose topic is free already.
+    /// Runs `terminate` of a channel whose slot is already removed, so the client may join the topic again meanwhile.
     pub(super) fn terminate(&mut self, topic: &Topic, instance: u32, actor: Box<dyn Actor>, reason: &Reason) {
         let mut terminating = actor.terminate(reason.clone());
         if poll_once(&mut terminating).is_pending() {
@@ -89,8 +89,8 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Ends a channel whose callback waits. Nothing more is delivered to it. The callback may continue for the grace
-    /// period, and the topic is free once it has ended.
+    /// Ends a channel whose callback waits. Nothing more is delivered to the channel. The callback may continue for the
+    /// grace period, and a new join of the topic waits until the channel has terminated.
     pub(super) fn interrupt(
         &mut self,
         index: usize,
@@ -138,7 +138,8 @@ impl OpenSocket<'_> {
         self.slots[index].stage = Stage::Busy(busy);
     }
 
-    /// Call this for a channel that ends. If its client was kicked or has expired, late replies are dropped.
+    /// Call this for a channel that ends. If its client was kicked or has expired, the worker drops any replies that
+    /// the channel sends later.
     pub(super) fn note_end(&self, instance: u32, reason: &Reason, cx: &mut transport::Context<'_>) {
         let channel = MemberId { connection: self.client.connection.id(), instance };
         if reason.is_dismissal() && !Deliveries::of(cx.turn()).dismiss(channel) {
@@ -147,7 +148,7 @@ impl OpenSocket<'_> {
     }
 
     /// Call this for a channel that ends, but still runs a callback. If its client was kicked, has expired or was
-    /// logged out, its presences do not wait for the callback.
+    /// logged out, the channel's presences end now, and not when the callback returns.
     pub(super) fn hide_if_dismissed(&self, topic: &Topic, instance: u32, reason: &Reason) {
         if reason.is_dismissal() || self.client.is_logged_out() {
             let channel = MemberId { connection: self.client.connection.id(), instance };
@@ -160,8 +161,8 @@ impl OpenSocket<'_> {
         joins.iter().for_each(|join| self.refuse_for_good(topic, join, None, &Reason::Kicked, cx));
     }
 
-    /// Refuses a join that has waited, and closes the one that it replaces. The last close event stops the client from
-    /// trying again.
+    /// Refuses a join that has waited, and sends `phx_close` for the earlier join that it replaces. Then sends
+    /// `phx_close` for the refused join, too, so that the client does not try again.
     fn refuse_for_good(
         &self,
         topic: &Topic,
@@ -198,7 +199,7 @@ impl OpenSocket<'_> {
         self.wait_for_terminate(index, join.instance, Activity::Ending(ending), terminating);
     }
 
-    /// Continues `terminate` as a task. The topic stays busy until it has ended.
+    /// Continues `terminate` as a task. Messages for the topic wait in its mailbox until `terminate` has ended.
     pub(super) fn wait_for_terminate(
         &mut self,
         index: usize,
@@ -210,7 +211,7 @@ impl OpenSocket<'_> {
         self.slots[index].stage = Stage::Busy(busy);
     }
 
-    /// Sends `phx_error` and frees the topic.
+    /// Sends `phx_error` and removes the topic's slot, so that the client can join again.
     pub(super) fn fail(&mut self, index: usize, join_ref: &JoinRef, reason: &str, cx: &mut transport::Context<'_>) {
         let slot = self.slots.remove(index);
         self.send(&Outgoing::Error { join_ref: join_ref.given(), topic: &slot.topic, reason }, cx);
@@ -225,7 +226,8 @@ impl OpenSocket<'_> {
         done: Done,
         cx: &mut transport::Context<'_>,
     ) {
-        // The callback had returned before it was cancelled.
+        // The task returns the channel if its callback had returned before it could be cancelled. `terminate` has then
+        // not run yet.
         if let Some(actor) = done.into_actor() {
             let reason = match &activity {
                 Activity::Ending(ending) => ending.reason.clone(),

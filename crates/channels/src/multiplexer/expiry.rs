@@ -1,5 +1,6 @@
-//! The expiry of a whole socket, and its renewal (protocol-extensions.md). The server tells the client when
-//! to renew. So the client needs no clock, and no timer, which a browser would delay in a hidden page.
+//! The expiry of a whole socket, and its renewal (protocol-extensions.md). The server notifies the client when it
+//! should renew its credentials. So the client needs no clock, and no timer, which a browser would delay in a hidden
+//! page.
 
 use std::time::{Duration, SystemTime};
 
@@ -21,25 +22,27 @@ use crate::socket::KeptRequest;
 use crate::telemetry::{enabled, log_at};
 use crate::worker::post;
 
-/// How long before its expiry a socket is first asked to renew, if it lives at least twice as long.
+/// How long before its expiry a client is first asked to renew its credentials. If the socket's lifetime is less than
+/// twice this time, the client is asked after half of the lifetime.
 const LEAD: Duration = Duration::from_secs(150);
 
-/// The shortest time between two such notices.
+/// The shortest time between two notices that ask a client to renew its credentials.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 
-/// A later expiry counts as this one, which every `Instant` can hold.
+/// The longest lifetime of a socket. A later expiry is cut to this time, so that the deadline cannot overflow an
+/// `Instant`.
 const MAX_LIFETIME: Duration = Duration::from_secs(30 * 365 * 86_400);
 
-/// How often one socket may run `connect` again.
+/// How often one socket may renew its credentials. Each renewal runs `connect` again.
 const RENEWALS: Rate = Rate::per_second(1).with_burst(10);
 
 /// The state of a socket that expires.
 pub(super) struct Expiry {
     pub(super) deadline: Instant,
-    /// Goes off for the next notice, and at last at the deadline.
+    /// Fires when the client must next be asked to renew its credentials, and finally at the deadline.
     alarm: ExpiryAlarm,
     request: KeptRequest,
-    /// The time of `renewals` counts from here.
+    /// When the socket opened. The token bucket `renewals` counts its time from this instant.
     opened_at: Instant,
     renewals: Bucket,
     /// The task that checks credentials.
@@ -58,7 +61,8 @@ impl Expiry {
         self.alarm = next_alarm(self.deadline, cx);
     }
 
-    /// Counts a renewal, if it may begin now.
+    /// Counts a renewal towards its rate limit. Refuses the renewal if it exceeds the limit, or if an earlier one is
+    /// still being checked.
     fn admit(&mut self) -> Result<(), Refusal> {
         if self.check.is_some() {
             return Err(Refusal::reason("busy"));
@@ -119,7 +123,8 @@ impl OpenSocket<'_> {
         expiry.check = Some(task.abort_handle());
     }
 
-    /// Answers a `reauth`. After a refusal, the old expiry holds.
+    /// Answers a `reauth` whose credentials have been checked. If they were refused, the socket keeps its old expiry
+    /// time.
     pub(super) fn handle_checked(&mut self, checked: Checked, cx: &mut transport::Context<'_>) {
         let Some(expiry) = self.rare.as_mut().and_then(|rare| rare.expiry.as_mut()) else { return };
         expiry.check = None;
@@ -151,14 +156,15 @@ impl OpenSocket<'_> {
 }
 
 fn deadline_of(expires_at: Option<SystemTime>) -> Instant {
-    // If the thread pauses between the two clocks, the deadline must not become later.
+    // Read `Instant` before `SystemTime`. If the thread pauses between the two reads, the deadline then becomes
+    // earlier, never later.
     let now = Instant::now();
     let lifetime = expires_at.map_or(MAX_LIFETIME, |at| at.duration_since(SystemTime::now()).unwrap_or_default());
     now + lifetime.min(MAX_LIFETIME)
 }
 
-/// Notices come each time the remaining time has halved, because the SDKs of identity providers return their cached
-/// token until shortly before it expires.
+/// Sets the alarm for the next request to renew, or for the deadline. The client is asked again each time the remaining
+/// time has halved, because the SDKs of identity providers return their cached token until shortly before it expires.
 fn next_alarm(deadline: Instant, cx: &mut transport::Context<'_>) -> ExpiryAlarm {
     let now = Instant::now();
     let remaining = deadline.saturating_duration_since(now);

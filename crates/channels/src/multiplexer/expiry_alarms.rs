@@ -1,5 +1,5 @@
-//! The alarms of all sockets of one worker that expire. They share one task, because a task for each would take a fifth
-//! of an idle client's memory.
+//! The expiry alarms of all sockets on one worker. The alarms share one task, because a task for each socket would take
+//! a fifth of an idle client's memory.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,13 +12,14 @@ use wingbeat_transport::{self as transport, ConnectionId, Workers};
 use crate::channel::ChannelCommand;
 use crate::worker::post;
 
-/// Sends [`ChannelCommand::HandleExpiryAlarm`] to a socket. Dropping it cancels it.
+/// Sends [`ChannelCommand::HandleExpiryAlarm`] to a socket at a set time. Dropping this value cancels the alarm.
 pub(super) struct ExpiryAlarm {
     queue: SharedQueue,
     entry: Entry,
 }
 
-/// Only the worker's thread uses the lock, but handlers and tasks must be `Send`.
+/// The alarms of one worker. Only the worker's thread uses them; the lock exists because handlers and tasks must be
+/// `Send`.
 type SharedQueue = Arc<Mutex<Queue>>;
 
 #[derive(Default)]
@@ -26,7 +27,7 @@ struct Queue {
     entries: BTreeSet<Entry>,
     /// The number of the newest entry.
     serial: u32,
-    /// Runs while there are entries, and wakes no later than the first is due.
+    /// The task that fires the alarms. It runs while there are entries, and wakes no later than the first entry is due.
     task: Option<AbortHandle>,
 }
 
@@ -34,7 +35,7 @@ struct Queue {
 struct Entry {
     due: Instant,
     connection: ConnectionId,
-    /// Tells an alarm from the one that replaces it, which may be due at the same time.
+    /// Distinguishes an alarm from the alarm that replaces it, which may be due at the same time.
     serial: u32,
 }
 
@@ -52,7 +53,8 @@ impl ExpiryAlarm {
         Self { queue: Arc::clone(&shared), entry }
     }
 
-    /// If this is false, the command came from an alarm that this one has replaced.
+    /// Whether the time of this alarm has come. If not, a `HandleExpiryAlarm` that the socket has received is from an
+    /// earlier alarm, which this alarm has replaced.
     pub(super) fn is_due(&self) -> bool {
         self.entry.due <= Instant::now()
     }
@@ -77,7 +79,8 @@ impl Queue {
 async fn run(queue: SharedQueue, workers: Workers) {
     let first = || queue.lock().entries.first().copied();
     while let Some(entry) = first() {
-        // If many entries are due at once, tokio lets the worker run between some of these calls.
+        // If many entries are due at once, tokio's cooperative scheduling makes some of these calls yield, so the loop
+        // does not block the worker.
         sleep_until(entry.due).await;
         if queue.lock().entries.remove(&entry) {
             post::report(&workers.handle(entry.connection), ChannelCommand::HandleExpiryAlarm);

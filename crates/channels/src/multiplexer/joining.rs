@@ -48,35 +48,38 @@ pub(super) fn is_too_long(join: &Message<'_>) -> bool {
 /// A join whose callback has not been called.
 struct Attempt<'a> {
     message: &'a Message<'a>,
-    /// The join that has ended for this one. A step that answers later takes it.
+    /// The earlier join of the same topic, which this join replaces. The client gets its `phx_close` after the reply to
+    /// this join, so a step that delays the reply takes this value along.
     replaces: Option<JoinRef>,
-    /// The subscription to the topic, if the join has waited for the broker.
+    /// The broker's confirmed subscription to the topic, if the join has already waited for it.
     confirmed: Option<BrokerSubscription>,
 }
 
-/// Why the next step of a join does not follow now.
+/// Why a join stops before its next step.
 enum Halt {
-    /// No route has the topic.
+    /// No route matches the topic.
     Unmatched,
     /// The client gets an error with this reason.
     Refused(Cow<'static, str>),
-    /// The client was removed, or has expired.
+    /// The client was logged out or kicked, or has expired.
     LostRight(&'static Reason),
     /// A task waits, and the join continues with its result.
     Waits,
 }
 
-/// A channel whose join was accepted and answered, with the events that its client must not get.
+/// A channel whose join was accepted and answered, with the names of the broadcast events that its client must not get.
 type Accepted = (Box<dyn Actor>, &'static [&'static str]);
 
 impl OpenSocket<'_> {
-    /// Joins a topic that has no channel. `replaces` is the join that ended for this one. It is closed after the reply,
-    /// whether the new join is accepted or refused.
+    /// Joins a topic in which the client has no channel. `replaces` is an earlier join of the topic, whose channel was
+    /// ended to make way for this join. The client gets its `phx_close` after the reply, whether the new join is
+    /// accepted or refused.
     pub(super) fn join(&mut self, message: &Message<'_>, replaces: Option<JoinRef>, cx: &mut transport::Context<'_>) {
         self.attempt(Attempt { message, replaces, confirmed: None }, cx);
     }
 
-    /// The steps up to the callback.
+    /// Runs the steps of a join up to and including the application's `join` callback. If the callback does not wait,
+    /// also finishes the join.
     fn begin_join(&mut self, attempt: &mut Attempt<'_>, cx: &mut transport::Context<'_>) -> Result<(), Halt> {
         let message = attempt.message;
         let (name, entry) = self.find_route(message)?;
@@ -99,7 +102,8 @@ impl OpenSocket<'_> {
         Ok(())
     }
 
-    /// The steps after the callback. The reply comes first, so that no broadcast overtakes it (protocol.md, "Joining").
+    /// Runs the steps of a join after its callback. The reply comes first, so that no broadcast overtakes it
+    /// (protocol.md, "Joining").
     pub(super) fn finish_join(
         &mut self,
         topic: Topic,
@@ -130,8 +134,9 @@ impl OpenSocket<'_> {
         self.ask_after_join(instance, cx);
     }
 
-    /// Refuses a join that the application has accepted, because the client has lost its right meanwhile. The client
-    /// gets nothing of the topic: neither the reply of `join`, nor the history, nor what `join` has pushed.
+    /// Refuses a join that the application has accepted, because the client was logged out, was kicked or has expired
+    /// meanwhile. The client gets nothing of the topic: neither the reply of `join`, nor the history, nor what `join`
+    /// has pushed.
     #[cold]
     fn revoke_join(
         &mut self,
@@ -161,13 +166,14 @@ impl OpenSocket<'_> {
         let refusal =
             if *reason == Reason::Expired { Refusal::reason(reason.error()) } else { Refusal::reason(reason) };
         self.finish_join(topic.clone(), joining, Done::Refused(refusal), cx);
-        // Without the close event, the client tries again. It should do that only with a new token or connection.
+        // Send `phx_close`, so that the client does not try the join again. An expired or disconnected client gets
+        // none, because it should try again with a new token or connection.
         if !matches!(reason, Reason::Expired | Reason::Closed) {
             self.send(&Outgoing::Close { join_ref: join_ref.given(), topic }, cx);
         }
     }
 
-    /// Runs the steps, and answers the client if one of them refuses the join.
+    /// Runs the steps of a join, and answers the client if a step refuses the join.
     fn attempt(&mut self, mut attempt: Attempt<'_>, cx: &mut transport::Context<'_>) {
         let message = attempt.message;
         match self.begin_join(&mut attempt, cx) {
@@ -211,7 +217,8 @@ impl OpenSocket<'_> {
         Ok(())
     }
 
-    /// The topic under which the server knows the channel.
+    /// Converts the name that the client has joined to the topic that the server uses; see `Socket::scope`. A raw
+    /// channel keeps the name.
     fn scope(&self, name: &str, entry: Entry, message: &Message<'_>) -> Topic {
         match entry {
             Entry::Channel(_) => self.socket.scope(name, message.payload),
@@ -219,8 +226,9 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Returns the subscription to `topic` if the broker has it. Otherwise the join waits: `join` may read a state, and
-    /// must then get the broadcasts that change it.
+    /// Returns this node's subscription to `topic` at the broker, if it needs no confirmation. Otherwise the join waits
+    /// for the broker: the `join` callback may read some state, and the client must then get every later broadcast that
+    /// changes that state.
     fn subscribe_at_broker(&mut self, topic: &Topic, attempt: &mut Attempt<'_>) -> Result<BrokerSubscription, Halt> {
         if let Some(at_broker) = attempt.confirmed.take() {
             return Ok(at_broker);
@@ -234,7 +242,7 @@ impl OpenSocket<'_> {
         Err(Halt::Waits)
     }
 
-    /// Continues a join that has waited for the broker. It takes the first steps again, because the client may have
+    /// Continues a join that has waited for the broker. The join repeats its first checks, because the client may have
     /// joined other topics meanwhile.
     pub(super) fn resume_join(
         &mut self,
@@ -255,7 +263,8 @@ impl OpenSocket<'_> {
         self.close_replaced(topic, replaces, cx);
     }
 
-    /// Returns what the client asks of the topic's history, if anything.
+    /// Reads the client's request for the topic's history from the payload of the join; `None` if there is no such
+    /// request.
     fn read_history_request(
         &self,
         topic: &Topic,
@@ -265,7 +274,8 @@ impl OpenSocket<'_> {
         let Some(request) = HistoryRequest::read(message.payload).transpose() else { return Ok(None) };
         let history = self.pubsub().histories().and_then(|histories| histories.feed().patterns().find(topic));
         let request = match (history, request) {
-            // Without a history, the application may use the name for something else.
+            // A malformed request is ignored in a topic without a history, because the application may use the same
+            // payload field for something else.
             (None, Err(_)) => return Ok(None),
             (Some(_), Err(reason)) => return Err(Halt::Refused(reason.into())),
             (Some(_), Ok(_)) if !self.can_recover(cx) => return Err(Halt::Refused("not ready".into())),
@@ -274,7 +284,7 @@ impl OpenSocket<'_> {
         Ok(Some(Box::new(Asked { history, request })))
     }
 
-    /// Gives the join its number, and makes the broadcasts of `topic` come to this worker from now on.
+    /// Gives the join its instance number, and registers this worker for the broadcasts of `topic` from now on.
     fn reserve_place(
         &mut self,
         topic: &Topic,
@@ -325,7 +335,8 @@ impl OpenSocket<'_> {
         done: Done,
         cx: &mut transport::Context<'_>,
     ) -> Option<Accepted> {
-        // The status of a stream of server-sent events depends on the kind of the refusal, which its payload lacks.
+        // A client of server-sent events gets the refusal's HTTP status in place of `error`. Its HTTP response needs
+        // that status, which the refusal's payload does not contain.
         let kind = match &done {
             Done::Refused(refusal) if self.client.is_sse() => Some(refusal.status()),
             _ => None,
@@ -366,7 +377,8 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Continues `waiting` as a task, within the time limit of joins. It holds `bytes` of the client's message.
+    /// Continues `waiting` as a task, within the time limit of joins. `bytes` is the size of the client's message that
+    /// the task keeps in memory.
     fn wait_for_join(&mut self, topic: &Topic, instance: u32, activity: Activity, waiting: Activation, bytes: usize) {
         let limit = TimeLimit::Join(self.client.mounted.options.join_timeout);
         let mut busy = self.continue_as_task(topic, instance, activity, waiting, limit);

@@ -1,5 +1,5 @@
-//! A room can kick a member whose channel has just ended with `phx_error`. The client then joins again by itself, so the
-//! kick applies to that join, whether it has already come or not.
+//! A room can kick a member whose channel has just ended with `phx_error`. After that event, the client joins again by
+//! itself. So the kick applies to the new join, whether that join has already arrived or not.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,7 +12,8 @@ use super::open_socket::OpenSocket;
 use super::slots::{Activity, Stage};
 use crate::reason::Reason;
 
-/// How long a kick waits for the join. Clients join again within 10 s, but a hidden tab runs its timers once a minute.
+/// How long a late kick is kept to refuse the client's next join. Clients join again within 10 s, but a hidden browser
+/// tab runs its timers only once a minute.
 const KEPT_FOR: Duration = Duration::from_secs(120);
 
 /// The topics whose next join is refused, each with the time of its kick. The oldest is first.
@@ -34,7 +35,8 @@ impl OpenSocket<'_> {
         kicks.push_back((topic, Instant::now()));
     }
 
-    /// The reason to refuse a join of `topic`, if a kick waits for it. The client may join again afterwards.
+    /// Removes the late kick that is kept for `topic`, if any, and returns the reason to refuse the join. A later join
+    /// is allowed again.
     pub(super) fn take_late_kick(&mut self, topic: &Topic) -> Option<&'static Reason> {
         let LateKicks(kicks) = &mut self.rare.as_mut()?.seldom.as_mut()?.late_kicks;
         let (_, at) = kicks.remove(kicks.iter().position(|(other, _)| other == topic)?)?;

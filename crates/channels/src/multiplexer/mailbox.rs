@@ -1,6 +1,8 @@
-//! The messages and notifications that wait for a channel while its callback waits, in the order in which they came.
-//! Notifications have limits here. Messages have those that the application sets, and otherwise `backpressure`. One
-//! leave, and the channel's own alarms, have space even in a full mailbox.
+//! The messages and notifications that wait for a channel while its callback waits, in the order in which they arrived.
+//!
+//! This file has the limits for notifications. The client's messages are limited by the application's options, if it
+//! sets any, and otherwise by the module `backpressure`. One leave, and the channel's own alarms, have space even in a
+//! full mailbox.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,19 +16,19 @@ use crate::channel::{FiredAlarm, Info, QueuedWork};
 use crate::delivery::Intercepted;
 use crate::socket::{Client, MountOptions};
 
-/// How many infos and intercepted broadcasts may wait for one channel. Beyond it they are dropped, and an error is
+/// How many infos and intercepted broadcasts may wait for one channel. Further ones are dropped, and an error is
 /// logged. Alarms do not count, because the channel has set them and must get them.
 const MAX_INFOS: usize = 16_384;
 
-/// The size of the payloads of these broadcasts, in bytes. Beyond it broadcasts are dropped, but a single one of any
-/// size is always kept.
+/// How many bytes the payloads of the intercepted broadcasts in one mailbox may take. Further broadcasts are dropped,
+/// but a single broadcast of any size is always kept.
 const MAX_BROADCAST_BYTES: usize = 16 << 20;
 
-/// One leave may always wait, even in a full mailbox: if it were refused, the client would believe that it has left.
-/// This does not apply to a leave of more than this many bytes, because nobody reads its payload.
+/// The largest leave that may enter a full mailbox. One leave is always let in: if it were refused, the client would
+/// still believe that it has left. A larger leave gets no such exception, because a leave needs no payload.
 const MAX_LEAVE_BYTES: usize = 4096;
 
-/// Something that does not come from the channel's client.
+/// An input for a channel that is not a message from its client.
 pub(super) enum Notification {
     /// A message from the application.
     Info(Info),
@@ -34,16 +36,17 @@ pub(super) enum Notification {
     Alarm(FiredAlarm),
     /// A broadcast that the channel intercepts.
     Broadcast(Arc<Intercepted>),
-    /// The channel's room has ended or has removed it, or its client lacks a change of the room.
+    /// The channel must end: its room has ended or has removed the member, or the client has missed a change of the
+    /// room.
     End(&'static crate::reason::Reason),
-    /// The client has renewed its socket.
+    /// The client has renewed the credentials of its socket.
     Renewal,
 }
 
-/// Something that waits for a channel.
+/// A message or a notification that waits in a mailbox.
 pub(super) enum MailboxItem {
     Message(MessageBuf),
-    /// For the channel of this instance.
+    /// A notification, with the instance number of the join whose channel must get it.
     Notification(u32, Notification),
 }
 
@@ -65,14 +68,14 @@ pub(super) struct Mailbox {
     bytes: usize,
     /// The number of leaves among the messages.
     leaves: usize,
-    /// Since when there are leaves among the messages.
+    /// When the grace period of the oldest waiting leave began.
     left_at: Option<Instant>,
     /// The number of infos and broadcasts, and the size of the broadcasts in bytes.
     infos: usize,
     broadcast_bytes: usize,
     /// The number of infos and broadcasts that were dropped since the callback began to wait.
     dropped: u64,
-    /// The log has a line about the first of them.
+    /// Whether the first dropped info or broadcast was logged.
     is_logged: bool,
 }
 
@@ -92,18 +95,18 @@ impl Mailbox {
         has_place
     }
 
-    /// Whether the client has left less than `grace` ago, and other messages still wait.
+    /// Whether the mailbox has a leave that has waited for less than `grace`, and also other messages of the client.
     pub(super) fn is_leaving_within(&self, grace: Duration) -> bool {
         self.leaves > 0 && self.messages > self.leaves && self.left_at.is_some_and(|at| at.elapsed() < grace)
     }
 
-    /// Counts the time of a waiting leave from now.
+    /// Restarts the grace period of a waiting leave.
     pub(super) fn restart_leave(&mut self) {
         self.left_at = (self.leaves > 0).then(Instant::now);
     }
 
     /// Whether an item will end the channel `instance`: a leave whose `join_ref` is current, or a
-    /// [`Notification::End`]. The search begins at the back, because little follows an end.
+    /// [`Notification::End`]. The search begins at the back, because usually few items follow such an item.
     pub(super) fn has_end(&self, instance: u32, is_current: impl Fn(&Ref<'_>) -> bool) -> bool {
         self.items.iter().rev().any(|item| match item {
             MailboxItem::Message(message) => {
@@ -115,8 +118,8 @@ impl Mailbox {
         })
     }
 
-    /// Adds a notification if there is space for it; there always is for an alarm, a failure or a renewal. The first
-    /// dropped one is logged, the others are counted.
+    /// Adds a notification if there is space for it. An alarm, an end or a renewal always has space. The first dropped
+    /// notification is logged, and the later ones are only counted.
     pub(super) fn push_notification(
         &mut self,
         instance: u32,
@@ -124,7 +127,7 @@ impl Mailbox {
         topic: &Topic,
         client: Option<&Client>,
     ) -> bool {
-        // No limit counts renewals, so several in a row become one.
+        // Several renewals in a row become one. Renewals count towards no limit, and could otherwise fill the mailbox.
         if matches!(notification, Notification::Renewal)
             && matches!(self.items.back(), Some(MailboxItem::Notification(to, Notification::Renewal)) if *to == instance)
         {
@@ -179,8 +182,8 @@ impl Mailbox {
         joins
     }
 
-    /// Removes all items. Returns the infos for the channel `instance`, and the client's events whose `join_ref` is
-    /// current, up to its next join or leave.
+    /// Empties the mailbox, and returns the work that the channel `instance` may still do: its infos, and the client's
+    /// events whose `join_ref` is current. All items from the client's next join or leave on are dropped.
     pub(super) fn take_work(&mut self, instance: u32, is_current: impl Fn(&Ref<'_>) -> bool) -> VecDeque<QueuedWork> {
         let mut work = VecDeque::new();
         for item in std::mem::take(self).items {
@@ -218,7 +221,7 @@ impl Mailbox {
 
     pub(super) fn pop(&mut self) -> Option<MailboxItem> {
         let item = self.items.pop_front()?;
-        // No limit counts unused capacity.
+        // Release unused capacity, because no memory limit counts it.
         if self.items.capacity() > 4 * self.items.len().max(8) {
             self.items.shrink_to(2 * self.items.len());
         }
@@ -228,7 +231,7 @@ impl Mailbox {
                 self.messages -= 1;
                 self.bytes -= bytes;
                 self.leaves -= leaves;
-                // The channel makes progress, so the next leave gets its own time.
+                // Taking a leave shows that the channel does not hang, so the next leave gets a new grace period.
                 if leaves > 0 {
                     self.restart_leave();
                 }
@@ -268,8 +271,9 @@ impl Mailbox {
         self.messages
     }
 
-    /// Whether the items may wait for a client that reads slowly. They may not if notifications would soon be dropped:
-    /// the client would not notice that, as it does if its output overflows.
+    /// Whether the mailbox may stay unhandled until a slow client has read its output. It may if it has messages of the
+    /// client, and its notifications are below half of their limits. A client would not notice dropped notifications,
+    /// whereas it does notice if its output overflows.
     pub(super) fn may_wait_for_output(&self) -> bool {
         self.messages > 0 && self.infos < MAX_INFOS / 2 && self.broadcast_bytes < MAX_BROADCAST_BYTES / 2
     }

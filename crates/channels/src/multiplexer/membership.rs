@@ -10,13 +10,14 @@ use crate::delivery::{Broker as _, Interest, Member, MemberId};
 use crate::worker::Deliveries;
 
 impl OpenSocket<'_> {
-    /// Call this before `join`, so that a broadcast made meanwhile waits for this worker and reaches the new member.
+    /// Registers this worker for the broadcasts of `topic`. Call this before the `join` callback, so that a broadcast
+    /// made during the callback is queued for this worker and reaches the new member.
     pub(super) fn add_interest(&self, topic: &str) -> Interest {
         self.pubsub().add_interest(topic, self.client.connection.id().worker())
     }
 
-    /// Makes a channel a member, once its join has its reply. Its client then gets what it has asked of the history, and
-    /// what a room has changed since the snapshot.
+    /// Adds a channel to the members of its topic, once its join has its reply. The client then gets the messages that
+    /// it has requested from the history, and the changes that a room has made since the snapshot.
     pub(super) fn enter_topic(
         &self,
         topic: &Topic,

@@ -15,7 +15,8 @@
 //! from the client. Tasks report their results through `Handler::handle_info`, so only one thread at a time uses the
 //! state of a client.
 //!
-//! Each application compiles [`Multiplexer`] for its socket, so that type only passes events on to [`OpenSocket`].
+//! [`Multiplexer`] is generic, so each application compiles it again. It therefore only passes events on to
+//! [`OpenSocket`], which is not generic.
 
 mod access;
 mod admission;
@@ -81,8 +82,8 @@ pub(crate) struct Multiplexer<S: Socket> {
 enum Phase<S: Socket> {
     Opening(Option<Box<(AcceptedClient, S)>>),
     Open(Arc<TypedClient<S>>, SocketState),
-    /// The client broke a rule, was logged out, has expired or has disconnected, and its messages are ignored. `Some`
-    /// until telemetry has counted the disconnect.
+    /// The client broke a rule, was logged out, has expired or has disconnected, and its messages are ignored. The
+    /// field is `Some` until the telemetry has counted the disconnect.
     Closed(Option<Arc<Telemetry>>),
 }
 
@@ -91,7 +92,7 @@ impl<S: Socket> Multiplexer<S> {
         Self { phase: Phase::Opening(Some(Box::new((accepted, socket)))) }
     }
 
-    /// Tells the client of `handler`, which must be a multiplexer, its position in each topic with history.
+    /// Sends the client of `handler`, which must be a multiplexer, its position in each topic with history.
     pub(crate) fn send_positions(handler: &mut dyn Handler, cx: &mut transport::Context<'_>) {
         let handler: &mut dyn Any = handler;
         if let Some(multiplexer) = handler.downcast_mut::<Self>() {
@@ -105,7 +106,7 @@ impl<S: Socket> Multiplexer<S> {
         matches!(handler.downcast_ref(), Some(Self { phase: Phase::Closed(_) }))
     }
 
-    /// Calls `handle` if the socket is open, and drops the socket if that has ended it.
+    /// Calls `handle` if the socket is open. Drops the socket's state afterwards if `handle` has ended the socket.
     #[inline]
     fn with_open(&mut self, handle: impl FnOnce(&mut OpenSocket<'_>)) {
         let Phase::Open(client, state) = &mut self.phase else { return };
@@ -243,7 +244,8 @@ impl OpenSocket<'_> {
 
     /// Handles what tasks, timers and broadcasts have sent to this connection.
     fn dispatch(&mut self, info: transport::Info, cx: &mut transport::Context<'_>) {
-        // The last alarm ends the socket here. So does a task that is earlier, because messages may wait behind it.
+        // The alarm at the socket's deadline ends the socket through this check. So does any other info that arrives
+        // after the deadline: the result of a task would otherwise start the messages that wait in its mailbox.
         if self.has_expired() {
             return self.expire(cx);
         }
@@ -309,7 +311,7 @@ impl OpenSocket<'_> {
         self.end_now(&Reason::Expired, cx);
     }
 
-    /// The node may have missed a broadcast for this client, or its logout.
+    /// Closes the connection because the node may have missed a broadcast for this client, or the client's logout.
     #[cold]
     fn handle_fallen_behind(&mut self, cx: &mut transport::Context<'_>) {
         self.disconnect(CloseCode::TRY_AGAIN_LATER, "node fell behind", cx);
@@ -320,8 +322,8 @@ impl OpenSocket<'_> {
         self.end_now(&Reason::Closed, cx);
     }
 
-    /// Ends the channels of a closing connection at once, and ignores further messages. The client may be far from
-    /// reading the Close.
+    /// Ends the channels of a closing connection at once, and ignores further messages. This does not wait for the
+    /// client, which may need a long time to read the Close frame.
     fn end_now(&mut self, reason: &Reason, cx: &mut transport::Context<'_>) {
         self.count_dropped(cx);
         self.end(reason, Queued::Drop, cx);

@@ -1,8 +1,8 @@
-//! The questions to one client that wait for their answers. Without questions, this holds no memory.
+//! The questions to one client that wait for their answers. Without questions, the collection allocates no memory.
 
 use crate::channel::{Asker, MAX_OPEN_QUESTIONS, Question};
 
-/// The largest id. It fits the signed 32-bit integers of clients in any language.
+/// The largest id of a question. It fits the signed 32-bit integers of clients in any language.
 const MAX_ID: u64 = i32::MAX as u64;
 
 /// See the [module](self).
@@ -24,8 +24,8 @@ impl OpenQuestions {
         self.sent.len() + self.early.len() >= MAX_OPEN_QUESTIONS
     }
 
-    /// Ids are random, because a slow client may send its answer on a later connection, to any node. With a counter, it
-    /// would then answer another question.
+    /// Returns an unused id for a question. Ids are random, because a slow client may send its answer on a later
+    /// connection, to any node. With ids from a counter, that answer could match another question.
     pub(super) fn new_id(&self) -> u64 {
         loop {
             let id = wingbeat_base::random_u64() % MAX_ID + 1;
@@ -56,7 +56,8 @@ impl OpenQuestions {
         self.early.extract_if(.., |question| question.instance == instance).collect()
     }
 
-    /// Drops the questions that `keeps` refuses, given their channel and their asker.
+    /// Keeps only the questions for which `keeps` returns `true`. `keeps` gets the instance number of the question's
+    /// channel, and the sender for its answer.
     pub(super) fn retain(&mut self, keeps: impl Fn(u32, &Asker) -> bool) {
         self.sent.retain(|question| keeps(question.instance, &question.asker));
         self.early.retain(|question| keeps(question.instance, &question.asker));

@@ -1,5 +1,5 @@
-//! The state of an open socket. It passes the client's messages to their topics, keeps those that must wait for a
-//! callback, and ends all channels when the connection ends. There may be millions of idle clients, so state that few
+//! The state of an open socket. It passes the client's messages to their topics, keeps the messages that must wait for
+//! a callback, and ends all channels when the connection ends. There may be millions of idle clients, so state that few
 //! of them need belongs in [`RareState`].
 
 use std::sync::Arc;
@@ -33,9 +33,11 @@ use crate::worker::Deliveries;
 /// The state of a client's open connection.
 pub(super) struct SocketState {
     pub(super) slots: Slots,
-    /// The last instance number that was given to a join. [`SOCKET`] is reserved for the socket itself.
+    /// The last instance number that was given to a join. Each join of this client gets a new number, which identifies
+    /// its channel. [`SOCKET`] is reserved for the socket itself.
     instances: u32,
-    /// The socket's membership in the topic named like its id.
+    /// The socket's membership in the topic whose name is the socket's id. Logouts and kicks are broadcast to that
+    /// topic.
     member_index: Option<MemberIndex>,
     /// The rate limit of joins.
     joins: Bucket,
@@ -44,8 +46,8 @@ pub(super) struct SocketState {
 
 /// A client and the fields of its [`SocketState`], borrowed for one event.
 ///
-/// This view hides the type of the application's socket, so that applications do not compile its methods again. Trait
-/// objects in the state would do that too, but their wide pointers would make every idle client larger.
+/// This view hides the type of the application's socket, so that applications do not compile the view's methods again.
+/// Trait objects in the state would hide the type too, but their wide pointers would make every idle client larger.
 pub(super) struct OpenSocket<'a> {
     pub(super) client: &'a Client,
     pub(super) socket: &'a dyn AnySocket,
@@ -58,27 +60,28 @@ pub(super) struct OpenSocket<'a> {
     pub(super) has_ended: bool,
 }
 
-/// State that few clients need. It is boxed to save memory for the others. So are its larger parts, because most
-/// of these clients need only one of them.
+/// State that few clients need. It is boxed to save memory for the other clients. Its larger fields are boxed too,
+/// because most clients with this state need only one of the fields.
 #[derive(Default)]
 pub(super) struct RareState {
     /// The number of malformed messages.
     pub(super) malformed: u32,
-    /// Each channel that has left its topic and still runs `terminate` holds a clone, which counts them.
+    /// Counts the channels that have left their topics and still run `terminate`: each of them holds a clone of this
+    /// `Arc`.
     pub(super) ending: Option<Arc<()>>,
     /// The rate limits of messages.
     buckets: Option<Box<Buckets>>,
-    /// Counts this connection towards the limit for its id, if there is one.
+    /// Counts this connection towards `max_connections_per_id`, if that limit is set.
     pub(super) _counted: Option<Box<CountedConnection>>,
-    /// Keeps the user online, if the endpoint reports that.
+    /// Counts the user as online while this socket exists, if the endpoint reports who is online.
     pub(super) _online: Option<OnlineSocket>,
     pub(super) expiry: Option<Box<Expiry>>,
     pub(super) backpressure: Option<Box<Backpressure>>,
     pub(super) seldom: Option<Box<SeldomState>>,
 }
 
-/// State that only an action of the application creates. It shares one box, because every client with an expiry or a
-/// rate limit has a [`RareState`].
+/// State that exists only after a room has kicked this client, or the application has asked it a question. The fields
+/// share one box to keep [`RareState`] small, because every client with an expiry or a rate limit has a `RareState`.
 #[derive(Default)]
 pub(super) struct SeldomState {
     pub(super) late_kicks: LateKicks,
@@ -88,12 +91,12 @@ pub(super) struct SeldomState {
 /// There may be millions of idle clients, so the size matters.
 const _: () = assert!(size_of::<Option<MemberIndex>>() == 4);
 
-/// The fate of the events and infos that wait in mailboxes when the connection ends.
+/// What happens to the events and infos that wait in mailboxes when the connection ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Queued {
-    /// The channels handle them before they terminate, as in Phoenix.
+    /// Each channel handles its waiting events and infos before it terminates, as in Phoenix.
     Handle,
-    /// The client was logged out, or has broken a rule.
+    /// The waiting events and infos are dropped, because the client was logged out or has broken a rule.
     Drop,
 }
 
@@ -131,7 +134,8 @@ impl SocketState {
 }
 
 impl OpenSocket<'_> {
-    /// The slot whose topic the client knows as `name`.
+    /// The index of the slot whose topic the client calls `name`. The name differs from the topic if the socket
+    /// overrides `Socket::scope`.
     pub(super) fn find_slot(&self, name: &str) -> Option<usize> {
         self.socket.find_slot(self.slots, name)
     }
@@ -181,7 +185,7 @@ impl OpenSocket<'_> {
         if event == Some(events::ANSWER) && self.ignore_answer(index, message, cx) {
             return;
         }
-        // Check this first: a valid join would end the present channel.
+        // Refuse a join that is too long before it can replace the topic's present channel.
         let is_raw = matches!(self.slots[index].stage, Stage::Raw(..));
         if event == Some(events::JOIN) && !is_raw && is_too_long(message) {
             return self.refuse(&message.join_ref, message, TOO_LONG, cx);
@@ -209,13 +213,15 @@ impl OpenSocket<'_> {
 
     /// Puts a message into the mailbox of a topic whose callback waits.
     ///
-    /// A join replaces the channel instead, unless that would drop pushes that the client has made before a recent
-    /// leave. If the callback hangs, the client repeats its join after a timeout, and that join replaces the channel.
+    /// A second join does not wait: it replaces the channel, and the mailbox is dropped. But if the mailbox has a
+    /// recent leave and other messages, the join waits, so that the pushes before the leave are not lost. If the
+    /// callback hangs, the client repeats its join after a timeout, and that join replaces the channel.
     pub(super) fn keep(&mut self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) {
         let (has_space, options) = (self.has_space_for(message), &self.client.mounted.options);
         let Stage::Busy(busy) = &mut self.slots[index].stage else { return };
         let is_rejoin = message.event.as_str() == Some(events::JOIN) && matches!(busy.activity, Activity::Handling(..));
-        // A channel that waits for its client to read does not hang.
+        // The time limit is for callbacks that hang. It does not apply while the channel only waits for its client to
+        // read.
         let grace = if busy.task.wait.is_some() { Duration::MAX } else { options.shutdown_grace };
         let may_wait = !is_rejoin || busy.mailbox.is_leaving_within(grace);
         if may_wait && has_space && busy.mailbox.push_message(message, options) {
@@ -232,8 +238,8 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Call this when the end of a channel has entered its mailbox. The client will answer no more questions, so the
-    /// callback must not wait for one.
+    /// Call this when a leave or a `Notification::End` has entered a channel's mailbox. Fails the channel's open
+    /// questions: the client will not answer them, so the running callback must not wait for an answer.
     pub(super) fn expect_end(&mut self, index: usize) {
         let Stage::Busy(busy) = &self.slots[index].stage else { return };
         self.end_questions(busy.instance);
@@ -253,8 +259,8 @@ impl OpenSocket<'_> {
         waiting == 0 || waiting + message.len() <= most
     }
 
-    /// Handles the messages that have waited for `topic`. If a callback has to wait again, or the client does not read
-    /// the replies, the others stay in the mailbox.
+    /// Handles the items that have waited in the mailbox of `topic`. If a callback has to wait again, or the client
+    /// does not read the replies, the remaining items stay in the mailbox.
     pub(super) fn open_mailbox(&mut self, topic: &Topic, mut mailbox: Mailbox, cx: &mut transport::Context<'_>) {
         mailbox.report_dropped(topic, self.client);
         while !mailbox.is_empty() {
@@ -362,8 +368,8 @@ impl OpenSocket<'_> {
         self.reply(join_ref, message, "error", refusal.payload(), cx);
     }
 
-    /// Writes a message directly to the connection's output. Pushes go through [`transport::ConnectionHandle`] instead.
-    /// The transport guarantees the order between the two.
+    /// Writes a message directly to the connection's output. The pushes of channels go through
+    /// [`transport::ConnectionHandle`] instead. The transport keeps the messages of both paths in order.
     pub(super) fn send(&self, outgoing: &Outgoing<'_>, cx: &mut transport::Context<'_>) {
         if let Err(error) = self.try_send(outgoing, cx) {
             let _client = self.client.name_in_log();
@@ -375,7 +381,7 @@ impl OpenSocket<'_> {
     pub(super) fn try_send(&self, outgoing: &Outgoing<'_>, cx: &mut transport::Context<'_>) -> Result<(), EncodeError> {
         let serializer = self.client.serializer();
         let kind = if serializer.is_binary(outgoing) { MessageKind::Binary } else { MessageKind::Text };
-        // If the output is full or the connection is closed, `handle_close` will end the channels.
+        // Ignore a full output or a closed connection: in both cases, `handle_close` will end the channels.
         cx.try_send_with(kind, |output| serializer.encode(outgoing, output)).unwrap_or(Ok(()))
     }
 }

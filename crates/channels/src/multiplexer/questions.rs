@@ -1,7 +1,8 @@
 //! Sends the application's questions to the client, and passes the answers back (protocol-extensions.md, "Questions").
 //!
 //! An answer never enters a mailbox, because the callback that blocks the mailbox may be waiting for it. For the same
-//! reason, the questions of a channel fail as soon as its end is in the mailbox.
+//! reason, the questions of a channel fail as soon as its mailbox has an item that will end the channel, such as a
+//! leave.
 
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
@@ -38,11 +39,12 @@ struct Answer<'a> {
 }
 
 impl OpenSocket<'_> {
-    /// Sends a question, or keeps it until its channel has joined. A question that this drops fails with
-    /// [`AskError::Ended`].
+    /// Sends a question, or keeps it until its channel has joined. If the channel has ended or is ending, the question
+    /// is dropped, and fails with [`AskError::Ended`].
     #[cold]
     pub(super) fn ask(&mut self, question: Question, cx: &mut transport::Context<'_>) {
-        // The report that an earlier question was given up may still be in the inbox.
+        // First free the questions whose askers have stopped waiting, so that they do not count towards the limit.
+        // Their `ForgetQuestions` command may still be in the inbox.
         self.forget_questions();
         let Some(index) = self.slots.find_instance(question.instance) else { return };
         let slot = &self.slots[index];
@@ -64,13 +66,15 @@ impl OpenSocket<'_> {
         let id = questions.new_id();
         match self.send_question(index, id, &question, cx) {
             Err(error) => drop(question.asker.send(Err(error.into()))),
-            // The server has sent its Close, for example because the client's output is full.
+            // Drop the question if the server has sent its Close frame, for example because the client's output is
+            // full.
             Ok(()) if !cx.is_open() => {}
             Ok(()) => self.seldom().questions.add_sent(id, question),
         }
     }
 
-    /// Call this when the join of the channel `instance` has its `ok` reply.
+    /// Sends the questions that the channel `instance` has asked during its join. Call this after the join's `ok`
+    /// reply.
     pub(super) fn ask_after_join(&mut self, instance: u32, cx: &mut transport::Context<'_>) {
         let Some(questions) = self.questions() else { return };
         for question in questions.take_early(instance) {
@@ -78,15 +82,16 @@ impl OpenSocket<'_> {
         }
     }
 
-    /// Passes `message` to its asker if it answers an open question, and returns whether it does. No limit of the
-    /// application counts or refuses such a message: the application has asked for each of them.
+    /// If `message` answers an open question, passes it to the code that has asked, and returns `true`. The
+    /// application's limits neither count nor refuse such a message, because the application has asked for it.
     #[inline]
     pub(super) fn take_answer(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) -> bool {
         message.event.as_str() == Some(events::ANSWER) && self.settle_question(message, cx).is_some()
     }
 
     /// Replies to a `phx_answer` that answers no open question, and returns `true`. Returns `false` if the channel must
-    /// get it: raw channels get every message, and a route that never asks may use the event for something else.
+    /// get the message instead: raw channels get every message, and a route that has never asked a question may use the
+    /// event for something else.
     #[cold]
     pub(super) fn ignore_answer(&self, index: usize, message: &Message<'_>, cx: &mut transport::Context<'_>) -> bool {
         let slot = &self.slots[index];
@@ -128,7 +133,8 @@ impl OpenSocket<'_> {
     ) -> Result<(), EncodeError> {
         let slot = &self.slots[index];
         let Some(join) = slot.join() else { return Ok(()) };
-        // All workers read the route, so they write to it only once.
+        // Write the flag only if it is not set yet, because all workers read it, and each write would invalidate their
+        // caches.
         let route = self.client.mounted.routes.find(self.socket.unscope(&slot.topic));
         if let Some(route) = route.filter(|route| !route.has_asked.load(Ordering::Relaxed)) {
             route.has_asked.store(true, Ordering::Relaxed);
@@ -137,7 +143,8 @@ impl OpenSocket<'_> {
         self.try_send(&Outgoing::Push { join_ref, topic: &slot.topic, event: events::ASK, payload }, cx)
     }
 
-    /// Returns `None` if the message answers no open question of its own join.
+    /// Passes an answer to the code that has asked, and replies `ok` to the client. Returns `None` if the message
+    /// answers no open question of the channel that it is sent to.
     #[cold]
     fn settle_question(&mut self, message: &Message<'_>, cx: &mut transport::Context<'_>) -> Option<()> {
         let slot = &self.slots[self.find_slot(message.topic.as_str()?)?];

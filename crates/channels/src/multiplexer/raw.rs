@@ -1,5 +1,5 @@
-//! Topics of raw channels. They get every message, and send all replies themselves. The multiplexer only tells the
-//! client if a raw channel panicked or was kicked.
+//! The topics of raw channels. A raw channel gets every message, and sends all replies itself. The multiplexer only
+//! notifies the client if a raw channel panicked or was kicked.
 
 use std::ops::ControlFlow;
 

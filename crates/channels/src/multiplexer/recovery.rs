@@ -1,4 +1,5 @@
-//! Connects a client to the [`Replay`](crate::history::Replay) of its topics with history, and encodes what that sends.
+//! Connects a client to the [`Replay`](crate::history::Replay) of its topics with history, and encodes the messages
+//! that the replay sends.
 
 use serde::Serialize;
 use serde_json::json;
@@ -13,14 +14,14 @@ use crate::delivery::{Broadcast, Interest, Member, MemberIndex, Position};
 use crate::history::{Answer, Client, Feed, HistoryId, HistoryRequest, RecoveryState, gap, not_kept};
 use crate::worker::Deliveries;
 
-/// What a client asks for when it joins.
+/// A joining client's request for the history of a topic, with the id of that history.
 pub(super) struct Asked {
     /// `None` if the topic has no history.
     pub(super) history: Option<HistoryId>,
     pub(super) request: HistoryRequest,
 }
 
-/// A channel whose client gets positions.
+/// A channel whose client gets its positions in the topic's history.
 #[derive(Clone, Copy)]
 pub(super) struct Positioned<'a> {
     pub(super) topic: &'a Topic,
@@ -38,7 +39,8 @@ impl OpenSocket<'_> {
         cx: &mut transport::Context<'_>,
     ) -> MemberIndex {
         let Some(history) = history else {
-            // Server-sent events ask in every topic.
+            // Clients of server-sent events request the history of every topic, so their request is no mistake and gets
+            // no warning.
             if !self.client.is_sse() {
                 let _client = self.client.name_in_log();
                 warn_throttled!(
@@ -62,8 +64,8 @@ impl OpenSocket<'_> {
         index
     }
 
-    /// Whether clients can recover messages now. In a cluster, the node must have read the old entries of the shared
-    /// log first, and the checkpoints of what the log has dropped.
+    /// Whether clients can recover messages now. In a cluster, the node must first have read the old entries of the
+    /// shared log, and the checkpoints that replace the entries which the log has dropped.
     pub(super) fn can_recover(&self, cx: &mut transport::Context<'_>) -> bool {
         let Some(feed) = self.feed() else { return true };
         feed.is_settled() && Deliveries::of(cx.turn()).catch_up(feed, cx.turn()).delivered(feed).is_some()
@@ -130,7 +132,7 @@ struct AnswerPayload {
     state: &'static str,
 }
 
-/// The connection of one channel.
+/// Sends the messages of a history's replay to the client of one channel.
 struct Connection<'a, 'turn> {
     socket: &'a OpenSocket<'a>,
     channel: Positioned<'a>,

@@ -1,4 +1,5 @@
-//! A second join of a topic that has a channel. The old channel terminates first, and is closed after the new reply.
+//! A second join of a topic in which the client has a channel. The old channel terminates first, and the client gets
+//! its `phx_close` after the reply to the new join.
 
 use wingbeat_phoenix::Message;
 use wingbeat_transport as transport;

@@ -1,13 +1,15 @@
-//! The shortcut for the most frequent message: a push of the application to a channel that is idle. The channel parses
-//! the payload straight from the frame, without the check that it is JSON.
+//! The shortcut for the most frequent message: a client's push with an event of the application, to a channel that is
+//! idle. The channel parses the payload straight from the frame, without a separate check that it is JSON.
 //!
-//! The shortcut never refuses a message. In any other case it changes nothing, and the message takes the usual way.
+//! The shortcut never refuses a message. If it cannot deliver a message, it changes nothing, and the message takes the
+//! usual path.
 //!
-//! Two differences remain, which the docs of `Channel::In` name. A type can accept text that is not JSON, for example if
-//! its `Deserialize` ignores errors. The shortcut then delivers what the type has read, while the usual way refuses the
-//! message as malformed. The text itself never reaches the application or another client.
+//! The two paths differ in two ways, which the docs of `Channel::In` name. First, a type can accept text that is not
+//! JSON, for example if its `Deserialize` ignores errors. The shortcut then delivers the value that the type has read,
+//! while the usual path refuses the message as malformed. The text itself never reaches the application or another
+//! client.
 //!
-//! The second difference is that the usual way reads a payload once more after the shortcut has failed at it.
+//! Second, if the shortcut fails to deserialize a payload, the usual path deserializes it once more.
 
 use wingbeat_phoenix::{UncheckedMessage, events};
 use wingbeat_transport as transport;
@@ -16,7 +18,7 @@ use super::open_socket::OpenSocket;
 use super::slots::Stage;
 
 impl OpenSocket<'_> {
-    /// Returns whether a channel has taken the message.
+    /// Tries to pass a push directly to its idle channel. Returns whether the channel has taken the message.
     #[inline]
     pub(super) fn take_shortcut(&mut self, message: &UncheckedMessage<'_>, cx: &mut transport::Context<'_>) -> bool {
         let (Some(topic), Some(event)) = (message.topic.as_str(), message.event.as_str()) else { return false };

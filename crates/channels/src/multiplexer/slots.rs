@@ -1,7 +1,8 @@
-//! The topics of one client. There are usually few, so they are in a small vector, which is freed when it is empty.
+//! The topics of one client, with one slot for each. There are usually few, so the slots are in a small vector, which
+//! is freed when it is empty.
 //!
-//! Whoever [takes](Slots::take) a stage out of its slot must put one back or remove the slot. A slot that stays vacant
-//! ignores all further messages of its topic, joins included.
+//! Code that [takes](Slots::take) the `Stage` out of a slot must put a stage back or remove the slot. A slot that stays
+//! vacant ignores all further messages of its topic, joins included.
 
 use std::collections::VecDeque;
 use std::ops::{Index, IndexMut};
@@ -24,7 +25,7 @@ pub(super) struct Slot {
 }
 
 impl Slot {
-    /// The instance number of the slot's join.
+    /// The instance number of the slot's join, which distinguishes it from the client's other joins.
     pub(super) fn instance(&self) -> Option<u32> {
         match &self.stage {
             Stage::Idle(join, _) | Stage::Raw(join, _) => Some(join.instance),
@@ -56,15 +57,16 @@ pub(super) enum Stage {
     Raw(ActiveJoin, Box<dyn Raw>),
     /// A callback waits in a task.
     Busy(Box<Busy>),
-    /// Taken out while a callback is polled, or before the slot is removed.
+    /// A placeholder while the real stage is taken out of the slot: while a callback is polled, or before the slot is
+    /// removed.
     Vacant,
 }
 
-/// The join of a channel that is in its topic.
+/// The join of a channel that is a member of its topic.
 pub(super) struct ActiveJoin {
     pub(super) join_ref: JoinRef,
     pub(super) instance: u32,
-    /// The membership in the topic; `None` while the client still gets missed messages.
+    /// The channel's index among the members of its topic on this worker.
     pub(super) member_index: Option<MemberIndex>,
 }
 
@@ -87,7 +89,8 @@ impl JoinRef {
         &self.stamp
     }
 
-    /// Whether the client sent `join_ref`, which is not null.
+    /// Whether `join_ref` equals the `join_ref` that the client sent with this join. Always `false` if the client sent
+    /// none.
     pub(super) fn is_given(&self, join_ref: &Ref<'_>) -> bool {
         self.was_given && self.stamp.is_same(join_ref)
     }
@@ -104,7 +107,7 @@ impl JoinRef {
     }
 }
 
-/// A topic whose callback waits, and the messages that have come since.
+/// A topic whose callback waits, and the messages that have arrived for it meanwhile.
 pub(super) struct Busy {
     pub(super) instance: u32,
     pub(super) activity: Activity,
@@ -115,17 +118,19 @@ pub(super) struct Busy {
 }
 
 impl Busy {
-    /// The size of the client's messages here, in bytes.
+    /// The size of the client's messages that this topic holds in its callback, its mailbox and a waiting join, in
+    /// bytes.
     fn message_bytes(&self) -> usize {
         self.callback_bytes + self.mailbox.bytes() + self.activity.bytes()
     }
 
-    /// The memory of the client's messages here, in bytes.
+    /// The memory of the client's messages that this topic holds, in bytes, including the overhead of each message in
+    /// the mailbox.
     pub(super) fn memory_bytes(&self) -> usize {
         self.message_bytes() + self.mailbox.messages() * MESSAGE_OVERHEAD_BYTES
     }
 
-    /// Whether the end of this channel waits in the mailbox.
+    /// Whether the mailbox has an item that will end this channel: a leave, or a `Notification::End`.
     pub(super) fn has_end(&self) -> bool {
         let Some(join_ref) = self.activity.join_ref() else { return false };
         self.mailbox.has_end(self.instance, |given| join_ref.accepts(given))
@@ -138,17 +143,20 @@ impl Busy {
     }
 }
 
-/// The purpose of the task, and the data for the step after it.
+/// What the task of a busy topic is doing, with the data that is needed when the task ends.
 pub(super) enum Activity {
-    /// Waits until the broker has the subscription to the topic. Afterwards `join` is called.
+    /// The task waits until the broker has confirmed the subscription to the topic. Afterwards `join` is called.
     Subscribing(Subscribing),
-    /// `join`. Afterwards the join it replaces is closed, if any.
+    /// The task runs the `join` callback. Afterwards the client gets the reply, and `phx_close` for an earlier join
+    /// that this join replaces.
     Joining(Joining),
-    /// A callback of the joined channel. The ref is that of the client's message, if it handles one.
+    /// The task runs a callback of the joined channel. If the callback handles a message of the client, the second
+    /// field is the ref of that message.
     Handling(ActiveJoin, Option<RefBuf>),
-    /// The last callback of the channel, then `terminate`. Afterwards the topic is free.
+    /// The task finishes the channel's last callback, and then runs `terminate`. Afterwards the slot is removed.
     Ending(Ending),
-    /// The last callback of the old channel, then its `terminate`. Afterwards the new join is handled.
+    /// The task finishes the old channel's last callback, and then runs its `terminate`. Afterwards the new join is
+    /// handled.
     Replacing { old: JoinRef, join: MessageBuf },
 }
 
@@ -173,12 +181,12 @@ impl Activity {
 /// A channel that is ending.
 pub(super) struct Ending {
     pub(super) reason: Reason,
-    /// The join for which `phx_error` is sent afterwards. `None` if the client already got an event that ends the
-    /// channel.
+    /// The join for which the client gets `phx_error` once the channel has terminated. `None` if the client already got
+    /// an event that ends the channel.
     pub(super) error_to: Option<JoinRef>,
 }
 
-/// A join whose callback has not been called yet.
+/// A join that waits for the broker to confirm the subscription to its topic. Its callback has not been called yet.
 pub(super) struct Subscribing {
     pub(super) join: MessageBuf,
     pub(super) replaces: Option<JoinRef>,
@@ -237,7 +245,8 @@ impl Slots {
         self.0.iter().position(|slot| *slot.topic == *topic)
     }
 
-    /// The slot whose topic the client knows as `name`.
+    /// The index of the slot whose topic the client calls `name`. `unscope` converts a topic to the client's name for
+    /// it.
     pub(super) fn find_by(&self, name: &str, unscope: impl Fn(&str) -> &str) -> Option<usize> {
         self.0.iter().position(|slot| unscope(&slot.topic) == name)
     }
@@ -287,5 +296,6 @@ impl IndexMut<usize> for Slots {
     }
 }
 
-/// The memory of a joined channel. Together with its context, the client and the transport, it must stay below 1 KiB.
+/// Checks the size of a slot. A joined channel with its slot, its context, its client and its connection must stay
+/// below 1 KiB.
 const _: () = assert!(size_of::<Slot>() <= 80);

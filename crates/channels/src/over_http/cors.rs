@@ -1,4 +1,5 @@
-//! Responses that pages of any origin can read, and that are never cached. A mount checks the origin before.
+//! Responses that pages of any origin can read, and that are never cached. The mount checks the request's origin before
+//! it builds such a response.
 
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_MAX_AGE,
@@ -23,7 +24,7 @@ pub(crate) fn preflight(headers: &HeaderMap) -> Response {
     response
 }
 
-/// A response without a content type.
+/// A response with the header fields that allow any origin and forbid caching, but without a content type.
 pub(crate) fn bare(status: StatusCode, body: ResponseBody) -> Response {
     let mut response = http::Response::new(body);
     *response.status_mut() = status;

@@ -14,8 +14,8 @@ use wingbeat_transport::{OpenError, Request, WorkerId, refuse, timeout};
 pub(crate) use self::opener::{Opened, Opener, Opening, SocketHooks};
 use crate::params::Params;
 
-/// Asks `opener` about a client, for at most `within`. As for a WebSocket, the limits of connections come first: the
-/// application is not asked about a client beyond them.
+/// Lets `opener` accept or refuse a client, with the timeout `within`. As for a WebSocket, the connection limits are
+/// checked first: the application is not called for a client that exceeds them.
 pub(crate) async fn accept(
     opener: &dyn Opener,
     request: &Request,
@@ -27,7 +27,7 @@ pub(crate) async fn accept(
     timeout(within, opener.open(request, params)).await.map_err(too_slow)?
 }
 
-/// The refusal of a client for which the server has no connection.
+/// The response for a client whose connection the server cannot open.
 pub(crate) fn not_opened(error: OpenError) -> Response<Bytes> {
     let is_too_many = error == OpenError::TooMany;
     refuse(

@@ -12,37 +12,39 @@ use crate::params::Params;
 
 /// Decides who may open a connection on a mount, and creates its handler.
 pub(crate) trait Opener: Send + Sync + 'static {
-    /// Called for every request, before any check.
+    /// Lets the mount log a request. It is called for every request, before any check.
     fn note(&self, request: &Request) {
         let _ = request;
     }
 
-    /// Whether the request's origin may connect, according to `check_origin`, or to the check for WebSockets if that is
-    /// `None`.
+    /// Whether the request's origin may connect according to `check_origin`. With `None`, the mount's check for
+    /// WebSockets applies.
     fn allows(&self, check_origin: Option<&CheckOrigin>, request: &Request) -> bool;
 
     /// Accepts a client, or returns the response with which its WebSocket would be refused.
     fn open<'a>(&'a self, request: &'a Request, params: Params) -> Opening<'a>;
 }
 
-/// The decision about a client.
+/// A future that returns the accepted client, or the response that refuses it.
 pub(crate) type Opening<'a> = Pin<Box<dyn Future<Output = Result<Opened, Response<Bytes>>> + Send + 'a>>;
 
-/// An accepted client. The options are those for its transport.
+/// An accepted client: the handler for its connection, and the options for its transport, long polling or server-sent
+/// events.
 pub(crate) struct Opened {
     pub(crate) handler: Box<dyn Handler>,
     pub(crate) options: Arc<SocketOptions>,
-    /// `None` for raw handlers.
+    /// The functions that a long-poll session calls on the handler. `None` for raw handlers and for server-sent events.
     pub(crate) hooks: Option<SocketHooks>,
-    /// Decodes the client's messages. `None` for raw handlers.
+    /// Decodes the client's messages, so that a long-poll session can recognize a repeated POST. `None` for raw
+    /// handlers and for server-sent events.
     pub(crate) serializer: Option<Arc<dyn Serializer>>,
 }
 
-/// The functions with which a session calls the handler of a socket with channels.
+/// The functions with which a long-poll session calls the handler of a socket with channels.
 #[derive(Clone, Copy)]
 pub(crate) struct SocketHooks {
-    /// Tells the client its positions in histories.
+    /// Sends the client its positions in histories.
     pub(crate) send_positions: fn(&mut dyn Handler, &mut Context<'_>),
-    /// Whether the socket has ended. Right after a message, this means that it has not accepted the message.
+    /// Whether the socket has ended. Right after a message, `true` means that the socket has not accepted the message.
     pub(crate) has_ended: fn(&dyn Handler) -> bool,
 }

@@ -1,6 +1,6 @@
-//! When the shard has to look at each of its topics again: to publish changes, to end lingering presences, or to forget
-//! the topic. After adding a topic, the caller must start a timer if [`Agenda::begin_timer`] says so, or the changes
-//! are never published.
+//! When a shard has to look at each of its topics again: to publish changes, to end lingering presences, or to forget
+//! the topic. After adding a topic, the caller must start a timer if [`Agenda::begin_timer`] returns `true`. Otherwise
+//! the changes are never published.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use wingbeat_phoenix::Topic;
 
-/// When each topic is due.
+/// The topics of a shard, ordered by the time at which each is due: the shard's timer must then handle the topic.
 #[derive(Debug, Default)]
 pub(super) struct Agenda {
     due: BTreeSet<(Instant, Topic)>,
@@ -19,7 +19,8 @@ pub(super) struct Agenda {
 }
 
 impl Agenda {
-    /// Sets when a topic is due. `before` is the time that this replaces, since each topic is here only once.
+    /// Makes `topic` due at the time `at`. `before` is the topic's previous time, whose entry is removed, because each
+    /// topic is on the agenda only once.
     pub(super) fn put(&mut self, before: Option<Instant>, at: Instant, topic: &Topic) {
         if self.next().is_some_and(|next| at < next) {
             self.sooner.notify_one();

@@ -14,12 +14,12 @@ pub(super) type View = BTreeMap<Key, BTreeSet<PhxRef>>;
 #[derive(Default)]
 pub(super) struct Client {
     view: Option<View>,
-    /// Diffs that came before the state.
+    /// The joins and leaves of the diffs that arrived before the first `presence_state`.
     waiting: Vec<(View, View)>,
 }
 
 impl Client {
-    /// `None` before the first state.
+    /// The presences that the client shows; `None` before its first `presence_state`.
     pub(super) fn view(&self) -> Option<&View> {
         self.view.as_ref()
     }
@@ -51,7 +51,8 @@ pub(super) fn view(presences: &Presences) -> View {
     presences.iter().map(|listed| (Key::from(listed.key()), refs(listed))).collect()
 }
 
-/// With a tracker, a shard also keeps the changes of a topic that is only counted.
+/// A tracker that ignores all diffs. Tests add it because a shard records the joins and leaves of a `CountOnly` topic
+/// only if the topic has a tracker.
 pub(super) struct Ignoring;
 
 impl Tracker for Ignoring {

@@ -1,11 +1,13 @@
-//! The version vectors of presences: each presence has a dot (a replica and a value of its clock), and each node knows
-//! which dots of a replica it has seen. A dot must never be used twice: if a node has seen it and has no presence for
-//! it, that presence counts as removed.
+//! The version vectors of presences. A replica is one run of a node, and its clock is a counter of its joins and
+//! leaves. Each presence has a dot: its replica, and the value of that clock when it joined.
+//!
+//! Each node records which dots of each replica it has seen. A dot must never be used twice: if a node has seen a dot
+//! and has no presence for it, that presence counts as removed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// One run of a node, for one shard. A node that restarts is a new replica.
+/// One run of a node, from its start to its end, as one shard sees it. A node that restarts is a new replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Replica {
     /// The node's name, unique among the nodes.
@@ -28,10 +30,12 @@ impl ReplicaIndex {
     /// The node's own replica.
     pub(crate) const OWN: Self = Self(0);
 
-    /// Marks the presences of another system. No replica has this index, so replication never finds them.
+    /// The index for presences from another system, such as a Phoenix application. No replica has this index, so these
+    /// presences are never replicated.
     pub(super) const FOREIGN: Self = Self(u16::MAX);
 
-    /// Marks the presences that linger here after their node has shut down. No replica has this index, either.
+    /// The index for presences that linger on this node after their own node has shut down. No replica has this index,
+    /// so these presences are never replicated.
     pub(super) const INHERITED: Self = Self(u16::MAX - 1);
 
     pub(super) fn slot(self) -> usize {
@@ -63,22 +67,23 @@ impl Dot {
     }
 }
 
-/// The dots of one replica that a node has seen: all up to the `context`, and those in the `cloud`, beyond a gap.
+/// The dots (clock values) of one replica that a node has seen: all dots up to `context`, and the ranges in `cloud`,
+/// which come after a dot that is still missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Seen {
     context: u64,
-    /// Ranges of dots that touch neither each other nor the context. The key is the dot before the range, the value the
-    /// last dot in it.
+    /// Ranges of seen dots. At least one dot is missing between any two ranges, and between `context` and the first
+    /// range. The map's key is the dot before a range, and its value is the last dot in the range.
     cloud: BTreeMap<u64, u64>,
 }
 
 impl Seen {
-    /// The last dot before the first gap.
+    /// The clock value up to which the node has seen every dot.
     pub(crate) fn context(&self) -> u64 {
         self.context
     }
 
-    /// The number of ranges beyond a gap.
+    /// The number of ranges of seen dots that come after a missing dot.
     pub(crate) fn cloud_len(&self) -> usize {
         self.cloud.len()
     }
@@ -87,12 +92,13 @@ impl Seen {
         clock <= self.context || self.cloud.range(..clock).next_back().is_some_and(|(_, &to)| clock <= to)
     }
 
-    /// Adds the dots after `from` up to `to`. A range that no longer has a gap before it becomes part of the context.
+    /// Marks the dots after `from` up to `to` as seen. If no dot is missing before this range, `context` advances to
+    /// the end of the range.
     pub(crate) fn observe(&mut self, mut from: u64, mut to: u64) {
         if to <= from || to <= self.context {
             return;
         }
-        // Merge it with all ranges that it touches.
+        // Merge the new range with all stored ranges that overlap it or are adjacent to it.
         while let Some((&before, &last)) = self.cloud.range(..=to).next_back().filter(|(_, last)| **last >= from) {
             self.cloud.remove(&before);
             (from, to) = (from.min(before), to.max(last));

@@ -31,7 +31,7 @@ struct Waiting {
     /// Sorted by when the first diff of each topic was queued.
     topics: VecDeque<Topic>,
     diffs: HashMap<Topic, QueuedDiff>,
-    /// Whether a [`QueueTask`] empties the queue.
+    /// Whether a [`QueueTask`] exists that passes the queued diffs to the tracker.
     has_task: bool,
 }
 
@@ -55,7 +55,8 @@ struct ChangesByKey {
     leaves: HashMap<Key, Listed>,
 }
 
-/// Calls the tracker until its queue is empty. If this is dropped before, another one can continue.
+/// Calls the tracker until its queue is empty. If the task is dropped before that, the next diff starts a new task,
+/// which continues with the queue.
 struct QueueTask {
     consumer: Arc<Consumer>,
     is_done: bool,
@@ -75,8 +76,8 @@ impl Consumer {
         self.waiting.lock()
     }
 
-    /// Queues `diff` for the tracker. If this returns a future, the caller has to run it, because nobody empties the
-    /// queue yet.
+    /// Queues `diff` for the tracker. If no task is emptying the queue yet, returns a future that does so. The caller
+    /// must run that future.
     pub(super) fn notify(
         self: &Arc<Self>,
         diff: &PresenceDiff,
@@ -169,11 +170,13 @@ impl ChangesByKey {
     fn add(&mut self, diff: &PresenceDiff) {
         for listed in diff.joins.iter() {
             for meta in listed.metas() {
-                // The presence has left and come back before the tracker got the leave, so the tracker gets neither.
+                // If a leave of this presence is queued, the presence has come back before the tracker got the leave.
+                // The tracker then gets neither the leave nor the join.
                 if take(&mut self.leaves, listed.key(), meta.phx_ref()).is_some() {
                     continue;
                 }
-                // If this replaces a meta that the tracker never got, it refers to the one before that instead.
+                // If `meta` replaces a meta that is still queued, the tracker never gets the replaced one. So `meta`
+                // takes over the `phx_ref_prev` of the replaced meta.
                 let unsent = meta.phx_ref_prev().and_then(|prev| find(&self.joins, listed.key(), prev));
                 let meta = unsent.map_or_else(|| meta.clone(), |unsent| meta.with_prev(unsent.phx_ref_prev()));
                 Listed::add_to(&mut self.joins, listed, meta);
@@ -182,7 +185,9 @@ impl ChangesByKey {
         let joined: HashSet<_> = diff.joins.iter().flat_map(Listed::metas).map(Meta::phx_ref).collect();
         for listed in diff.leaves.iter() {
             for meta in listed.metas() {
-                // If it is also in the joins, the tracker knew it before: it left, came back and left again.
+                // A leave normally cancels a queued join. But if `diff` has both the join and the leave, the tracker
+                // may know the presence from earlier: it left, came back and left again. The tracker must then get the
+                // leave.
                 let was_known = joined.contains(&meta.phx_ref());
                 if take(&mut self.joins, listed.key(), meta.phx_ref()).is_none() || was_known {
                     Listed::add_to(&mut self.leaves, listed, meta.clone());

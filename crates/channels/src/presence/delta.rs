@@ -9,25 +9,27 @@ use wingbeat_phoenix::Topic;
 
 use super::clock::Replica;
 
-/// A presence's key. Held once and shared.
+/// The key of a presence, usually a user's id. Clones share the text.
 pub(crate) type Key = Arc<str>;
 
-/// All changes of one replica's presences in a range of its clock. A dot is one value of that clock.
+/// All changes of one replica's presences while its clock advanced from `from` to `to`. The clock counts the replica's
+/// joins and leaves, and the dot of a presence is the clock value of its join.
 ///
-/// A node that has merged the section knows which dots after `from` up to `to` still have a presence, and which earlier
-/// dots were removed in the range. A section with `from` 0 is the complete state of the replica.
+/// A node that has merged the section knows which dots after `from` up to `to` still have a presence, and which older
+/// presences were removed in that range. A section with `from` 0 is the complete state of the replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Section<M> {
     pub(crate) replica: Replica,
     pub(crate) from: u64,
     pub(crate) to: u64,
-    /// Dots up to `from` that were removed in the range, in ascending order.
+    /// The presences that joined at or before the clock value `from`, and were removed in the section's range. Each is
+    /// given as its dot (the clock value of its join), in ascending order.
     pub(crate) removed: Vec<u64>,
-    /// Presences of the range that still exist, in ascending order of their clocks.
+    /// The presences that joined in the section's clock range and still exist, in ascending order of their clocks.
     pub(crate) values: Vec<Value<M>>,
 }
 
-/// A presence on its way to another node.
+/// A presence as it is sent to another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Value<M> {
     pub(crate) clock: u64,
@@ -49,7 +51,7 @@ pub(crate) struct Change<M> {
     pub(crate) topic: Topic,
     pub(crate) key: Key,
     pub(crate) meta: M,
-    /// The presence is not new: its replica was unreachable for a while.
+    /// Whether this join is no new presence, but one that is listed again because its node is back after being down.
     pub(crate) is_back: bool,
 }
 
@@ -97,7 +99,7 @@ mod tests {
             let change = |meta: &u32| Change { topic: "t".into(), key: "k".into(), meta: *meta, is_back: false };
             metas.iter().map(change).collect()
         };
-        // 1 went down, came up and was removed; 2 came up and was removed; 3 came, went down and came up; 4 has gone.
+        // Presence 1 left, joined and left; 2 joined and left; 3 joined, left and joined; 4 only left; 5 only joined.
         let mut diff = Diff { joins: changes(&[1, 2, 3, 3, 5]), leaves: changes(&[1, 2, 4, 1, 3]) };
         diff.cancel_out(|meta| *meta);
         assert_eq!(diff, Diff { joins: changes(&[3, 5]), leaves: changes(&[1, 4]) });

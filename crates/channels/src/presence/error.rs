@@ -16,7 +16,7 @@ pub enum TrackError {
         /// The key.
         key: String,
     },
-    /// The key is not tracked by this channel, so it cannot be updated. Phoenix says `nopresence`.
+    /// The key is not tracked by this channel, so it cannot be updated. Phoenix calls this error `nopresence`.
     #[error("{key:?} is not tracked in \"{topic}\" by this channel")]
     NotTracked {
         /// The topic.
@@ -33,17 +33,17 @@ pub enum TrackError {
     /// The meta is longer than [`PresenceOptions::max_meta_bytes`](super::PresenceOptions::max_meta_bytes).
     #[error("a meta of {bytes} bytes is too long, at most {max} are allowed")]
     MetaTooLong {
-        /// Its length in bytes.
+        /// The length of the meta in bytes.
         bytes: usize,
-        /// The longest that is allowed.
+        /// The greatest allowed length in bytes.
         max: usize,
     },
     /// The key is longer than [`PresenceOptions::max_key_bytes`](super::PresenceOptions::max_key_bytes).
     #[error("a key of {bytes} bytes is too long, at most {max} are allowed")]
     KeyTooLong {
-        /// Its length in bytes.
+        /// The length of the key in bytes.
         bytes: usize,
-        /// The longest that is allowed.
+        /// The greatest allowed length in bytes.
         max: usize,
     },
     /// The channel tracks as many keys as
@@ -62,8 +62,8 @@ pub enum TrackError {
 
 wingbeat_base::debug_as_sentence!(TrackError);
 
-/// If the topic or the key is full, the client gets the reason `too many presences`. All other errors are
-/// [internal](Refusal::internal).
+/// If the topic or the key has reached its limit of presences, the client gets the reason `too many presences`. All
+/// other errors are [internal](Refusal::internal).
 impl From<TrackError> for Refusal {
     fn from(error: TrackError) -> Self {
         match error {

@@ -7,12 +7,15 @@ use tokio::time::Instant;
 
 use super::delta::Key;
 
-/// See the [module](self). Many connections can be lost at once, so the methods do not search all presences.
+/// The lingering presences of one topic. Many connections can be lost at once, so the methods do not search all
+/// presences.
 #[derive(Debug, Default)]
 pub(super) struct Lingering {
-    /// By key, the oldest first: the time when each ends, and its owner.
+    /// The lingering presences of each key, the oldest first. Each entry has the time at which the presence ends, and
+    /// the id of its owner.
     by_key: HashMap<Key, Vec<(Instant, u64)>>,
-    /// The times when they end, in order. Entries whose presence was removed are skipped.
+    /// The end time, key and owner of each lingering presence, the earliest first. An entry stays if its presence is
+    /// removed early, and is skipped later.
     ends: VecDeque<(Instant, Key, u64)>,
     len: usize,
 }
@@ -30,21 +33,22 @@ impl Lingering {
         self.by_key.get(key).map_or(0, Vec::len)
     }
 
-    /// Keeps the presence that `owner` tracks as `key`. All presences of a topic are kept for the same time, so the
-    /// newest ends last.
+    /// Lets the presence that `owner` tracks as `key` linger up to the time `until`. All presences of a topic linger
+    /// equally long, so the newest ends last.
     pub(super) fn add(&mut self, key: &Key, owner: u64, until: Instant) {
         let until = self.ends.back().map_or(until, |(last, ..)| until.max(*last));
         self.by_key.entry(key.clone()).or_default().push((until, owner));
         self.ends.push_back((until, key.clone(), owner));
         self.len += 1;
-        // A client that reconnects again and again leaves an outdated entry each time.
+        // Each reconnect of a client leaves an outdated entry in `ends`. Remove these entries when they outnumber the
+        // others.
         if self.ends.len() > 2 * self.len + 16 {
             let by_key = &self.by_key;
             self.ends.retain(|(until, key, owner)| is_kept(by_key, *until, key, *owner));
         }
     }
 
-    /// Removes one presence of `key`: the first that `is_wanted`, otherwise the oldest.
+    /// Removes one presence of `key`: the first for whose owner `is_wanted` returns `true`, otherwise the oldest.
     pub(super) fn take(&mut self, key: &str, is_wanted: impl Fn(u64) -> bool) -> Option<(Key, u64)> {
         let (key, kept) = self.by_key.get_key_value(key)?;
         let (key, index) = (key.clone(), kept.iter().position(|(_, owner)| is_wanted(*owner)).unwrap_or(0));
@@ -64,7 +68,7 @@ impl Lingering {
         self.by_key.into_iter().flat_map(|(key, kept)| kept.into_iter().map(move |(_, owner)| (key.clone(), owner)))
     }
 
-    /// Removes one presence that has ended at `now`.
+    /// Removes one presence whose linger time is over at `now`, and returns its key and owner.
     pub(super) fn take_due(&mut self, now: Instant) -> Option<(Key, u64)> {
         self.next().filter(|next| *next <= now)?;
         let (_, key, owner) = self.ends.pop_front()?;
@@ -118,7 +122,7 @@ mod tests {
         assert_eq!(lingering.take("a", |owner| owner == 2), Some((a.clone(), 2)));
         assert_eq!(lingering.take("a", |owner| owner == 2), Some((a.clone(), 1)), "else the oldest");
         assert_eq!(lingering.take("a", |_| true), None);
-        // The same presence again. The later end counts.
+        // A presence that was removed early lingers again. Only its new end time applies.
         lingering.add(&a, 1, at(4));
         assert_eq!((lingering.next(), lingering.take_due(at(2))), (Some(at(3)), None));
         assert_eq!(lingering.take_due(at(4)), Some((b, 3)));

@@ -1,8 +1,9 @@
-//! Limits how often a topic makes a list for new clients.
+//! Limits how often a topic builds its presence list for new clients.
 //!
-//! Each join changes the list. If every client got a list of its own, the work would grow with the square of their
-//! number. So a topic makes only a few lists at once in each period, and further clients share the first list of the next
-//! period. Each client thus gets a list that was made after it has asked, with its own presence in it.
+//! Each join changes the list. If every client got a list of its own, the work would grow with the square of the number
+//! of clients. So in each period, a topic builds only a few lists immediately, and further clients share the first list
+//! of the next period. Each client thus gets a list that was built after its request, and that contains its own
+//! presence.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -12,21 +13,24 @@ use tokio::time::{Instant, sleep_until};
 
 use super::presences::Presences;
 
-/// A period is as long as the topic's window, but not longer than this, because a channel waits for its list.
+/// The longest period in which a topic counts the lists that it builds. A period is as long as the topic's
+/// `PresenceOptions::window`, but has this limit because a channel may wait a whole period for its list.
 const MAX_PERIOD: Duration = Duration::from_millis(50);
 
-/// Once the lists of a period have this many metas in all, further clients wait.
+/// Once the presence lists built in one period have this many metas together, further clients wait for the next period.
 const METAS_PER_PERIOD: usize = 1024;
 
-/// A smaller list counts as this many metas, because it may also cost a call of `fetch`.
+/// A list with fewer metas still counts as this many towards `METAS_PER_PERIOD`, because each list may also cost a call
+/// of `fetch`.
 const MIN_METAS: usize = 32;
 
-/// The lists of one topic in the current period.
+/// Counts the metas in the presence lists that one topic has built in the current period.
 #[derive(Default)]
 pub(super) struct ListPace {
     period_ends_at: Option<Instant>,
     metas: usize,
-    /// The clients own it, so that it is freed when the last of them has it.
+    /// The list that clients are waiting for. Only these clients hold strong references, so the list is freed when the
+    /// last of them has received it.
     planned: Weak<PlannedList>,
 }
 
@@ -37,7 +41,8 @@ pub(super) struct PlannedList {
 }
 
 impl ListPace {
-    /// A client asks for a list of `metas`. Returns the list to wait for, or `None` if the caller may make one now.
+    /// Decides when a client gets its presence list, which has `metas` entries. Returns the shared list to wait for, or
+    /// `None` if the caller may build a list now.
     pub(super) fn plan(&mut self, metas: usize, window: Duration, now: Instant) -> Option<Arc<PlannedList>> {
         if let Some(planned) = self.planned.upgrade().filter(|planned| now < planned.at) {
             return Some(planned);
@@ -45,7 +50,8 @@ impl ListPace {
         let (period, metas) = (window.min(MAX_PERIOD), metas.max(MIN_METAS));
         match self.period_ends_at.filter(|end| now < *end) {
             Some(end) if self.metas >= METAS_PER_PERIOD => {
-                // `end` is more than a period away if all clients of an earlier plan have given up.
+                // Wait at most one period. `end` is further away if an earlier list was planned, and all clients that
+                // waited for it were cancelled.
                 let at = end.min(now + period);
                 let planned = Arc::new(PlannedList { at, presences: OnceCell::new() });
                 *self = Self { period_ends_at: Some(at + period), metas, planned: Arc::downgrade(&planned) };
@@ -59,7 +65,8 @@ impl ListPace {
 }
 
 impl PlannedList {
-    /// Waits for the list. Only one client runs its `make`. If that client is cancelled, another one takes over.
+    /// Waits for the list. Of all waiting clients, only one runs its future `make`, which builds the list. If that
+    /// client is cancelled, another client takes over.
     pub(super) async fn wait(&self, make: impl Future<Output = Presences>) -> Presences {
         let make_in_time = || async move {
             sleep_until(self.at).await;

@@ -20,12 +20,12 @@ use super::error::TrackError;
 
 /// The number of characters in a ref.
 const REF_LEN: usize = 16;
-/// The JSON text before the ref, and before the ref that it replaces.
+/// The JSON text in a meta before the value of `phx_ref` (`REF`), and before the value of `phx_ref_prev` (`PREV`).
 const REF: &str = r#"{"phx_ref":""#;
 const PREV: &str = r#","phx_ref_prev":""#;
 
-/// Identifies one meta on all nodes: 16 characters without a meaning. It is never used again, and an update gives the
-/// meta a new one.
+/// Identifies one meta on all nodes, as 16 opaque characters. A ref is never used twice, and an update gives the meta a
+/// new ref.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct PhxRef([u8; REF_LEN]);
 
@@ -35,8 +35,8 @@ impl PhxRef {
         std::str::from_utf8(&self.0).expect("base64url is ASCII")
     }
 
-    /// The ref for the text by which another system identifies a meta: the same text if it has the form of a ref, else
-    /// a hash of it.
+    /// Converts the id that another system, such as Phoenix, has given to a meta. An id that has the form of our refs
+    /// stays unchanged; any other id is hashed.
     pub(super) fn of_foreign(text: &str, hasher: &RandomState) -> Self {
         Self::read(text).unwrap_or_else(|| Self::new(hasher.hash_one(text), [0; 4]))
     }
@@ -75,7 +75,8 @@ impl Serialize for PhxRef {
     }
 }
 
-/// Creates refs from a time in nanoseconds, never the same twice, and four random bytes of this node.
+/// Creates unique refs. Each consists of a time in nanoseconds, which is increased if it would repeat, and four random
+/// bytes that identify this node.
 pub(crate) struct Refs {
     node: [u8; 4],
     last: AtomicU64,
@@ -138,12 +139,12 @@ impl Meta {
         Self::new(self.phx_ref(), prev, &self.object())
     }
 
-    /// Its `phx_ref`.
+    /// The `phx_ref` of this meta.
     pub fn phx_ref(&self) -> PhxRef {
         PhxRef::read(&self.as_json()[REF.len()..REF.len() + REF_LEN]).expect("a meta begins with its ref")
     }
 
-    /// The `phx_ref` of the meta that it replaces; `None` if it is not an update.
+    /// The `phx_ref` of the meta that this meta replaces; `None` if this meta is not the result of an update.
     pub fn phx_ref_prev(&self) -> Option<PhxRef> {
         PhxRef::read(self.after_ref().strip_prefix(PREV)?.get(..REF_LEN)?)
     }
@@ -195,13 +196,13 @@ impl Serialize for Meta {
     }
 }
 
-/// The object that the application tracks, without the reserved members `phx_ref` and `phx_ref_prev`.
+/// The JSON object that the application tracks, without the reserved fields `phx_ref` and `phx_ref_prev`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Object(String);
 
 impl Object {
     /// # Errors
-    /// It is not a JSON object, or longer than `max_bytes`.
+    /// `from` is not a JSON object, or is longer than `max_bytes`.
     pub(crate) fn new(from: impl IntoPayload, max_bytes: usize) -> Result<Self, TrackError> {
         Self::of_payload(from.into_payload()?, max_bytes)
     }
@@ -215,7 +216,8 @@ impl Object {
         if text.len() > max_bytes {
             return Err(TrackError::MetaTooLong { bytes: text.len(), max: max_bytes });
         }
-        // The object may come from a client, which may have escaped the reserved names.
+        // Parse the object only if it may contain a reserved name. A client may have written such a name with `\u`
+        // escapes.
         if !text.contains("phx_ref") && !text.contains("\\u") {
             return Ok(Self(text.to_owned()));
         }

@@ -28,7 +28,7 @@
 //! }
 //! ```
 //!
-//! This works in all topics without a declaration. To change options, or to add data to lists, set a [`Presence`] for a
+//! Presence works in all topics without any setup. To change options, or to add data to lists, set a [`Presence`] for a
 //! pattern of topics with [`Endpoint::with_presence`](crate::Endpoint::with_presence).
 //!
 //! Topics are divided into shards. Each has a lock, which is held only while presences are changed or read, never

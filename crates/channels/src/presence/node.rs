@@ -1,9 +1,9 @@
-//! Runs the replication of one shard: gives it the time and the messages of other nodes, then sends its messages and
-//! publishes its diffs.
+//! Runs the replication of one shard. It passes the time and the messages of other nodes to the state machine
+//! `Replication`, then sends the resulting messages and publishes the resulting diffs.
 //!
-//! Each shard has a task on a worker of the endpoint. It ends with the endpoint, and usually tells the other nodes so.
-//! Without an adapter there is no task, and no data is kept for other nodes. Messages may be dropped at any time,
-//! because later heartbeats show what is missing.
+//! Each shard has a task on a worker of the endpoint. The task ends with the endpoint, and by default then sends a
+//! goodbye message to the other nodes. Without an adapter there is no task, and no data is kept for other nodes.
+//! Messages may be dropped at any time, because later heartbeats show what is missing.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -23,7 +23,7 @@ use super::service::Service;
 use crate::cluster::{Cluster, Subsystem};
 use crate::pubsub::PubSub;
 
-/// The topic of an envelope is this, followed by the number of the shard.
+/// Presence messages between nodes have this prefix as their topic, followed by the number of the shard.
 const TOPIC_PREFIX: &str = "phx_presence:";
 
 /// The time between two warnings of the same kind about other nodes.
@@ -33,7 +33,8 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 /// lost them, and their changes are requested later.
 const MAX_WAITING: usize = 1_000;
 
-/// How often a node that starts checks whether it is connected, and has the presences of the others.
+/// How often a starting node checks whether it is connected to the broker, and whether it has received the presences of
+/// the other nodes.
 const GREET_EVERY: Duration = Duration::from_millis(50);
 
 impl WireMeta for Meta {
@@ -47,12 +48,14 @@ impl WireMeta for Meta {
 }
 
 impl Service {
-    /// Whether this node has been connected, and has got the presences of the others. Stays `true`.
+    /// Whether this node has connected to the broker, and has received the presences of the other nodes or given up
+    /// waiting for them. Once `true`, the result stays `true`.
     pub(crate) fn has_greeted(&self) -> bool {
         self.pubsub.cluster().is_none() || *self.greeting_shards.borrow() == Some(0)
     }
 
-    /// Waits until a node with an adapter [has greeted](Self::has_greeted) the others.
+    /// Waits until [`has_greeted`](Self::has_greeted) is `true`: the first exchange of presences with the other nodes
+    /// is over. Call this only on a node with an adapter.
     pub(crate) async fn greeted(&self) {
         // This cannot fail: `self` keeps the sender.
         let _ = self.greeting_shards.subscribe().wait_for(|shards| *shards == Some(0)).await;
@@ -88,7 +91,7 @@ impl Service {
             };
             nodes.push(node);
         }
-        // First, or answers to the greeting could be lost.
+        // Start to receive before the shards' tasks start. Otherwise the answers to their first requests could be lost.
         self.receive(cluster, inboxes);
         if let Some(bridge) = cluster.adapter().bridge() {
             self.start_sharing(bridge);
@@ -96,7 +99,8 @@ impl Service {
         nodes.into_iter().for_each(|node| self.spawn(node.index, node.run()));
     }
 
-    /// Ends the replication. When this returns, the adapter has the goodbyes for the other nodes.
+    /// Ends the replication. When this returns, each shard has passed its goodbye message for the other nodes to the
+    /// adapter.
     pub(crate) async fn end_replication(&self) {
         self.alive.send_replace(());
         self.alive.closed().await;
@@ -142,7 +146,7 @@ impl Service {
     }
 }
 
-/// See the [module](self).
+/// The task that replicates one shard; see the [module](self).
 struct Node {
     service: Weak<Service>,
     pubsub: Arc<PubSub>,
@@ -150,9 +154,10 @@ struct Node {
     inbox: mpsc::Receiver<Bytes>,
     /// Reports when the service ends the replication, or is dropped.
     alive: watch::Receiver<()>,
-    /// The state machine counts its time from here.
+    /// The start of the task. The times that `replication` gets and returns count from this instant.
     begun: Instant,
-    /// `None` once the shard has the presences of the other nodes.
+    /// When to check again whether the starting shard has received the presences of the other nodes. `None` once that
+    /// wait is over.
     greet_at: Option<Instant>,
     replication: Replication<Meta>,
     /// Limits the warnings about ignored messages. Shared by all shards, because a node with another number of shards
@@ -168,7 +173,8 @@ impl Node {
         loop {
             let timeout = self.begun + self.replication.next_timeout();
             let timeout = self.greet_at.map_or(timeout, |at| at.min(timeout));
-            // The timeout comes first: a flood of messages must not keep this node from sending heartbeats.
+            // The timeout has priority over the inbox: a flood of messages must not keep this node from sending
+            // heartbeats.
             let message = tokio::select! {
                 biased;
                 _ = self.alive.changed() => return,
@@ -219,7 +225,8 @@ impl Node {
             if too_long > 0 {
                 tracing::error!(too_long, "presences are too long for the adapter: other nodes do not see them");
             }
-            // A shutdown waits for the trackers, so other nodes must not keep them busy.
+            // During a shutdown, changes from other nodes are not published. The shutdown waits until the trackers are
+            // idle, and further diffs would keep them busy.
             if !diff.is_empty() && !service.is_ending.load(Ordering::Relaxed) {
                 if is_goodbye {
                     shard.inherit(&mut diff.leaves, service.moment());
@@ -241,16 +248,18 @@ impl Node {
     fn send(&self, to: &To, message: &[u8]) {
         let (Some(cluster), topic) = (self.pubsub.cluster(), format!("{TOPIC_PREFIX}{}", self.index)) else { return };
         if let Err(error) = cluster.send(Subsystem::Presence, to.node(), &topic, PayloadRef::Binary(message)) {
-            // This has the same effect as a lost message.
+            // A failed send is like a lost message: the other nodes request the missing changes later.
             tracing::debug!(%error, "presence changes were not sent to other nodes");
         }
     }
 }
 
-/// Tells the other nodes that this one leaves, however it ends, so that they need not wait for a timeout.
+/// Sends the goodbye message however the task ends, unless `permdown_on_shutdown` is off. The other nodes then need no
+/// timeout to notice that this node has left.
 impl Drop for Node {
     fn drop(&mut self) {
-        // The others let these presences linger, so they need the latest ones.
+        // After the goodbye, the other nodes let this node's presences linger. So they must first get its latest
+        // changes.
         if let Some(service) = self.service.upgrade().filter(|service| service.rules.has_linger()) {
             let output = self.replication.flush(&service.lock(self.index).state);
             output.messages.iter().for_each(|(to, message)| self.send(to, message));

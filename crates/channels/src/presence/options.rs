@@ -55,7 +55,7 @@ pub struct PresenceOptions {
     /// neither a leave nor a join. This assumes that a key stands for one user: a new presence takes over a lingering
     /// one with the same key. If the user reconnects to another node, clients get a join for the new presence and a
     /// leave for the old one, and the key stays in the list. When a node shuts down, the other nodes keep its presences
-    /// for this time. Default: zero, it is not kept.
+    /// for this time. Default: zero, so a presence ends with its connection.
     pub linger: Duration,
     /// The longest meta, in bytes of JSON. Default: 4 KiB. Other nodes do not see a meta larger than
     /// [`Adapter::max_envelope_bytes`](crate::pubsub::Adapter::max_envelope_bytes); the server logs an error.
@@ -64,15 +64,16 @@ pub struct PresenceOptions {
     pub max_key_bytes: usize,
     /// How many keys one channel may track. Default: 16.
     pub max_keys_per_channel: usize,
-    /// How many presences a topic may have, on all nodes together. Default: 100,000. Beyond it this node tracks no
-    /// more.
+    /// How many presences a topic may have, on all nodes together. Default: 100,000. At the limit, this node refuses to
+    /// track further presences in the topic.
     pub max_metas_per_topic: usize,
     /// How many presences a key may have in a topic, on all nodes together, for example the devices and tabs of a user.
-    /// Every client that joins gets all of them. Default: 1,000. Beyond it this node tracks no more.
+    /// Every client that joins gets all of them. Default: 1,000. At the limit, this node refuses to track further
+    /// presences of the key.
     pub max_metas_per_key: usize,
-    /// How long [`Presence::fetch`] and [`Tracker::handle_diff`](super::Tracker::handle_diff) may take. Default: 5 s.
-    /// Beyond it they are dropped at their `await`, and clients get the metas without the data of `fetch`. A call of
-    /// `fetch` may first wait as long again for other calls to end.
+    /// How long [`Presence::fetch`] and [`Tracker::handle_diff`](super::Tracker::handle_diff) may take. Default: 5 s. A
+    /// call that takes longer is cancelled at its `await`, and clients get the metas without the data of `fetch`.
+    /// Before a call of `fetch` begins, it may wait up to the same time for other calls to end.
     pub callback_timeout: Duration,
     /// How many calls of [`Presence::fetch`] may run at a time for lists, and how many for diffs, in all topics of the
     /// pattern together. Default: 64. Further calls wait; see [`callback_timeout`](Self::callback_timeout).
@@ -80,7 +81,7 @@ pub struct PresenceOptions {
     pub(crate) dispatcher: Option<Dispatcher>,
 }
 
-/// Gets diffs instead of the members of a topic.
+/// A function of the application to which the server passes the diffs, instead of sending them to the topic's members.
 pub(crate) type Dispatcher = Arc<dyn Fn(&PresenceDiff) + Send + Sync>;
 
 impl Default for PresenceOptions {
@@ -177,9 +178,9 @@ impl PresenceOptions {
         self
     }
 
-    /// Passes diffs to `dispatch` instead of the members of their topics, for example to translate them for other
-    /// clients or to send them somewhere else. It must not block. If it panics, the server logs an error, and the diff
-    /// is lost.
+    /// Passes diffs to `dispatch` instead of sending them to the members of their topics, for example to translate them
+    /// for other clients or to send them somewhere else. `dispatch` must not block. If it panics, the server logs an
+    /// error, and the diff is lost.
     #[must_use]
     pub fn with_dispatcher(self, dispatch: impl Fn(&PresenceDiff) + Send + Sync + 'static) -> Self {
         Self { dispatcher: Some(Arc::new(dispatch)), ..self }
@@ -206,12 +207,13 @@ impl fmt::Debug for PresenceOptions {
 #[derive(Default)]
 pub(crate) struct Rule {
     pub(crate) options: PresenceOptions,
-    /// `None` if it adds nothing.
+    /// The application's `fetch`; `None` if the application has set only options, and so adds no data to lists and
+    /// diffs.
     presence: Option<Fetcher>,
 }
 
-/// The application's `fetch`, and the limits of its calls. Lists have a limit of their own, so that a client that joins
-/// does not wait behind the diffs of all topics, for example after another node has ended.
+/// The application's `fetch`, and the limits for its concurrent calls. Lists and diffs have separate limits, so that a
+/// joining client does not wait behind the diffs of all topics, for example after another node has ended.
 struct Fetcher {
     presence: Box<dyn AnyPresence>,
     lists: Semaphore,
@@ -295,7 +297,8 @@ impl Rule {
         self.presence.is_none()
     }
 
-    /// Whether application code runs before clients get a diff, or instead.
+    /// Whether publishing a diff runs application code: `fetch` before clients get the diff, or a dispatcher that gets
+    /// the diff in their place.
     pub(crate) fn asks_application(&self) -> bool {
         self.presence.is_some() || self.options.dispatcher.is_some()
     }
@@ -317,7 +320,8 @@ impl Rule {
             FetchFor::List => &fetcher.lists,
             FetchFor::Diff => &fetcher.diffs,
         };
-        // The wait does not shorten the time of the call. Otherwise, under overload, each call would begin too late.
+        // The wait for a permit and the call each get the full timeout. With one timeout for both, each call on an
+        // overloaded server would begin too late to finish.
         let limit = self.options.callback_timeout;
         let Some(Ok(_permit)) = within(limit, calls.acquire()).await else {
             warn_throttled!(
@@ -349,7 +353,7 @@ impl Rule {
 
 type Boxed<'a, T = ()> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A presence of any type.
+/// The application's [`Presence`] as a trait object.
 trait AnyPresence: Send + Sync {
     fn fetch<'a>(&'a self, topic: &'a Topic, presences: &'a mut Presences) -> Boxed<'a>;
 }

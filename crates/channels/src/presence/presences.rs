@@ -14,7 +14,7 @@ use super::delta::Key;
 use super::meta::Meta;
 use crate::delivery::SharedPush;
 
-/// The member of a listed presence that holds its metas.
+/// The name of the JSON field that holds the metas of a key in a list.
 const METAS: &str = "metas";
 
 /// The presences of a topic: the keys in no particular order, and the metas of each, the oldest first. Cloning is
@@ -27,7 +27,7 @@ pub struct Presences(Arc<List>);
 #[derive(Default)]
 struct List {
     listed: Vec<Listed>,
-    /// The encoded payload, created when it is first needed. Many clients can get the same.
+    /// The encoded payload, created when it is first needed. Many clients can share it.
     encoded: OnceLock<Payload>,
     pushes: SharedPush,
 }
@@ -81,7 +81,7 @@ impl Presences {
         self.iter().find(|listed| *listed.key == *key)
     }
 
-    /// Adds a member `name` next to the `metas` of each key for which `value` returns something. It replaces a member
+    /// Adds a JSON field `name` next to the `metas` of each key for which `value` returns `Some`. It replaces a field
     /// with the same name. Call this in [`Presence::fetch`](super::Presence::fetch).
     ///
     /// # Panics
@@ -91,11 +91,13 @@ impl Presences {
     pub fn add<T: Serialize>(&mut self, name: &str, mut value: impl FnMut(&Listed) -> Option<T>) {
         assert_ne!(name, METAS, "the metas of a presence are what was tracked");
         let list = Arc::make_mut(&mut self.0);
-        // The last owner of a list that was pushed changes it in place.
+        // `make_mut` does not clone a list that has only one owner. If that list was pushed to clients before, its
+        // cached encodings are now outdated.
         (list.encoded, list.pushes) = Default::default();
         for listed in &mut list.listed {
             let Some(value) = value(listed) else { continue };
-            // Raw JSON in a value may contain text that was cut inside an emoji, which `to_value` refuses.
+            // Raw JSON in a value may contain half of a surrogate pair, from text that was cut inside an emoji.
+            // `to_value` refuses that, but `from_json` accepts it.
             match serde_json::to_value(&value).or_else(|_| from_json(&serde_json::to_string(&value)?)) {
                 Ok(value) => drop(listed.added.get_or_insert_default().insert(name.to_owned(), value)),
                 Err(error) => panic!("{name:?} of {:?} cannot be serialized: {error}", listed.key),
@@ -108,7 +110,7 @@ impl Presences {
         self.0.encoded.get_or_init(|| Payload::json(&ByKey(&self.0.listed)).unwrap_or_else(|_| Payload::empty()))
     }
 
-    /// What the pushes of [`payload`](Self::payload) to different clients share.
+    /// The cache with which the clients that get this list share one copy of its encoded [`payload`](Self::payload).
     pub(crate) fn pushes(&self) -> &SharedPush {
         &self.0.pushes
     }
@@ -159,7 +161,8 @@ impl Listed {
         Some(Self { key, metas, added: None })
     }
 
-    /// Adds `meta` under the key of `like`, with the data that `fetch` has added to `like`.
+    /// Adds `meta` to `side`, the joins or the leaves of a diff. The entry gets the key of `like`, and the data that
+    /// `fetch` has added to `like`.
     pub(crate) fn add_to(side: &mut HashMap<Key, Self>, like: &Self, meta: Meta) {
         match side.get_mut(&like.key) {
             Some(listed) => {
@@ -196,7 +199,7 @@ impl Listed {
         &self.key
     }
 
-    /// Its metas, the oldest first. At least one.
+    /// The metas of the key, the oldest first. There is at least one.
     pub fn metas(&self) -> &[Meta] {
         match &self.metas {
             Metas::One(meta) => std::slice::from_ref(meta),
@@ -254,7 +257,7 @@ impl PresenceDiff {
         &self.joins
     }
 
-    /// The keys with removed metas, and only these metas. A key may still have others.
+    /// The keys with removed metas, and only these metas. A key may still have other metas in the topic.
     pub fn leaves(&self) -> &Presences {
         &self.leaves
     }

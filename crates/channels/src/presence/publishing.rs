@@ -1,8 +1,9 @@
-//! Publishes changes of presences: `fetch` of the application adds data, then clients get the diff, then trackers.
+//! Publishes changes of presences: the application's `fetch` adds data, then clients get the diff, then trackers.
 //!
 //! Only one [`Publisher`] runs for a topic at a time, so diffs keep their order however long `fetch` takes. Later
-//! changes are collected in the topic's window. Nothing is published while a shard is locked. Code of the application
-//! does not run on the stack of the caller that changes a presence, because the caller may hold locks of its own.
+//! changes are collected for the topic's next diff. Nothing is published while a shard is locked. Code of the
+//! application does not run on the stack of the caller that changes a presence, because the caller may hold locks of
+//! its own.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -22,7 +23,8 @@ use super::window::JoinsAndLeaves;
 use super::{PRESENCE_COUNT, PRESENCE_DIFF};
 use crate::callback::poll_once;
 
-/// Where publishing starts.
+/// The place from which publishing is started. It decides whether the application's code may be called directly, or
+/// needs a task.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallSite {
     /// On a worker of this endpoint, after its callbacks. Code of the application may run here.
@@ -31,7 +33,8 @@ pub(super) enum CallSite {
     Elsewhere,
 }
 
-/// Publishes the changes of one topic until there are none left. If it is dropped before, another one can continue.
+/// Publishes the changes of one topic until there are none left. If a publisher is dropped before that, the shard's
+/// timer starts a new one for the remaining changes.
 struct Publisher {
     service: Arc<Service>,
     index: usize,
@@ -41,14 +44,14 @@ struct Publisher {
 
 impl Service {
     /// Publishes all changes of `topic`, including those that happen meanwhile. Call
-    /// [`begin_publishing`](super::shard::Shard::begin_publishing) before. If `fetch` has to wait, this continues as a
-    /// task.
+    /// [`begin_publishing`](super::shard::Shard::begin_publishing) first. If `fetch` has to wait, publishing continues
+    /// in a task.
     pub(super) fn publish(self: &Arc<Self>, index: usize, topic: Topic, call_site: CallSite) {
         Publisher { service: self.clone(), index, topic, is_done: false }.run(call_site);
     }
 
-    /// Makes a shutdown wait until the trackers have got the last diffs. After the last connection, no window or
-    /// lingering delays them.
+    /// Makes a shutdown wait until the trackers have got the last diffs. Once the last connection has closed, these
+    /// diffs are published at once, without waiting for `PresenceOptions::window` or for lingering presences.
     pub(crate) fn flush_at_shutdown(self: &Arc<Self>, workers: &Workers) {
         if !self.rules.has_consumers() {
             return;
@@ -57,7 +60,8 @@ impl Service {
         self.spawn_guarded(0, async move {
             workers.closed().await;
             let Some(service) = service.upgrade() else { return };
-            // Lingering presences end only for the trackers of this node, so the other nodes must not hear of it.
+            // The loop below ends lingering presences early, but only for the trackers of this node. Replication ends
+            // first, so that the other nodes do not receive these leaves.
             if service.rules.has_linger() {
                 service.end_replication().await;
             }
@@ -70,7 +74,7 @@ impl Service {
     }
 
     fn send(&self, topic: &Topic, event: &str, payload: impl IntoPayload) {
-        // Only on this node, because other nodes compute their own diffs (row T17).
+        // The event is broadcast only on this node, because other nodes compute their own diffs (row T17).
         if let Err(error) = self.pubsub.local_broadcast(topic, event, payload, None) {
             warn_throttled!(topic = topic.as_str(), event, %error, "a presence event did not reach all subscribers");
         }
@@ -107,7 +111,7 @@ impl Publisher {
         }
     }
 
-    /// Continues as a task on a worker.
+    /// Moves the publisher to a task on a worker, which awaits `publishing` and then publishes the remaining changes.
     fn go_on(self, publishing: impl Future<Output = ()> + Send + 'static) {
         let (service, index) = (self.service.clone(), self.index);
         service.spawn_guarded(index, async move {
@@ -117,7 +121,7 @@ impl Publisher {
     }
 }
 
-/// Changes that were not published are on the agenda now, and need a timer.
+/// Starts the shard's timer, which publishes the changes that this publisher has left behind.
 impl Drop for Publisher {
     fn drop(&mut self) {
         if !self.is_done {

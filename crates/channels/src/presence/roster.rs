@@ -1,8 +1,8 @@
 //! The presences of one topic by key, with the oldest of each key first.
 //!
-//! To save memory, all keys are in one vector of slots. From [`INDEXED`] keys on, a hash table finds them, with four
-//! bytes for each of its places. Callers pass in the hash, because all topics share one seed. The table contains
-//! indexes of the vector, so whatever moves a slot must update the table.
+//! To save memory, all keys are in one vector of slots. With [`INDEXED`] or more keys, a hash table with linear probing
+//! finds them. Each entry of the table is the index of a slot, in four bytes, so code that moves a slot must update the
+//! table. Callers pass in the hash of a key, because all topics share one hasher.
 
 use std::hash::{BuildHasher, RandomState};
 use std::slice;
@@ -10,7 +10,7 @@ use std::slice;
 use super::clock::Dot;
 use super::delta::Key;
 
-/// With fewer keys, comparing them all is as fast as a table.
+/// The number of keys from which a roster has a hash table. With fewer keys, a linear search is as fast.
 const INDEXED: usize = 9;
 
 const EMPTY: u32 = u32::MAX;
@@ -19,9 +19,10 @@ const EMPTY: u32 = u32::MAX;
 #[derive(Clone, Debug)]
 pub(crate) struct Member<M> {
     pub(super) dot: Dot,
-    /// Identifies its owner on this node. 0 for the presences of other nodes.
+    /// Identifies the channel or the `Tracked` value that owns the presence on this node. 0 for the presences of other
+    /// nodes.
     pub(super) owner: u64,
-    /// What was tracked.
+    /// The meta that the application has tracked.
     pub(crate) meta: M,
 }
 
@@ -31,7 +32,7 @@ struct Slot<M> {
     members: Members<M>,
 }
 
-/// The members of a key. Most keys have only one.
+/// The presences of a key. Most keys have only one.
 #[derive(Debug)]
 enum Members<M> {
     One(Member<M>),
@@ -77,17 +78,17 @@ impl<M> Roster<M> {
         self.slots.is_empty()
     }
 
-    /// Every key with its members, the oldest first.
+    /// Every key with its presences, the oldest presence first.
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&Key, &[Member<M>])> {
         self.slots.iter().map(|slot| (&slot.key, slot.members.as_slice()))
     }
 
-    /// The members of a key, the oldest first.
+    /// The presences of a key, the oldest first.
     pub(super) fn members(&self, hash: u32, key: &str) -> &[Member<M>] {
         self.find(hash, |slot| *slot.key == *key).map_or(&[], |(slot, _)| self.slots[slot].members.as_slice())
     }
 
-    /// The member with this dot. `hash` is that of its key.
+    /// Finds the presence that `dot` identifies. `hash` is the hash of its key.
     pub(super) fn by_dot(&self, hash: u32, dot: Dot) -> Option<(&Key, &Member<M>)> {
         let has_dot = |slot: &Slot<M>| slot.members.as_slice().iter().any(|member| member.dot == dot);
         let (slot, _) = self.find(hash, has_dot)?;
@@ -126,7 +127,7 @@ impl<M> Roster<M> {
         }
     }
 
-    /// Removes the member with this dot. `hash` is that of its key.
+    /// Removes the presence that `dot` identifies. `hash` is the hash of its key.
     pub(super) fn remove(&mut self, hasher: &RandomState, hash: u32, dot: Dot) -> Option<(Key, Member<M>)> {
         let has_dot = |slot: &Slot<M>| slot.members.as_slice().iter().any(|member| member.dot == dot);
         let (slot, place) = self.find(hash, has_dot)?;
@@ -149,7 +150,8 @@ impl<M> Roster<M> {
         Some((key, removed))
     }
 
-    /// Replaces the member with this dot, and returns the old one; `None` if there is none. `hash` is that of its key.
+    /// Replaces the presence that `dot` identifies, and returns the old one; `None` if there is none. `hash` is the
+    /// hash of its key.
     pub(super) fn replace(&mut self, hash: u32, dot: Dot, member: Member<M>) -> Option<Member<M>> {
         let has_dot = |slot: &Slot<M>| slot.members.as_slice().iter().any(|member| member.dot == dot);
         let (slot, _) = self.find(hash, has_dot)?;
@@ -161,7 +163,8 @@ impl<M> Roster<M> {
         Some(std::mem::replace(place, member))
     }
 
-    /// Removes a slot. The last slot takes its place.
+    /// Removes a slot, whose entry in the hash table is at `place`. The last slot of the vector moves to the freed
+    /// index.
     fn take_slot(&mut self, hasher: &RandomState, slot: usize, place: usize) -> Slot<M> {
         if !self.table.is_empty() {
             self.vacate(hasher, place);
@@ -183,7 +186,8 @@ impl<M> Roster<M> {
         taken
     }
 
-    /// Finds the slot that `is_wanted` among those with this hash, and its place in the table.
+    /// Finds the slot with this hash for which `is_wanted` returns `true`. Returns its index, and the position of its
+    /// entry in the hash table.
     fn find(&self, hash: u32, is_wanted: impl Fn(&Slot<M>) -> bool) -> Option<(usize, usize)> {
         if self.table.is_empty() {
             return self.slots.iter().position(is_wanted).map(|slot| (slot, 0));
@@ -218,7 +222,8 @@ impl<M> Roster<M> {
         self.table[place] = slot as u32;
     }
 
-    /// Empties a place, and moves the entries after it that could no longer be found.
+    /// Removes the entry at the position `hole` from the hash table. Moves later entries back if the empty position
+    /// would end a search for them too early.
     fn vacate(&mut self, hasher: &RandomState, mut hole: usize) {
         let mask = self.table.len() - 1;
         let mut place = hole;
@@ -229,7 +234,8 @@ impl<M> Roster<M> {
                 break;
             }
             let home = hash(hasher, &self.slots[slot as usize].key) as usize & mask;
-            // The hole is between the place that its hash gives and the place where it is.
+            // Move the entry if the empty position lies between `home`, where a search for the entry begins, and its
+            // current position.
             if place.wrapping_sub(home) & mask >= place.wrapping_sub(hole) & mask {
                 self.table[hole] = slot;
                 hole = place;
@@ -262,7 +268,8 @@ mod tests {
     }
 
     proptest! {
-        /// With few keys, some have many members. With many keys, the table grows, shrinks and has collisions.
+        /// With few keys, some keys have many presences. With many keys, the hash table grows, shrinks and has
+        /// collisions.
         #[test]
         fn a_roster_is_a_list_of_members(
             steps in prop::collection::vec((any::<bool>(), any::<prop::sample::Index>()), 0..300),

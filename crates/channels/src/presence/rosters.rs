@@ -1,4 +1,5 @@
-//! The rosters of all topics of one shard. A topic has a roster only while it has a presence.
+//! The rosters of all topics of one shard. A roster holds the presences of one topic, and exists only while the topic
+//! has a presence.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};
@@ -10,7 +11,8 @@ use super::clock::Dot;
 use super::delta::Key;
 use super::roster::{Member, Roster, hash};
 
-/// The listed presences, which can be found by topic and key, or by [`Place`] and dot.
+/// The listed presences of one shard. A presence can be found by its topic and key, or by its [`Place`] and its
+/// [`Dot`].
 #[derive(Debug)]
 pub(super) struct Rosters<M> {
     hasher: RandomState,
@@ -20,7 +22,8 @@ pub(super) struct Rosters<M> {
     vacant: BTreeSet<u32>,
 }
 
-/// Where a presence is: its topic, and the hash of its key. It is valid until the presence is removed.
+/// Where a presence is stored: the index of its topic's roster, and the hash of its key. A place is valid until the
+/// presence is removed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     roster: u32,
@@ -36,7 +39,7 @@ impl<M> Rosters<M> {
         self.topics.get(topic).map(|index| &self.rosters[*index as usize].as_ref().expect("a topic has a roster").1)
     }
 
-    /// The members of a key, the oldest first. Empty if the key is not there.
+    /// The presences of a key, the oldest first. Empty if the topic does not have the key.
     pub(super) fn members(&self, topic: &str, key: &str) -> &[Member<M>] {
         self.get(topic).map_or(&[], |roster| roster.members(hash(&self.hasher, key), key))
     }
@@ -46,7 +49,7 @@ impl<M> Rosters<M> {
         Some(Place { roster: *self.topics.get(topic)?, hash: hash(&self.hasher, key) })
     }
 
-    /// The dot and the place of every presence.
+    /// For every presence, the dot that identifies it and the place where it is stored.
     pub(super) fn places(&self) -> impl Iterator<Item = (Dot, Place)> {
         self.rosters.iter().enumerate().flat_map(move |(index, roster)| {
             roster.iter().flat_map(|(_, roster)| roster.iter()).flat_map(move |(key, members)| {
@@ -81,7 +84,7 @@ impl<M> Rosters<M> {
         Place { roster: index, hash }
     }
 
-    /// Puts `member` at the position of the presence with `dot`, and returns that presence.
+    /// Replaces the presence that `dot` identifies with `member`, at the same position, and returns the old presence.
     pub(super) fn replace(&mut self, place: Place, dot: Dot, member: Member<M>) -> Option<Member<M>> {
         let (_, roster) = self.rosters[place.roster as usize].as_mut()?;
         roster.replace(place.hash, dot, member)
@@ -98,7 +101,7 @@ impl<M> Rosters<M> {
         Some((topic, key, member))
     }
 
-    /// Removes the roster of an empty topic, and releases the memory that a peak has taken.
+    /// Removes the roster of an empty topic, and shrinks the collections if they have much unused capacity.
     fn vacate(&mut self, roster: u32) {
         self.rosters[roster as usize] = None;
         self.vacant.insert(roster);

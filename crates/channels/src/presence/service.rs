@@ -29,17 +29,17 @@ use crate::delivery::MemberId;
 use crate::pubsub::PubSub;
 use crate::worker::post;
 
-/// The default number of shards. Most machines have fewer cores, and the heartbeats of so few shards cost next to
-/// nothing. Nodes with different numbers ignore each other's presences, so a release with another default could not
-/// share a cluster with older ones.
+/// The default number of shards. Most machines have fewer cores than this, and the heartbeats of 16 shards cost very
+/// little. Nodes with different numbers of shards ignore each other's presences, so a release with another default
+/// could not share a cluster with older releases.
 const DEFAULT_SHARDS: usize = 16;
 
 /// When a change is published to clients and trackers.
 #[derive(Clone, Copy)]
 pub(crate) enum PublishWhen {
     Now,
-    /// After the callback that runs in this worker now: its reply comes before the diff, as in Phoenix, where another
-    /// process sends diffs.
+    /// After the callback that this worker is running now. The callback's reply then comes before the diff, as in
+    /// Phoenix, where another process sends diffs.
     AfterCallback(WorkerId),
 }
 
@@ -48,17 +48,20 @@ pub(crate) struct Service {
     pub(super) pubsub: Arc<PubSub>,
     pub(crate) rules: Rules,
     shards: OnceLock<Box<[Mutex<Shard>]>>,
-    /// Set once, before the shards are made.
+    /// The number of shards. It is set once, before the shards are created.
     shard_count: OnceLock<usize>,
     refs: Refs,
-    /// The number of owners that are not channels.
+    /// Counts the presences that were tracked without a channel. Each of them gets the next number as the id of its
+    /// owner.
     owners: AtomicU64,
     hasher: RandomState,
     /// The options for replication between nodes, if they were set.
     pub(crate) replication: OnceLock<ReplicationOptions>,
-    /// Each replication task has a receiver, and ends when this changes or is dropped.
+    /// Stops the replication. Each replication task has a receiver, and ends when a value is sent or this sender is
+    /// dropped.
     pub(super) alive: watch::Sender<()>,
-    /// The number of shards that do not have the presences of other nodes yet; `None` before the start.
+    /// The number of shards that still wait for the presences of other nodes after this node's start; `None` before the
+    /// replication starts. A bridge to Phoenix counts as one more shard.
     pub(super) greeting_shards: watch::Sender<Option<usize>>,
     /// A shutdown has closed all connections, and waits for the trackers.
     pub(super) is_ending: AtomicBool,
@@ -86,12 +89,12 @@ impl Service {
         let _ = self.shard_count.set(count.max(1));
     }
 
-    /// The number of shards. It does not depend on the number of cores, because all nodes need the same.
+    /// The number of shards. It does not depend on the number of cores, because all nodes need the same number.
     pub(crate) fn shard_count(&self) -> usize {
         *self.shard_count.get_or_init(|| DEFAULT_SHARDS)
     }
 
-    /// This run of this node.
+    /// Creates the replica that identifies this run of this node: the node's name, and the current time.
     pub(crate) fn replica(&self) -> Replica {
         let vsn = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
         Replica::new(self.pubsub.node_name(), vsn)
@@ -152,8 +155,8 @@ impl Service {
         changed
     }
 
-    /// Publishes the changes of `topic` that are due, unless another thread does so already. A timer publishes the
-    /// others.
+    /// Publishes the changes of `topic` if they are due, unless another thread is already publishing them. The shard's
+    /// timer publishes changes that are due later.
     pub(super) fn publish_now(self: &Arc<Self>, index: usize, topic: &Topic, call_site: CallSite) {
         let begins = self.lock(index).begin_publishing(topic, Instant::now());
         match begins {
@@ -176,20 +179,21 @@ impl Service {
                 drop(guard);
             }
         };
-        // There is one such job for a topic at most, so it need not count towards the limit of the worker's inbox.
+        // A topic has at most one scheduled job for publishing, so the job need not count towards the limit of the
+        // worker's inbox.
         if self.pubsub.workers().is_none_or(|workers| post::job_between_callbacks(workers, worker, publish).is_err()) {
             self.publish_now(index, topic, CallSite::Elsewhere);
         }
     }
 
-    /// The owner of a channel's presences. It is a hash, because a [`MemberId`] would make each presence larger. With
-    /// the highest bit set, it differs from the owners that are counted.
+    /// The owner id for the presences of `channel`. It is a hash, because a [`MemberId`] would make each presence
+    /// larger. Its highest bit is set, so it differs from the ids of other owners, which come from a counter.
     fn owner_of(&self, channel: MemberId) -> u64 {
         self.hasher.hash_one(channel) | 1 << 63
     }
 
-    /// Tracks `key` in `topic` until the returned [`Tracked`] is dropped. The change of a `channel` is published after
-    /// its callback.
+    /// Tracks `key` in `topic` until the returned [`Tracked`] is dropped. If a `channel` tracks the key, the join is
+    /// published after the channel's current callback.
     pub(crate) fn track(
         self: &Arc<Self>,
         topic: Topic,
@@ -218,7 +222,7 @@ impl Service {
         self.lock(self.shard_of(topic)).check_space(topic, key, &rule)
     }
 
-    /// Updates what `owner` tracks.
+    /// Replaces the meta of the presence that `owner` tracks as `key`.
     pub(super) fn update(
         self: &Arc<Self>,
         topic: &Topic,
@@ -237,7 +241,8 @@ impl Service {
         self.change(topic, when, |shard, moment| shard.untrack(topic, owner, key, lingers, moment));
     }
 
-    /// Ends the presences of a channel, while one of its callbacks still holds them.
+    /// Ends the presences of a channel early, while a running callback of the channel still holds their `Tracked`
+    /// values.
     pub(crate) fn untrack_channel(self: &Arc<Self>, topic: &Topic, channel: MemberId) {
         let (owner, when) = (self.owner_of(channel), PublishWhen::AfterCallback(channel.connection.worker()));
         self.change(topic, when, |shard, moment| shard.untrack_all(topic, owner, moment));
@@ -279,8 +284,8 @@ impl Service {
         self.lock(self.shard_of(topic)).count(topic)
     }
 
-    /// Starts the shard's timer if a topic will be due and no timer runs. Before there are workers no timer can run, so
-    /// everything that is due is published here.
+    /// Starts the shard's timer if a topic will be due and no timer runs. Before the workers have started, no timer can
+    /// run, so this function itself publishes all changes that are due.
     pub(super) fn ensure_timer(self: &Arc<Self>, index: usize) {
         if !self.lock(index).agenda.begin_timer() {
             return;
@@ -311,8 +316,8 @@ impl Service {
     }
 
     /// Runs a task on a worker, where it can live as long as the endpoint. There is only one such task for each shard,
-    /// topic or tracker, so they do not count towards the limit of the worker's inbox. Before there are workers, the
-    /// task runs on the caller's runtime; without one it is dropped.
+    /// topic or tracker, so these tasks do not count towards the limit of the worker's inbox. Before the workers have
+    /// started, the task runs on the caller's runtime, or is dropped if the caller has no runtime.
     pub(super) fn spawn(&self, index: usize, task: impl Future<Output = ()> + Send + 'static) {
         self.start_task(index, task, |task, _| drop(tokio::spawn(task)));
     }
@@ -353,7 +358,8 @@ impl fmt::Debug for Service {
     }
 }
 
-/// The task that publishes the changes of a shard when they are due. If it is dropped early, another one can start.
+/// The task that publishes the changes of a shard when they are due. If the task is dropped early, `ensure_timer` can
+/// start a new one.
 struct DueTimer {
     service: Weak<Service>,
     index: usize,

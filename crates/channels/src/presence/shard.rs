@@ -1,8 +1,9 @@
-//! The topics of one shard: their presences, the changes that are not published yet, and when they are due. The caller
-//! holds the shard's lock, so nothing here may wait or call code of the application.
+//! The topics of one shard: their presences, the changes that are not published yet, and when these are due. The caller
+//! holds the shard's lock, so nothing in this file may wait or call code of the application.
 //!
-//! Changes that nobody on this node would get are not published. The shard checks that under its lock, and a client
-//! subscribes before it asks for a list. So each change is in the client's list, or the shard has seen the client.
+//! A change is not published if nobody on this node would get it. A new client still misses no change: the shard checks
+//! for subscribers under its lock, and a client subscribes before it asks for a list. So a change is either already in
+//! the client's list, or the shard finds the client's subscription and publishes the change.
 
 mod inherited;
 
@@ -28,42 +29,46 @@ use super::window::{JoinsAndLeaves, Window};
 /// See the [module](self).
 pub(super) struct Shard {
     pub(super) state: State<Meta>,
-    /// Topics in which something has happened lately.
+    /// The topics with a recent change, a recently built list, or lingering presences.
     active_topics: HashMap<Topic, ActiveTopic>,
     pub(super) agenda: Agenda,
     has_subscribers: Box<HasSubscribers>,
-    /// How many presences were [`inherited`] so far.
+    /// How many presences this shard has [`inherited`] so far from nodes that have shut down. The count gives each of
+    /// them a unique number.
     inherited_count: u64,
 }
 
-/// Says whether a topic has members or subscriptions on this node.
+/// Returns whether a topic has members or subscriptions on this node.
 type HasSubscribers = dyn Fn(&str) -> bool + Send;
 
-/// A topic in which something has happened lately. It is forgotten when its window has passed.
+/// The state of a topic with a recent change, a recently built list, or lingering presences. The shard drops this state
+/// when nothing is left to do and the topic's `PresenceOptions::window` has passed.
 struct ActiveTopic {
     rule: Arc<Rule>,
     consumers: Arc<[Arc<Consumer>]>,
     window: Window,
-    /// The number of presences may have changed. Used if only the count is published.
+    /// Whether the number of presences may have changed. Only topics in the mode `CountOnly` use this flag.
     is_dirty: bool,
-    /// Changes are collected until then.
+    /// The earliest time for the next diff. Until then, changes are only collected.
     quiet_until: Instant,
-    /// The topic is not forgotten before.
+    /// The shard keeps this `ActiveTopic` at least until this time.
     keep_until: Instant,
     /// A [`Publisher`](super::publishing) runs for this topic. It also publishes changes that happen meanwhile.
     is_publishing: bool,
-    /// The index of the worker whose job will publish the changes after a callback. The timer and the jobs of other
-    /// workers leave the changes to it: a diff from their threads could arrive after the list that the callback pushes.
+    /// The index of the worker that will publish the changes, in a job after its current callback. The timer and the
+    /// jobs of other workers do not publish these changes: a diff from another thread could reach the client after the
+    /// list that the callback pushes.
     scheduled_on: Option<usize>,
     /// The cached list of presences; `None` after a change.
     listing: Option<Presences>,
     list_pace: ListPace,
     lingering: Lingering,
-    /// See [`inherited`]. Each has its number in place of an owner.
+    /// The lingering presences of nodes that have shut down; see [`inherited`]. They have no owner on this node, so
+    /// each has a unique number in place of an owner.
     inherited: Lingering,
-    /// The count that all clients have, if only the count is published.
+    /// In the mode `CountOnly`: the count that was last published. `None` if some client may have another count.
     last_count: Option<PresenceCount>,
-    /// When the topic is due, if it is on the agenda.
+    /// When the shard's timer must next handle the topic; `None` if the topic is not on the shard's agenda.
     due_at: Option<Instant>,
 }
 
@@ -72,9 +77,9 @@ pub(super) struct ToPublish {
     pub(super) rule: Arc<Rule>,
     pub(super) consumers: Arc<[Arc<Consumer>]>,
     pub(super) changes: JoinsAndLeaves,
-    /// All presences of the topic, if there are consumers.
+    /// All presences of the topic, for its trackers. Empty if the topic has no tracker.
     pub(super) presences: Presences,
-    /// The number of presences, if clients get it.
+    /// The count to send to clients; `None` unless the mode is `CountOnly` and clients need a new count.
     pub(super) count: Option<PresenceCount>,
 }
 
@@ -83,7 +88,8 @@ pub(super) struct ToPublish {
 pub(super) struct Moment<'a> {
     pub(super) now: Instant,
     pub(super) rules: &'a Rules,
-    /// Whether a timer can run. Before the endpoint has started there is none, so nothing may be delayed.
+    /// Whether changes may be delayed until a timer fires. This is `false` before the endpoint has started, when no
+    /// timer can run, and at the end of a shutdown.
     pub(super) can_wait: bool,
 }
 
@@ -131,7 +137,8 @@ impl Shard {
         Ok((key, meta.phx_ref()))
     }
 
-    /// Checks that `topic` has space for a presence of `key`. It needs none if it can take over a lingering one.
+    /// Checks that the limits of `topic` allow another presence of `key`. The limits do not apply if the new presence
+    /// replaces a lingering one.
     pub(super) fn check_space(&self, topic: &Topic, key: &str, rule: &Rule) -> Result<(), TrackError> {
         if self.active_topics.get(topic).is_some_and(|active| active.lingering.has(key) || active.inherited.has(key)) {
             return Ok(());
@@ -147,7 +154,8 @@ impl Shard {
         Ok(())
     }
 
-    /// Takes over a lingering presence. It counts as updated if its data has changed.
+    /// Gives a lingering presence the data of its new `owner`, and returns its ref. If `object` differs from the old
+    /// data, clients get an update.
     fn take_over(
         &mut self,
         topic: &Topic,
@@ -163,8 +171,8 @@ impl Shard {
         }
     }
 
-    /// Takes the lingering presence with the same data, or else the oldest. A key stands for one user, so a new
-    /// presence with the key is the user that left.
+    /// Takes the lingering presence of `key` whose data equals `object`, or else the oldest. Any of them will do,
+    /// because a key stands for one user: a new presence with the key means that the user has reconnected.
     fn take_lingering(&mut self, topic: &Topic, key: &str, object: &Object) -> Option<(Key, u64)> {
         let (active_topics, state) = (&mut self.active_topics, &self.state);
         let has_same_data = |owner| state.meta(topic, owner, key).is_some_and(|meta| meta.object() == *object);
@@ -200,7 +208,7 @@ impl Shard {
         }
     }
 
-    /// Untracks all presences of `owner` in `topic`. This searches the topic.
+    /// Untracks all presences of `owner` in `topic`, with a linear search of the topic's presences.
     pub(super) fn untrack_all(&mut self, topic: &Topic, owner: u64, moment: Moment<'_>) {
         let owned = self.state.list(topic).filter(|(_, members)| members.iter().any(|member| member.owner == owner));
         for key in owned.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
@@ -226,7 +234,8 @@ impl Shard {
             touch(&change.topic);
             self.record_change(&change.topic, moment, |window| window.join(&change.key, &change.meta));
             self.end_inherited(&change.topic, &change.key, moment);
-            // Only a new presence can be a user that has moved to the other node.
+            // A new presence on another node means that the user has reconnected there, so the key stops lingering on
+            // this node. An update, or a presence whose node was only down, does not mean that.
             if !change.is_back && change.meta.phx_ref_prev().is_none() {
                 self.end_lingering(&change.topic, &change.key, moment);
             }
@@ -245,7 +254,8 @@ impl Shard {
         }
     }
 
-    /// Ends the windows and the lingering presences of all topics with trackers. Returns these topics.
+    /// For a shutdown: in all topics with trackers, ends the lingering presences and makes the collected changes due
+    /// now. Returns these topics.
     pub(super) fn stop_waiting(&mut self, moment: Moment<'_>) -> Vec<Topic> {
         let tracked = self.active_topics.iter().filter(|(_, active)| !active.consumers.is_empty());
         let topics: Vec<_> = tracked.map(|(topic, _)| topic.clone()).collect();
@@ -264,7 +274,8 @@ impl Shard {
 
     /// All presences of a topic.
     pub(super) fn list(&mut self, topic: &Topic, moment: Moment<'_>) -> Presences {
-        // An empty topic gets no entry. If it has one, its window must know of the list.
+        // An empty topic is not made active only for a list. But if the topic is already active, its `Window` must
+        // record that a list was built.
         if self.state.member_count(topic) == 0 && !self.active_topics.contains_key(topic) {
             return Presences::default();
         }
@@ -285,7 +296,7 @@ impl Shard {
         listing
     }
 
-    /// The list that a new client has to wait for; `None` if it may get one at once.
+    /// The shared list that a new client has to wait for; `None` if the client may get a list at once.
     pub(super) fn plan_list(&mut self, topic: &Topic, moment: Moment<'_>) -> Option<Arc<PlannedList>> {
         let active = self.active_topics.get_mut(topic)?;
         if active.listing.is_some() && active.rule.adds_nothing() {
@@ -305,7 +316,8 @@ impl Shard {
         listed(&Key::from(key), self.state.members(topic, key)).into_iter().collect()
     }
 
-    /// The number of presences. A client may get it, so the next count is published even if it equals the last one.
+    /// The number of presences. The caller may send it to a client. So if it differs from the last published count, the
+    /// next count is published even if it equals that last one.
     pub(super) fn count(&mut self, topic: &str) -> PresenceCount {
         let count = PresenceCount { keys: self.state.key_count(topic), metas: self.state.member_count(topic) };
         if let Some(active) = self.active_topics.get_mut(topic) {
@@ -314,8 +326,8 @@ impl Shard {
         count
     }
 
-    /// Whether the caller has to publish the changes of `topic` now. Nobody else does so before
-    /// [`end_publishing`](Self::end_publishing).
+    /// Whether the caller has to publish the changes of `topic` now. After `true`, no other caller gets `true` for the
+    /// topic until [`end_publishing`](Self::end_publishing) is called.
     pub(super) fn begin_publishing(&mut self, topic: &Topic, now: Instant) -> bool {
         let Some(active) = self.active_topics.get_mut(topic) else { return false };
         let begins = active.is_due(now);
@@ -326,7 +338,7 @@ impl Shard {
         begins
     }
 
-    /// Whether changes of `topic` have to be published now, and nobody does so.
+    /// Whether changes of `topic` have to be published now, and no publisher is running for the topic.
     pub(super) fn is_due(&self, topic: &Topic, now: Instant) -> bool {
         self.active_topics.get(topic).is_some_and(|active| active.is_due(now))
     }
@@ -340,8 +352,9 @@ impl Shard {
         is_first
     }
 
-    /// A scheduled job of `worker` runs. Returns whether it has to publish changes. They may have been published with a
-    /// list, or have cancelled each other out.
+    /// Call this when the job that `worker` has scheduled for `topic` runs. Returns whether the job has to publish
+    /// changes. The changes may already have been published when a list was built, or may have cancelled each other
+    /// out.
     pub(super) fn handle_job(&mut self, topic: &Topic, worker: usize, now: Instant) -> bool {
         let Some(active) = self.active_topics.get_mut(topic) else { return false };
         active.scheduled_on.take_if(|scheduled| *scheduled == worker).is_some() && self.begin_publishing(topic, now)
@@ -376,22 +389,23 @@ impl Shard {
         })
     }
 
-    /// Publishing was interrupted. The topic is due again at once.
+    /// Call this when a publisher is dropped before it has finished. Makes the topic due at once, so that the timer
+    /// publishes the remaining changes.
     pub(super) fn abandon_publishing(&mut self, topic: &Topic, now: Instant) {
         let Some(active) = self.active_topics.get_mut(topic) else { return };
         active.is_publishing = false;
         self.agenda.put(active.due_at.replace(now), now, topic);
     }
 
-    /// Publishing has ended.
+    /// Records that the topic's publisher has finished, and schedules the timer for the topic's next work.
     pub(super) fn end_publishing(&mut self, topic: &Topic, now: Instant) {
         let Some(active) = self.active_topics.get_mut(topic) else { return };
         active.is_publishing = false;
         self.update_agenda(topic, now);
     }
 
-    /// A topic is due: ends lingering presences, and forgets the topic if nothing is left to do. Returns whether the
-    /// caller has to publish changes.
+    /// Handles a topic whose time on the agenda has come. Ends the presences whose linger time is over, and drops the
+    /// topic's `ActiveTopic` if nothing is left to do. Returns whether the caller has to publish changes.
     pub(super) fn handle_due(&mut self, topic: &Topic, moment: Moment<'_>) -> bool {
         if let Some(active) = self.active_topics.get_mut(topic) {
             active.due_at = active.due_at.filter(|at| *at > moment.now);
@@ -420,9 +434,9 @@ impl Shard {
         false
     }
 
-    /// Puts the next time at which `topic` is due on the agenda.
+    /// Computes when the timer must next handle `topic`, and puts that time on the shard's agenda.
     fn update_agenda(&mut self, topic: &Topic, now: Instant) {
-        // If changes are due now, the caller publishes them.
+        // Changes that are due now need no timer, because the caller publishes them.
         let Some(active) = self.active_topics.get_mut(topic).filter(|active| !active.is_due(now)) else { return };
         let lingers = [active.lingering.next(), active.inherited.next()];
         let rests = match (active.is_publishing, active.has_changes()) {
@@ -447,8 +461,9 @@ impl Shard {
         is_heard || !rules.consumers(topic).is_empty()
     }
 
-    /// Records a change in `topic`. An active topic records it even without listeners: its window may hold a join that
-    /// this change undoes, and a listener may come before the window ends.
+    /// Records a change in `topic` for the next diff. An active topic records the change even if nobody on this node
+    /// would get the diff now: the change may undo a join that is already recorded, and a client may subscribe before
+    /// the diff is published.
     fn record_change(&mut self, topic: &Topic, moment: Moment<'_>, change: impl FnOnce(&mut Window)) {
         if !self.active_topics.contains_key(topic) && !self.has_listeners(topic, moment.rules) {
             return;
@@ -463,7 +478,7 @@ impl Shard {
         self.update_agenda(topic, moment.now);
     }
 
-    /// Returns the active topic. Adds it if nothing has happened there lately.
+    /// Returns the `ActiveTopic` of `topic`, and creates it if there is none.
     fn active_topic(&mut self, topic: &Topic, moment: Moment<'_>) -> &mut ActiveTopic {
         let new = || ActiveTopic {
             rule: moment.rules.of(topic),

@@ -1,6 +1,6 @@
-//! Lets an adapter share presences with another system, such as a Phoenix application: it reads the presences of this
-//! node, and adds those of the other system to the lists. These foreign presences never reach other nodes by
-//! replication, so each node gets them from its own adapter.
+//! Lets an adapter share presences with another system, such as a Phoenix application. The adapter reads the presences
+//! of this node, and adds those of the other system to this node's lists. These foreign presences never reach other
+//! nodes by replication, so each node gets them from its own adapter.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::RandomState;
@@ -19,14 +19,16 @@ use super::publishing::CallSite;
 use super::service::Service;
 use crate::cluster::{Bridge, SharedChanges, SharedPresence, SharedPresences};
 
-/// What a bridge has got and given so far.
+/// Records which presences of this node the adapter's bridge to another system has read, and which foreign presences it
+/// has added.
 struct Sharing {
     service: Weak<Service>,
-    /// For each shard: how far the adapter knows the presences of this node.
+    /// For each shard: which of this node's changes the adapter has read so far.
     cursors: Vec<Cursor>,
     foreign: HashMap<u64, (Topic, Key)>,
     hasher: RandomState,
-    /// Whether the bridge counts as one more shard that greets.
+    /// Whether the bridge still waits for the first presences of the other system. Until then it counts as one more
+    /// shard in `Service::greeting_shards`, so the node is not ready.
     is_greeting: bool,
 }
 
@@ -38,7 +40,8 @@ struct Cursor {
 }
 
 impl Service {
-    /// Call this once the shards keep their data for other nodes, and before they greet them.
+    /// Starts to share presences through `bridge`. Call this after `State::replicate` was called for every shard, and
+    /// before the replication tasks start.
     pub(super) fn start_sharing(self: &Arc<Self>, bridge: &dyn Bridge) {
         let sharing = Sharing {
             service: Arc::downgrade(self),
@@ -49,7 +52,8 @@ impl Service {
         };
         self.greeting_shards.send_modify(|shards| *shards = shards.map(|count| count + 1));
         let Some(guard) = bridge.share_presences(Box::new(sharing)) else { return };
-        // In this order: the adapter shuts down when its `PubSub` is dropped.
+        // `guard` must be dropped before `pubsub`: the bridge still needs the adapter when it ends, and the adapter
+        // shuts down when its `PubSub` is dropped.
         let (kept, mut alive) = ((guard, self.pubsub.clone()), self.alive.subscribe());
         self.spawn(0, async move {
             let _ = alive.changed().await;
@@ -140,7 +144,9 @@ impl Sharing {
 impl Cursor {
     /// Forgets the shared presences that `section` shows as removed, and returns them.
     fn take_removed(&mut self, section: &Section<Meta>) -> Vec<u64> {
-        // The shard keeps only its latest removals. Beyond them, a section is the complete state.
+        // A shard remembers only its latest removals. If the adapter is further behind, the section lists no removals,
+        // but all presences that exist. So a presence also counts as removed if it is in the section's range and
+        // missing from its values.
         let is_gone = |clock: &&u64| section.values.binary_search_by_key(*clock, |value| value.clock).is_err();
         let gone = self.shared.range(section.from + 1..).filter(is_gone);
         let mut removed: Vec<u64> = gone.chain(&section.removed).copied().collect();
@@ -150,7 +156,8 @@ impl Cursor {
 }
 
 impl Service {
-    /// Adds the foreign presences that have a meta, removes the others, and publishes the changes.
+    /// Applies changes of another system's presences to the shard `index`, and publishes them. An entry with a meta is
+    /// a join, and an entry without one is a leave.
     fn change_foreign(self: &Arc<Self>, index: usize, changes: Vec<(u64, Topic, Key, Option<Meta>)>) {
         let mut shard = self.lock(index);
         let mut diff = Diff::default();
@@ -165,7 +172,8 @@ impl Service {
             };
             side.extend(meta.map(|meta| Change { topic, key, meta, is_back: false }));
         }
-        // A shutdown waits for the trackers, so the other system must not keep them busy.
+        // During a shutdown, changes from the other system are not published. The shutdown waits until the trackers are
+        // idle, and further diffs would keep them busy.
         if self.is_ending.load(Ordering::Relaxed) {
             return;
         }

@@ -1,8 +1,9 @@
-//! The presences of one shard: an observed-remove set without tombstones. Replicas exchange deltas.
+//! The presences of one shard: an observed-remove set without tombstones, a kind of CRDT. Each run of a node is a
+//! replica of the set, and the replicas exchange their changes in sections.
 //!
-//! Each presence has a dot: the value of its replica's clock when it joined. Only the replica itself creates dots and
-//! removes their presences. So if a node has seen a dot, but has no presence for it, the presence was removed, and no
-//! tombstone is needed to remember that.
+//! Each replica has a clock that counts its joins and leaves. Each presence has a dot: the value of its replica's clock
+//! when it joined. Only the replica itself creates dots and removes their presences. So if a node has seen a dot, but
+//! has no presence for it, the presence was removed, and no tombstone is needed to remember that.
 //!
 //! - **A node that has seen a clock value has also applied all earlier removals.** All [sections](Section) keep this
 //!   rule, so they may arrive in any order, and twice.
@@ -23,20 +24,23 @@ use super::delta::{Change, Diff, Key, Section, Value};
 use super::roster::{Member, Roster};
 use super::rosters::{Place, Rosters};
 
-/// The number of ranges beyond a gap that are kept for one replica. Further ones are refused until the gap is closed.
+/// The most ranges of clock values that are stored for one replica while earlier changes of it are missing. Further
+/// sections are refused until the missing changes have arrived.
 pub(super) const MAX_CLOUD: usize = 10_000;
 
-/// The owner already tracks this key in this topic.
+/// An error: the same owner, such as a channel, already tracks this key in this topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AlreadyTracked;
 
-/// See the [module](self).
+/// The presences of one shard, from all nodes; see the [module](self).
 #[derive(Debug)]
 pub(crate) struct State<M> {
     rosters: Rosters<M>,
-    /// This replica first.
+    /// The known replicas by their `ReplicaIndex`, with this node's own replica first. `None` is the free index of a
+    /// forgotten replica.
     replicas: Vec<Option<KnownReplica<M>>>,
-    /// The latest removals of this replica, for other nodes. `None` if there are none.
+    /// The latest removals of this node's own presences, for nodes that have missed them. `None` if the state is not
+    /// replicated.
     removals: Option<Removals>,
 }
 
@@ -46,9 +50,10 @@ struct KnownReplica<M> {
     replica: Replica,
     is_up: bool,
     seen: Seen,
-    /// Where its presences are. For this replica, this is kept only if there are other nodes.
+    /// Where each listed presence of the replica is stored, by the clock value of its join. For this node's own
+    /// replica, the map is filled only if the state is replicated.
     dots: BTreeMap<u64, Place>,
-    /// Its presences while it is down.
+    /// The presences of the replica while it is down, by the clock value of their joins. They are not listed.
     hidden: BTreeMap<u64, HiddenPresence<M>>,
 }
 
@@ -63,22 +68,23 @@ struct HiddenPresence<M> {
 /// The latest removals of this replica.
 #[derive(Debug)]
 struct Removals {
-    /// The clock value of each removal, and the removed dot.
+    /// For each removal, the oldest first: the clock value of the removal, and the clock value at which the removed
+    /// presence had joined.
     latest: VecDeque<(u64, u64)>,
     max: usize,
-    /// Removals up to this clock value may be missing.
+    /// Removals up to this clock value may be missing from `latest`.
     forgotten: u64,
 }
 
 impl<M: Clone> State<M> {
-    /// A state without other nodes. No data is kept for them.
+    /// An empty state that is not replicated. It keeps no data for other nodes until `replicate` is called.
     pub(crate) fn new(replica: Replica) -> Self {
         let own = KnownReplica::new(replica);
         Self { rosters: Rosters::new(), replicas: vec![Some(own)], removals: None }
     }
 
     /// Starts to keep data for other nodes, which know this state as `replica`. A node that has missed at most
-    /// `max_removals` removals gets only the missed changes, any other gets all presences.
+    /// `max_removals` removals gets only the missed changes. A node that has missed more gets all presences.
     pub(crate) fn replicate(&mut self, replica: Replica, max_removals: usize) {
         let own = self.replicas[0].as_mut().expect("a state knows itself");
         own.replica = replica;
@@ -127,30 +133,32 @@ impl<M: Clone> State<M> {
         Some(replaced.meta)
     }
 
-    /// Gives the presence that `owner` tracks as `key` to `new_owner`. Other nodes do not know owners.
+    /// Gives the presence that `owner` tracks as `key` to `new_owner`. This is no change for other nodes, because
+    /// owners are not replicated.
     pub(crate) fn hand_over(&mut self, topic: &str, key: &str, owner: u64, new_owner: u64) {
         let Some(member) = self.own(topic, owner, key).cloned() else { return };
         let place = self.rosters.place(topic, key).expect("a topic has a roster");
         self.rosters.replace(place, member.dot, Member { owner: new_owner, ..member });
     }
 
-    /// Lists a presence that belongs to no replica. `dot` must be unique.
+    /// Adds a presence that is not replicated: one from another system, or one that lingers after its node has shut
+    /// down. `dot` identifies the presence, and must be unique.
     pub(super) fn join_unreplicated(&mut self, topic: &Topic, key: &Key, dot: Dot, meta: M) {
         self.insert(topic, key, Member { dot, owner: 0, meta });
     }
 
-    /// Removes a presence that belongs to no replica, and returns its meta.
+    /// Removes a presence that `join_unreplicated` has added, and returns its meta.
     pub(super) fn leave_unreplicated(&mut self, topic: &str, key: &str, dot: Dot) -> Option<M> {
         let place = self.rosters.place(topic, key)?;
         self.take(place, dot).map(|(_, _, member)| member.meta)
     }
 
-    /// Every key of a topic with its members, the oldest first.
+    /// Every key of a topic with its presences, the oldest presence first.
     pub(crate) fn list(&self, topic: &str) -> impl Iterator<Item = (&Key, &[Member<M>])> {
         self.rosters.get(topic).into_iter().flat_map(Roster::iter)
     }
 
-    /// The members of a key, the oldest first. Empty if the key is not there.
+    /// The presences of a key, the oldest first. Empty if the topic does not have the key.
     pub(crate) fn members(&self, topic: &str, key: &str) -> &[Member<M>] {
         self.rosters.members(topic, key)
     }
@@ -207,7 +215,7 @@ impl<M: Clone> State<M> {
     }
 }
 
-/// The dots after `from` up to `to`. The range may be empty.
+/// The bounds of the clock values after `from` up to `to`. The range may be empty.
 fn dots(from: u64, to: u64) -> (Bound<u64>, Bound<u64>) {
     (Bound::Excluded(from), Bound::Included(to))
 }
@@ -229,7 +237,7 @@ impl Removals {
 
 /// The exchange with other replicas.
 impl<M: Clone> State<M> {
-    /// This replica.
+    /// This node's own replica.
     pub(crate) fn replica(&self) -> &Replica {
         &self.known(ReplicaIndex::OWN).replica
     }
@@ -253,26 +261,27 @@ impl<M: Clone> State<M> {
         self.index_of(replica).map(|index| self.known(index).seen.context())
     }
 
-    /// Every replica that is known, this one first, whether it is up or not.
+    /// Every known replica, whether it is up or not. This node's own replica is first.
     #[cfg(test)]
     pub(super) fn known_replicas(&self) -> impl Iterator<Item = &Replica> {
         self.replicas.iter().flatten().map(|known| &known.replica)
     }
 
-    /// How far all replicas that are up have been seen, this one first.
+    /// Each replica that is up, with the clock value up to which this node has seen all its changes. This node's own
+    /// replica is first.
     pub(crate) fn clocks(&self) -> impl Iterator<Item = (&Replica, u64)> {
         let known = self.replicas.iter().flatten().filter(|known| known.is_up);
         known.map(|known| (&known.replica, known.seen.context()))
     }
 
-    /// Ranges beyond gaps, of all replicas.
+    /// The number of ranges of clock values that were seen while earlier changes are missing, summed over all replicas.
     #[cfg(test)]
     pub(super) fn cloud_len(&self) -> usize {
         self.replicas.iter().flatten().map(|known| known.seen.cloud_len()).sum()
     }
 
     /// Marks the replica as up. If it was down, its stored presences join again. An unknown replica is added, unless
-    /// there are too many.
+    /// all values of `ReplicaIndex` are in use.
     pub(crate) fn replica_up(&mut self, replica: &Replica) -> Diff<M> {
         let mut diff = Diff::default();
         let Some(index) = self.index_of(replica) else {
@@ -316,9 +325,10 @@ impl<M: Clone> State<M> {
         diff
     }
 
-    /// Whether [`merge`](Self::merge) accepts a section. It refuses one beyond a gap if too many ranges are kept
-    /// already. Later parts of the same series must then not be merged, either, because they rely on the removals in
-    /// this one.
+    /// Whether [`merge`](Self::merge) accepts a section. If changes before the section are missing, the state must
+    /// store the section's clock range, and refuses the section once that would exceed `MAX_CLOUD`. The caller must
+    /// then not merge the later parts of the same heartbeat or answer, because they rely on the removals in this
+    /// section.
     pub(crate) fn can_merge(&self, section: &Section<M>) -> bool {
         let Some(index) = self.index_of(&section.replica).filter(|index| *index != ReplicaIndex::OWN) else {
             return true;
@@ -355,7 +365,8 @@ impl<M: Clone> State<M> {
         diff
     }
 
-    /// The dots of a range that have a presence here, but not in `values`.
+    /// Finds the presences that a section shows as removed by leaving them out: they joined after `from` up to `to`,
+    /// and this state has them, but `values` does not. Returns the clock values of their joins.
     fn gone(&self, index: ReplicaIndex, from: u64, to: u64, values: &[Value<M>]) -> Vec<u64> {
         let known = self.known(index);
         let is_gone = |clock: &u64| values.binary_search_by_key(clock, |value| value.clock).is_err();
@@ -384,8 +395,9 @@ impl<M: Clone> State<M> {
         Some(change)
     }
 
-    /// The changes of a replica's presences, for a node that has seen everything up to `since`. They are as short as
-    /// possible. `None` if the replica is unknown or nothing has changed.
+    /// The changes of a replica's presences, for a node that has seen all of them up to the clock value `since`. The
+    /// section has only the later changes if this node remembers the later removals, and otherwise all the replica's
+    /// presences. `None` if the replica is unknown or nothing has changed.
     pub(crate) fn section(&self, replica: &Replica, since: u64) -> Option<Section<M>> {
         let index = self.index_of(replica)?;
         let known = self.known(index);
@@ -395,7 +407,8 @@ impl<M: Clone> State<M> {
         }
         let mut from = 0;
         let mut removed: Vec<u64> = Vec::new();
-        // Only the replica itself knows which dot it has removed at which clock value.
+        // A section can begin at `since` only for this node's own replica, because only the replica itself records
+        // which presence it has removed at which clock value.
         if let Some(removals) = &self.removals
             && index == ReplicaIndex::OWN
             && removals.forgotten <= since

@@ -1,4 +1,4 @@
-//! A presence that ends when its owner drops it. Channels keep one for each key that they track.
+//! A presence that ends when its owner drops it. A channel keeps one `Tracked` for each key that it tracks.
 
 use std::fmt;
 use std::sync::Arc;
@@ -86,7 +86,7 @@ impl Tracked {
     }
 
     fn end(&mut self, lingers: bool, when: PublishWhen) {
-        // No owner is 0, so this means that the presence has ended.
+        // No owner has the id 0, so 0 records that the presence has ended. `drop` then does not end it again.
         let owner = std::mem::take(&mut self.owner);
         if owner != 0 {
             self.service.untrack(&self.topic, &self.key, owner, lingers, when);

@@ -1,9 +1,9 @@
 //! The changes of a topic that were not published yet. This is pure data, without a clock or tasks.
 //!
-//! A presence that joins and leaves between two diffs is in none of them, and one that is updated several times is only
-//! there with its last meta. But if a list was made meanwhile, a client may know the presence from it. Then the diff
-//! has both its join and its leave, so that the client removes it. Clients apply the joins of a diff first, so a ref is
-//! only in both if the leave came last.
+//! A presence that joins and leaves between two diffs appears in no diff. A presence that is updated several times
+//! appears only with its last meta. But if a list was built between the join and the leave, a client may know the
+//! presence from that list. The diff then has both the join and the leave, so that the client removes the presence.
+//! Clients apply the joins of a diff before its leaves, so a ref may be in both only if its leave came last.
 
 use std::collections::HashMap;
 
@@ -31,7 +31,8 @@ struct Changes {
 struct Change {
     key: Key,
     meta: Meta,
-    /// The value of `Window::lists` at the time of the change. `None` if clients may have known the presence before.
+    /// The value of `Window::lists` at the time of the change, which shows whether a list was built since. `None` for
+    /// the join of a presence that had left after the last diff, and that some clients may therefore still know.
     lists: Option<u32>,
 }
 
@@ -47,15 +48,18 @@ impl Window {
         self.joins.places.is_empty() && self.leaves.places.is_empty()
     }
 
-    /// A list of all current presences was made.
+    /// Records that a list of all current presences was built. A client may now know changes that no diff has published
+    /// yet.
     pub(crate) fn note_list(&mut self) {
         self.lists = self.lists.wrapping_add(1);
     }
 
-    /// A presence has joined, or come back with the same ref.
+    /// Records that a presence has joined. It may be an earlier presence with its old ref, whose node was down for a
+    /// while.
     pub(crate) fn join(&mut self, key: &Key, meta: &Meta) {
         let left = self.leaves.remove(meta.phx_ref());
-        // Clients still know the presence, unless a list was made after it had left.
+        // If the presence's leave is not published yet, all clients still know the presence and need no join. The
+        // exception is a list that was built after the leave.
         let is_known = left.as_ref().is_some_and(|left| left.lists == Some(self.lists));
         if is_known || self.joins.places.contains_key(&meta.phx_ref()) {
             return;
@@ -73,8 +77,8 @@ impl Window {
         self.leaves.insert(Change { key: key.clone(), meta: meta.clone(), lists: Some(self.lists) });
     }
 
-    /// A presence was updated. If no client knows `before`, the published meta refers to the one that `before` has
-    /// replaced.
+    /// Records that a presence's meta has changed from `before` to `after`. If no client knows `before`, it is never
+    /// published, and `after` takes over its `phx_ref_prev`.
     pub(crate) fn update(&mut self, key: &Key, before: &Meta, after: &Meta) {
         if !self.is_unknown_to_clients(before) {
             self.leave(key, before);
@@ -85,7 +89,7 @@ impl Window {
         self.join(key, &after.with_prev(prev));
     }
 
-    /// Takes the changes to publish. The window is empty then.
+    /// Takes the changes to publish, and leaves this `Window` empty.
     pub(crate) fn take(&mut self) -> JoinsAndLeaves {
         let Self { joins, leaves, .. } = std::mem::take(self);
         JoinsAndLeaves { joins: joins.into_presences(), leaves: leaves.into_presences() }
@@ -109,7 +113,7 @@ impl Changes {
 
     fn remove(&mut self, phx_ref: PhxRef) -> Option<Change> {
         let removed = self.changes[self.places.remove(&phx_ref)?].take();
-        // Each update of an unpublished presence leaves a gap, so remove the gaps from time to time.
+        // Each update of an unpublished presence leaves a `None` in `changes`, so compact the vector from time to time.
         if self.changes.len() > 2 * self.places.len() + 16 {
             self.changes.retain(Option::is_some);
             self.places.clear();

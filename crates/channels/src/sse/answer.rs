@@ -1,5 +1,5 @@
-//! The responses. Any status but 200 ends an `EventSource` for good (HTML Standard §9.2.3), so a client that should try
-//! again gets 200 and an empty stream.
+//! The responses. After any status but 200, an `EventSource` never reconnects (HTML Standard §9.2.3). So a client that
+//! should try again gets 200 and an empty stream.
 
 use std::io::Write as _;
 
@@ -17,8 +17,9 @@ use super::event_id::EventId;
 use super::serializer::remove_line_breaks;
 use crate::over_http::cors::{JSON, Response, bare};
 
-/// The reasons with which the server or a room refuses a join that may succeed later (protocol.md, "Joining"). A reply has
-/// nothing else by which a client could tell, and the refusal of a room may come from another node.
+/// The reasons with which the server or a room refuses a join that may succeed later (protocol.md, "Joining"). The text
+/// of the reason must be compared, because a reply has no other sign that a refusal is temporary, and the refusal of a
+/// room may come from another node.
 const TEMPORARY: &[&str] = &[
     "busy",
     "internal error",
@@ -40,12 +41,13 @@ const TEMPORARY: &[&str] = &[
 pub(super) struct Refused {
     /// The status with which a WebSocket would be refused.
     status: StatusCode,
-    /// JSON, unless the refusal is temporary.
+    /// The body of the response, in JSON. For a temporary refusal it may be any text, and becomes a comment in the
+    /// empty stream.
     body: Bytes,
     retry_after_ms: u64,
 }
 
-/// The fields of a refusal's payload that the server knows.
+/// The fields of a refusal's payload that show whether and when the client should try again.
 #[derive(Default, Deserialize)]
 struct Details {
     reason: Option<String>,
@@ -64,8 +66,8 @@ struct Reply {
 }
 
 impl Refused {
-    /// The refusal of a join. `topic` is a JSON string, and `fields` are those that follow it in the reply's event. `status` is
-    /// `error`, or an HTTP status such as `503`.
+    /// Converts the reply that refuses a join. `topic` is a JSON string, and `fields` is the JSON text that follows the
+    /// topic in the reply's event. `status` is `error`, or an HTTP status such as `503`.
     pub(super) fn of_join(topic: &str, status: &str, fields: &[u8]) -> Self {
         let event = format!(r#"{{"topic":{topic}{}"#, String::from_utf8_lossy(fields));
         let Ok(ReplyEvent { payload: Reply { response } }) = from_json(&event) else { return Self::closed() };
@@ -85,7 +87,8 @@ impl Refused {
         Self { status: StatusCode::SERVICE_UNAVAILABLE, body: "the connection has ended".into(), retry_after_ms: 0 }
     }
 
-    /// `id` is the one that the client has sent.
+    /// Builds the response: an error status for a permanent refusal, or an empty stream for a temporary one. `id` is
+    /// the last event id that the client has sent.
     pub(super) fn respond(self, id: &EventId) -> Response {
         if self.status != StatusCode::TOO_MANY_REQUESTS && !self.status.is_server_error() {
             return with_json(self.status, self.body);
@@ -94,7 +97,8 @@ impl Refused {
         remove_line_breaks(&mut body);
         body.push(b'\n');
         write_retry(self.retry_after_ms.saturating_add(1000), 4000, &mut body);
-        // By the standard, a stream begins without an id, and an empty line makes the client take that over (§9.2.6).
+        // Repeat the client's id, or the client would lose it. By the standard, each response begins with an empty id,
+        // which the client adopts at the first empty line (§9.2.6).
         id.write(&mut body);
         body.push(b'\n');
         events(ResponseBody::new(body).with_refusal(self.status))
@@ -108,12 +112,13 @@ impl From<http::Response<Bytes>> for Refused {
     }
 }
 
-/// Tells the client how long to wait before it reconnects. The time is random, so that clients do not come back together.
+/// Writes the field `retry`: how long the client waits before it reconnects. The time is random, so that clients do not
+/// all reconnect at once.
 pub(super) fn write_retry(min_ms: u64, spread_ms: u64, output: &mut Vec<u8>) {
     writeln!(output, "retry: {}", min_ms.saturating_add(random_u64() % spread_ms)).expect("a vector takes any bytes");
 }
 
-/// A stream of events. The header fields keep proxies from buffering or compressing it.
+/// The response for a stream of events. Its header fields keep proxies from buffering or compressing the stream.
 pub(super) fn events(body: ResponseBody) -> Response {
     let mut response = bare(StatusCode::OK, body);
     let headers = response.headers_mut();
@@ -123,7 +128,7 @@ pub(super) fn events(body: ResponseBody) -> Response {
     response
 }
 
-/// Refuses a request for good.
+/// Refuses a request with an error status, after which an `EventSource` does not try again.
 pub(super) fn failed(status: StatusCode, reason: &str) -> Response {
     with_json(status, json!({ "reason": reason }).to_string().into())
 }

@@ -1,15 +1,16 @@
 //! The id of an event, with one position for each topic: `1c9d7a02@9f3c.50.0,e40c292c@none`.
 //!
-//! Topics replay one after another, so a single position would lose messages if the stream broke between two replays.
-//! Each position has the hash of its topic before it. So an id stays short, and still means the same in a URL with other
-//! topics or another order. Clients may send an id to a newer release, so the hash must never change.
+//! The topics replay their histories one after another, so a single position would lose messages if the stream broke
+//! between two replays. Before each position stands the hash of its topic. So an id stays short, and keeps its meaning
+//! if the client reconnects with other topics or another order. Clients may send an id to a newer release, so the hash
+//! must never change.
 
 use std::hash::Hasher as _;
 
 use fnv::FnvHasher;
 
-/// The position of a client that may have missed messages, and cannot recover them. A join with it gets a gap. Topics
-/// without a history have the same (protocol-extensions.md, "Read the answer").
+/// The position of a client that may have missed messages, and cannot recover them. A join with this position gets a
+/// gap. Topics without a history have this position, too (protocol-extensions.md, "Read the answer").
 pub(super) const UNKNOWN: &str = "none";
 
 const KEY_BYTES: usize = 8;
@@ -22,7 +23,7 @@ pub(super) struct EventId(Box<[Entry]>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Entry {
     key: [u8; KEY_BYTES],
-    /// Empty if the client has not been in the topic.
+    /// The client's position in the topic's history. Empty if the client has not been in the topic yet.
     position: String,
 }
 
@@ -44,7 +45,8 @@ impl EventId {
                 return None;
             }
             for entry in self.0.iter_mut().filter(|entry| entry.key == key.as_bytes()) {
-                // A key that is there twice belongs to two topics with the same hash, so its position is not known.
+                // If the id has the same key twice, two topics have the same hash. The position of both is then
+                // unknown.
                 let is_unknown = !entry.position.is_empty() || position[1..] == *UNKNOWN;
                 entry.position = if is_unknown { UNKNOWN } else { position }.into();
             }
@@ -56,8 +58,8 @@ impl EventId {
         Some(self.0[topic].position.as_str()).filter(|position| !position.is_empty())
     }
 
-    /// Moves a topic to `position`. Any other text counts as [`UNKNOWN`], so that nothing can forge a field of the stream.
-    /// Returns whether the id has changed.
+    /// Sets the position of the topic with the index `topic`. Text that does not have the form of a position becomes
+    /// [`UNKNOWN`], so that it cannot inject a field into the stream. Returns whether the id has changed.
     pub(super) fn set(&mut self, topic: usize, position: &str) -> bool {
         let (old, new) = (&mut self.0[topic].position, if is_position(position) { position } else { UNKNOWN });
         let has_changed = old != new;
@@ -81,7 +83,7 @@ impl EventId {
     }
 }
 
-/// Whether `text` has the form of a position. What it means is left to the history.
+/// Whether `text` has the form of a position. Only the history checks whether the position is valid.
 fn is_position(text: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
     (2..=MAX_POSITION_BYTES).contains(&text.len())
@@ -96,7 +98,8 @@ fn key_of(topic: &str) -> [u8; KEY_BYTES] {
     key.into_bytes().try_into().expect("32 bits have eight digits")
 }
 
-/// For a fuzz target: the line `id` of a stream of `topics` whose client has sent `id`.
+/// For a fuzz target: reads the `id` that a client has sent for `topics`, and returns the `id:` line that the stream
+/// would write.
 #[cfg(feature = "testing")]
 #[must_use]
 pub fn rewrite_event_id(id: &[u8], topics: &[Box<str>]) -> Vec<u8> {

@@ -1,32 +1,36 @@
-//! The beginning of each message to a stream. It has all that the stream must know, so the stream passes on the rest of a
-//! message in pieces, without reading it or keeping a whole copy.
+//! The head of each message from a connection to its stream of server-sent events. The head has all that the stream
+//! must know. So the stream forwards the rest of a message in pieces, without parsing it or keeping a whole copy.
 //!
-//! A message is one line: the kind, the detail, a space, the topic as a JSON string, and a tab. The fields `event` and
-//! `payload` of the event follow, up to its closing brace.
+//! A message is one line. Its head is a letter for the kind, a detail such as a position, a space, the topic as a JSON
+//! string, and a tab. The JSON fields `event` and `payload` of the event follow, up to the event's closing brace.
 
-/// Ends the head. JSON escapes this byte in the topic.
+/// The byte that ends a message's head. The topic cannot contain it, because JSON escapes a tab.
 pub(super) const END_OF_HEAD: u8 = b'\t';
 
 /// The meaning of a message for its stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// A push or a broadcast. The detail is its position, if it has one.
+    /// A push or a broadcast. The head's `detail` is its position in the history, if it has one.
     Event,
     /// The reply that accepts a join.
     Accepted,
-    /// The reply that refuses a join. The detail is its status.
+    /// The reply that refuses a join. The head's `detail` is the status of the reply.
     Refused,
-    /// `phx_history` for a client that is new in the topic. The detail is the position.
+    /// `phx_history` for a client that is new in the topic. The head's `detail` is the position at which the client
+    /// starts.
     Start,
-    /// Any other `phx_history`. The detail is the position.
+    /// `phx_history` for a client that is not new in the topic. The head's `detail` is the client's position.
     History,
-    /// The end of a channel.
+    /// `phx_close` or `phx_error`: a channel has ended, which also ends the stream.
     Last,
-    /// The reply to a heartbeat. The detail is the position of all histories. This kind and the next ones are not shown.
+    /// The reply to a heartbeat, which the HTTP client does not get. The head's `detail` is one position for all topics
+    /// with history.
     Heartbeat,
-    /// A question. The detail is its id.
+    /// A question of the application, which the HTTP client does not get. The head's `detail` is the id of the
+    /// question.
     Question,
-    /// Any other message that only a client which can send would need.
+    /// Any other message that the HTTP client does not get, because it is only useful to a client that can send
+    /// messages.
     Hidden,
 }
 
@@ -38,21 +42,22 @@ const KINDS: [Kind; 9] = {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head<'a> {
     pub(super) kind: Kind,
-    /// Printable ASCII without spaces. May be empty.
+    /// A position, a status or an id, depending on `kind`. It is printable ASCII without spaces, and may be empty.
     pub(super) detail: &'a str,
-    /// A JSON string.
+    /// The topic as a JSON string, with its quotes.
     pub(super) topic: &'a str,
 }
 
 impl<'a> Head<'a> {
-    /// `bytes` do not include [`END_OF_HEAD`].
+    /// Parses a head. `bytes` must not include [`END_OF_HEAD`].
     pub(super) fn read(bytes: &'a [u8]) -> Option<Self> {
         let (kind, rest) = bytes.split_first()?;
         let (detail, topic) = str::from_utf8(rest).ok()?.split_once(' ')?;
         Some(Self { kind: *KINDS.get(usize::from(kind.wrapping_sub(b'a')))?, detail, topic })
     }
 
-    /// `topic` is not JSON yet. A `detail` with other characters is left out, because an application can push any event.
+    /// Writes a head, and encodes `topic` as a JSON string. Leaves out a `detail` that is not printable ASCII without
+    /// spaces. Such a detail can occur, because an application can push any event, even `phx_history`.
     pub(super) fn write(kind: Kind, detail: &str, topic: &str, output: &mut Vec<u8>) {
         output.push(b'a' + kind as u8);
         if detail.bytes().all(|byte| byte.is_ascii_graphic()) {

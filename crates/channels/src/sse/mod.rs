@@ -1,8 +1,8 @@
 //! Server-sent events (HTML Standard §9.2, protocol-sse.md).
 //!
-//! A stream is a client of the channel protocol that runs in the server. It opens a connection in memory, sends the joins
-//! and the heartbeats, and turns the messages that it gets into events. So rights, limits, histories, presence and
-//! draining work as with WebSockets.
+//! A stream is a client of the channel protocol that runs in the server. It opens a connection in memory, sends the
+//! joins and the heartbeats, and turns the messages that it gets into events. So authorization, limits, histories,
+//! presence and draining work as with WebSockets.
 //!
 //! `worker → OneLineJson → MemoryClient → Translator → Stream → ResponseBody`
 
@@ -40,7 +40,7 @@ pub(crate) const NAME: &str = "sse";
 /// How long `connect` may take, as for a WebSocket by default.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Marks a request for server-sent events, among its extensions.
+/// A value in a request's extensions which shows that the request is for server-sent events.
 #[derive(Clone, Copy)]
 pub(crate) struct IsSse;
 
@@ -61,7 +61,7 @@ impl SseMount {
 }
 
 /// Creates the options for the connections of streams from the `options` for WebSockets. A stream sends heartbeats only
-/// while its client reads, so the idle timeout ends a client that has stopped.
+/// while its client reads, so the idle timeout disconnects a client that has stopped reading.
 pub(crate) fn socket_options(options: &SocketOptions) -> SocketOptions {
     options.clone().with_idle_timeout(Some(HEARTBEAT_INTERVAL * 4))
 }
@@ -92,9 +92,11 @@ impl Streams {
         self.open(request, params, query).await.unwrap_or_else(|refused| refused.respond(&id))
     }
 
-    /// Reads a request for a stream. The error is the response to any other request.
+    /// Checks the origin and the method of a request, and reads its query. If the request opens no stream, the error is
+    /// the response: a refusal, or the answer to a CORS preflight.
     fn check(&self, request: &Request) -> Result<(Params, Query), Box<Response>> {
-        // A browser sends no `Origin` for an `<img>` or the like. Such a page counts as one that hides its origin (RFC 6454 §7.3).
+        // A browser sends no `Origin` when a page loads the URL in an `<img>` or the like. If such a request comes from
+        // another origin, it is checked as `Origin: null`, like a page that hides its origin (RFC 6454 §7.3).
         let headers = &request.head.headers;
         let is_foreign = headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site" || site == "same-site");
         let hidden = (is_foreign && !headers.contains_key(http::header::ORIGIN)).then(|| {
@@ -115,7 +117,8 @@ impl Streams {
 
     async fn open(&self, request: &Request, params: Params, query: Query) -> Result<Response, Refused> {
         let opened = accept(&*self.opener, request, params, CONNECT_TIMEOUT).await?;
-        // On the thread that writes the response, a message needs no wake-up of another thread.
+        // Prefer the worker that writes the HTTP response, so that a message for the client need not wake another
+        // thread.
         let worker = request.worker().unwrap_or_else(|| self.workers.next(request));
         let joins = query.joins();
         let translator = Translator::new(query.topics, query.id, self.unscope);

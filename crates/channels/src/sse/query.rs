@@ -1,4 +1,4 @@
-//! The topics of a request, and where to begin in each.
+//! The query of a request for server-sent events: its topics, and where to begin in the history of each.
 
 use http::HeaderValue;
 use serde_json::json;
@@ -12,7 +12,7 @@ use crate::params::{Params, ParamsError};
 const MAX_TOPICS: usize = 16;
 
 pub(super) struct Query {
-    /// Each topic is there once.
+    /// The requested topics, without duplicates.
     pub(super) topics: Vec<Box<str>>,
     pub(super) id: EventId,
     /// How many recent messages of each topic a new client wants.
@@ -31,7 +31,7 @@ pub(super) enum QueryError {
 }
 
 impl Query {
-    /// Also returns the parameters for `connect`.
+    /// Reads the query of `request`. Also returns the parameters for `connect`.
     pub(super) fn of(request: &Request) -> Result<(Params, Self), QueryError> {
         let params = Params::of(request)?;
         let mut topics: Vec<Box<str>> = Vec::new();
@@ -46,7 +46,8 @@ impl Query {
         }
         let last = params.get("last").unwrap_or("0");
         let last = last.parse().map_err(|_| QueryError::Last(shorten(last).into()))?;
-        // A browser reconnects with the same URL, so the header field is newer than the parameter.
+        // The header field `Last-Event-ID` has priority. A browser reconnects with the same URL, so the parameter
+        // `last_event_id` is then outdated.
         let header = request.head.headers.get("last-event-id").map(HeaderValue::as_bytes).filter(|id| !id.is_empty());
         let id = EventId::read(header.or(params.get("last_event_id").map(str::as_bytes)).unwrap_or_default(), &topics);
         Ok((params, Self { topics, id, last }))

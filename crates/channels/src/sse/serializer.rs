@@ -1,5 +1,5 @@
-//! The messages to a stream. A broadcast is encoded once for all streams, so everything that an event needs is done here,
-//! except for its id.
+//! Encodes the messages from a connection to its stream of server-sent events. A broadcast is encoded once for all
+//! streams, so the serializer prepares the whole event. Only the event's id is left to each stream.
 
 use std::borrow::Cow;
 use std::io::Write as _;
@@ -93,7 +93,8 @@ fn write_event(topic: &str, event: &str, payload: &Payload, position: &Ref<'_>, 
     }
 }
 
-/// The ref of a stream's message is the name of its event.
+/// Writes a reply. A stream uses the event name of each message as its ref, so `message_ref` shows whether the reply is
+/// to a join or to a heartbeat.
 fn write_reply(topic: &str, message_ref: &str, status: &str, response: &Payload, output: &mut Vec<u8>) {
     match message_ref {
         events::JOIN => {

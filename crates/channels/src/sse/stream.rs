@@ -25,7 +25,8 @@ pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 
 const HEARTBEAT: &str = r#"[null,"heartbeat","phoenix","heartbeat",{}]"#;
 
-/// If the messages of some topics reach this size while other joins have no reply, the response begins without those.
+/// The most input that a stream buffers while it waits for the replies to its joins. If the joined topics send more,
+/// the response begins without the missing replies.
 const MAX_EARLY_BYTES: usize = 64 << 10;
 
 pub(super) struct Stream {
@@ -54,7 +55,8 @@ impl Stream {
         joins: &[String],
         translator: Translator,
     ) -> Result<Self, OpenError> {
-        // The size of a request head limits the joins, and the number of open questions limits the answers.
+        // The messages to the connection need no limit of their own: the size of a request head limits the joins, and
+        // the number of open questions limits the answers.
         let limits = MemoryLimits::default().with_max_waiting(PIECE_BYTES / 2, 128).with_max_unread_bytes(usize::MAX);
         let (connection, client) = memory(limits);
         client.receive_as_lines();
@@ -64,7 +66,7 @@ impl Stream {
         Ok(Self { client, input: Vec::new(), translator, heartbeat: Box::pin(tokio::time::sleep(HEARTBEAT_INTERVAL)) })
     }
 
-    /// Waits until the status of the response is known, but not beyond the first heartbeat.
+    /// Waits until the replies to the joins show the status of the response, but at most for `HEARTBEAT_INTERVAL`.
     ///
     /// # Errors
     /// A join is refused, or the connection has ended.
@@ -125,7 +127,8 @@ impl Stream {
         let used = self.translator.handle_input(&self.input);
         self.input = self.input[used..].to_vec();
         std::mem::take(&mut self.translator.answers).iter().for_each(|answer| self.send(answer));
-        // The other channels must not wait until the client has read the last event.
+        // Close the connection at once, so that the stream's other channels end without waiting until the client has
+        // read the last event.
         if self.translator.has_ended {
             self.client.close(CloseCode::GOING_AWAY, "");
         }
@@ -139,7 +142,8 @@ impl Stream {
         })
     }
 
-    /// If the connection is closed, the next message shows that.
+    /// Sends a message to the connection. Errors are ignored, because the stream notices a closed connection when it
+    /// next reads.
     fn send(&self, text: &str) {
         let _ = self.client.send(Message::Text(text));
     }

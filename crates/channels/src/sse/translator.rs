@@ -1,7 +1,7 @@
-//! Turns the messages of a connection into events, piece by piece, and keeps their id. It does no IO.
+//! Turns the messages of a connection into events, piece by piece, and keeps the event id up to date. It does no IO.
 //!
-//! An id is in the same event as the message that has moved it. A client drops an event that is cut off, and so keeps the
-//! id of the last message that it has got.
+//! A new id is sent in the same event as the message that has changed it. A client drops an event that is cut off, and
+//! so keeps the id of the last message that it has received completely.
 
 use std::borrow::Cow;
 use std::io::{BufRead as _, Read as _, Write as _};
@@ -23,24 +23,25 @@ pub(super) type Unscope = fn(&str) -> &str;
 pub(super) struct Translator {
     topics: Box<[Followed]>,
     id: EventId,
-    /// The client does not have the current id.
+    /// Whether the current id still has to be written to the output.
     has_new_id: bool,
     unscope: Unscope,
-    /// The beginning of a head whose end has not come yet.
+    /// The first bytes of a message's head, if the input has ended in the middle of the head.
     head: Vec<u8>,
-    /// The kind of the message whose head is read, and whose end has not come yet.
+    /// The kind of the message that is being translated: its head has been read, but not its end. `None` between
+    /// messages.
     current: Option<Kind>,
     /// The events that are not sent yet. The last one may be incomplete.
     pub(super) output: Vec<u8>,
-    /// The messages for the server that are not sent yet.
+    /// The answers to the application's questions that the stream has not yet sent to its connection.
     pub(super) answers: Vec<String>,
-    /// The last event is in the output.
+    /// Whether the stream has ended: no event follows those in `output`.
     pub(super) has_ended: bool,
 }
 
 /// A topic of the stream.
 struct Followed {
-    /// As the client names it.
+    /// The topic as the client has named it in its request.
     name: Box<str>,
     stage: Stage,
 }
@@ -50,7 +51,7 @@ struct Followed {
 enum Stage {
     Sent,
     Accepted,
-    /// The server has also said where in the history the client begins.
+    /// The join is accepted, and the server has sent `phx_history` with the client's position in the topic.
     Placed,
 }
 
@@ -59,7 +60,8 @@ enum Stage {
 pub(super) enum Awaited {
     #[default]
     Replies,
-    /// A raw channel sends none, so the reply to a heartbeat ends this wait, too.
+    /// The stream waits for each topic's `phx_history`, which has the client's position. A raw channel sends none, so
+    /// the reply to a heartbeat ends this wait, too.
     Positions,
     Nothing,
 }
@@ -72,8 +74,9 @@ impl Translator {
         Self { topics, id, has_new_id: true, unscope, head, current: None, output, answers, has_ended: false }
     }
 
-    /// Looks at a complete message before the response begins. The first event then has the position at which each new topic
-    /// starts, so a client loses nothing if it gets only that event.
+    /// Inspects a complete message before the response begins, and returns what the stream still has to wait for. It
+    /// also puts the starting position of each new topic into the id. The first event then has these positions, so a
+    /// client loses nothing if it gets only that event.
     ///
     /// # Errors
     /// The message refuses a join.
@@ -87,7 +90,8 @@ impl Translator {
                 (Kind::Accepted, Some(topic)) => self.topics[topic].stage = Stage::Accepted,
                 (Kind::Start | Kind::History, Some(topic)) if self.topics[topic].stage == Stage::Accepted => {
                     self.topics[topic].stage = Stage::Placed;
-                    // The position after a gap must wait for the event that reports the gap.
+                    // Take only the starting position of a new client now. Any other position must wait for its own
+                    // event, which may report a gap.
                     if head.kind == Kind::Start {
                         self.id.set(topic, head.detail);
                     }
@@ -109,7 +113,7 @@ impl Translator {
 
     /// Translates the next bytes of the messages, which may end anywhere. Returns how many of them it has used.
     pub(super) fn handle_input(&mut self, input: &[u8]) -> usize {
-        // Enough for most events, which then need one allocation.
+        // Reserve enough output for most events, so that they need only one allocation.
         let expected = self.output.len() + input.len() * 3 / 2 + 32 * self.topics.len();
         self.output.reserve_exact(expected.min(PIECE_BYTES + 1).saturating_sub(self.output.len()));
         let mut rest = input;
@@ -122,8 +126,9 @@ impl Translator {
         input.len() - rest.len()
     }
 
-    /// The connection has ended. A client that only has to come back gets no event. The server closes a connection that has
-    /// not been heard for a long time with 1002.
+    /// Ends the stream because its connection has ended. Writes a `phx_close` event, unless the close code only means
+    /// that the client should reconnect. 1002 is such a code, because the server uses it for a connection that has been
+    /// idle too long.
     pub(super) fn handle_close(&mut self, close: &CloseFrame) {
         let routine =
             [CloseCode::SERVICE_RESTART, CloseCode::TRY_AGAIN_LATER, CloseCode::ABNORMAL, CloseCode::PROTOCOL_ERROR];
@@ -137,7 +142,8 @@ impl Translator {
         self.has_ended = true;
     }
 
-    /// Writes a comment, so that proxies keep a quiet stream open. A stream in the middle of an event is not quiet.
+    /// Writes a comment, so that proxies keep a quiet stream open. Does nothing in the middle of an event, where the
+    /// stream is not quiet.
     pub(super) fn write_comment(&mut self) {
         if self.current.is_none() {
             self.write_id();
@@ -168,7 +174,9 @@ impl Translator {
                 self.topics[topic].stage = Stage::Placed;
                 self.move_to(topic, detail);
             }
-            // The response has begun without this join. If it is cut before `phx_history`, the client must learn of a gap.
+            // The response began before this join was accepted, so the id has no position for the topic. Mark the
+            // position as unknown: if the stream breaks before `phx_history`, the client then gets a gap when it
+            // reconnects.
             (Kind::Accepted, Some(topic)) if self.id.position(topic).is_none() => self.move_to(topic, UNKNOWN),
             (Kind::Heartbeat, _) if !detail.is_empty() => self.handle_position(detail),
             (Kind::Question, Some(topic)) => self.answers.push(refuse_question(topic, &name, detail)),
@@ -179,7 +187,8 @@ impl Translator {
         }
     }
 
-    /// Copies what follows a head, as far as the output has space. A message that is not shown has only its line break there.
+    /// Copies the rest of a message, after its head, as far as the output has space. For a message that the client does
+    /// not get, the rest is only a line break, which is skipped.
     fn pass_on(&mut self, kind: Kind, input: &mut &[u8]) {
         if !kind.is_shown() {
             (self.current, *input) = (None, &input[1..]);
@@ -193,8 +202,8 @@ impl Translator {
         }
     }
 
-    /// The reply to a heartbeat has one position for all topics with history. Without it, a client of a quiet topic would
-    /// keep an old position, and be told of a gap when it comes back.
+    /// Moves all topics with history to the position `at` from the reply to a heartbeat. Without this update, a client
+    /// of a quiet topic would keep an old position, and get a gap when it reconnects.
     fn handle_position(&mut self, at: &str) {
         for topic in 0..self.topics.len() {
             if self.topics[topic].stage == Stage::Placed && self.id.position(topic) != Some(UNKNOWN) {
@@ -207,7 +216,8 @@ impl Translator {
         }
     }
 
-    /// Returns the client's name for a topic, and its index among the topics of the stream. Both topics are JSON strings.
+    /// Returns the client's name for `topic`, and the topic's index among the topics of the stream. Both `topic` and
+    /// the returned name are JSON strings.
     fn find<'a>(&self, topic: &'a str) -> (Cow<'a, str>, Option<usize>) {
         let scoped: Cow<'_, str> = match topic.contains('\\') {
             false => topic[1..topic.len() - 1].into(),
@@ -222,7 +232,8 @@ impl Translator {
         self.has_new_id |= self.id.set(topic, position);
     }
 
-    /// `topic` is a JSON string.
+    /// Writes the start of an event: the id if it has changed, and the `data` line up to the topic. `topic` is a JSON
+    /// string.
     fn begin_event(&mut self, topic: &str) {
         self.write_id();
         self.output.extend_from_slice(br#"data: {"topic":"#);
@@ -236,7 +247,8 @@ impl Translator {
     }
 }
 
-/// The answer to a question, so that the server does not wait for one that cannot come. `topic` is a JSON string.
+/// Builds an error answer to a question. A client of server-sent events cannot answer, and the application should not
+/// wait for it. `topic` is a JSON string.
 fn refuse_question(join_ref: usize, topic: &str, id: &str) -> String {
     let (event, response) = (events::ANSWER, json!({ "reason": "a client of server-sent events cannot answer" }));
     format!(r#"["{join_ref}","{event}",{topic},"{event}",{{"id":{id},"status":"error","response":{response}}}]"#)
@@ -261,8 +273,8 @@ mod tests {
         line(&Outgoing::Broadcast { topic, event, payload: &Payload::json(payload).unwrap() }, position)
     }
 
-    /// The output after the line `retry` for input in pieces of `size`, and the answers to the server. A comment is due
-    /// after each piece.
+    /// Translates `lines` in pieces of `size` bytes, and calls `write_comment` after each piece. Returns the events,
+    /// without the first line `retry` and the comments, and the answers to the server.
     fn translate(lines: &[Vec<u8>], size: usize) -> (String, Vec<String>) {
         let topics = vec![Box::from("a")];
         let id = EventId::read(b"", &topics);

@@ -1,5 +1,5 @@
 //! Histograms of how long callbacks take. Their labels are the socket and the pattern of the route, so clients cannot
-//! add series. Without a recorder, a callback pays for reading one flag.
+//! add series. Without a metrics recorder, the only cost for a callback is reading one flag.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -17,7 +17,8 @@ const HANDLE_IN: &str = "wingbeat_channels_handle_in_duration_seconds";
 const LOOKUP_LASTS: Duration = Duration::from_millis(100);
 
 thread_local! {
-    /// The recent lookups of this thread. To look up a histogram for each value would take a lock that all workers share.
+    /// The histograms that this thread has recently got from the recorder. Asking the recorder for each value would
+    /// take a lock that all workers share.
     static LOOKUPS: RefCell<Vec<Arc<Lookup>>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -30,7 +31,8 @@ impl Histogram {
         Self(Arc::new(Key::from_parts(CONNECT, vec![Label::new("socket", socket)])))
     }
 
-    /// A lookup that is still fresh at `now`.
+    /// Returns the recorder's handle for this histogram, from the thread's cache unless the cached handle has expired
+    /// at `now`.
     fn look_up(&self, now: Instant) -> Arc<Lookup> {
         let is_usable = |lookup: &&Arc<Lookup>| Arc::ptr_eq(&lookup.histogram.0, &self.0) && lookup.is_fresh(now);
         let known = LOOKUPS.try_with(|lookups| lookups.borrow().iter().find(is_usable).cloned());
@@ -42,7 +44,7 @@ impl Histogram {
         static METADATA: Metadata<'_> = Metadata::new(module_path!(), Level::INFO, Some(module_path!()));
         let values = with_recorder(|recorder| recorder.register_histogram(&self.0, &METADATA));
         let lookup = Arc::new(Lookup { histogram: self.clone(), values, until: now + LOOKUP_LASTS });
-        // This fails only while the thread ends.
+        // `try_with` fails only while the thread ends, when the cache is no longer needed.
         let _ = LOOKUPS.try_with(|lookups| {
             let mut lookups = lookups.borrow_mut();
             lookups.retain(|lookup| lookup.is_fresh(now));
@@ -52,7 +54,7 @@ impl Histogram {
     }
 }
 
-/// Where the recorder takes the values of a histogram.
+/// The recorder's handle for a histogram, which a thread may use up to the time `until`.
 #[derive(Debug)]
 struct Lookup {
     histogram: Histogram,
@@ -93,8 +95,8 @@ impl RouteHistograms {
 pub(crate) struct Recorder(AtomicBool);
 
 impl Recorder {
-    /// Looks for a recorder, which may be installed at any time. The crate `metrics` does not tell, but it converts a
-    /// value only if there is one.
+    /// Checks whether the application has installed a recorder, which it may do at any time. The crate `metrics` has no
+    /// function for that, but it calls `into_f64` on a gauge's value only if there is a recorder.
     pub(crate) fn detect(&self) {
         if !self.0.load(Ordering::Relaxed) {
             gauge!("wingbeat_channels_joined").increment(self);
@@ -112,7 +114,8 @@ impl Recorder {
     }
 }
 
-/// The value 0, whose conversion shows that there is a recorder.
+/// Converts to 0, so the gauge in `detect` does not change. The call itself shows that a recorder is installed, and
+/// sets the flag.
 impl IntoF64 for &Recorder {
     fn into_f64(self) -> f64 {
         describe_histogram!(CONNECT, Unit::Seconds, "How long connect takes, by socket");
@@ -123,7 +126,8 @@ impl IntoF64 for &Recorder {
     }
 }
 
-/// Records its age when it is dropped, so that a callback that times out or is cancelled counts, too.
+/// Records the time since its start in a histogram when it is dropped. So a callback that times out or is cancelled is
+/// measured, too.
 #[derive(Debug)]
 pub(crate) struct Stopwatch(Option<(Arc<Lookup>, Instant)>);
 
@@ -142,7 +146,7 @@ mod tests {
 
     use super::*;
 
-    /// The second recorder stands for one that has forgotten the histogram.
+    /// The second recorder simulates a recorder that has dropped the idle histogram.
     #[tokio::test(start_paused = true)]
     async fn values_after_a_pause_reach_a_recorder_that_has_forgotten_the_histogram() {
         let (recorder, histogram) = (Recorder(true.into()), Histogram::of_connect("User"));

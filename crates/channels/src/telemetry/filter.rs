@@ -1,4 +1,5 @@
-//! Removes secrets from parameters and payloads before they are logged. Log lines contain them only in this form.
+//! Removes secrets from parameters and payloads before they are logged. Parameters and payloads reach the log only
+//! through this filter.
 
 use serde_json::Value;
 use wingbeat_phoenix::Payload;
@@ -6,13 +7,14 @@ use wingbeat_transport::Redaction;
 
 use crate::params::Params;
 
-/// Replaces a secret.
+/// The text that the log shows in place of a secret.
 const FILTERED: &str = "[FILTERED]";
 
 /// The longest payload that is logged. Beyond it, only its size is logged.
 const MAX_SHOWN_BYTES: usize = 4 << 10;
 
-/// Parameters without their secrets, and without `vsn`, which is a field of its own. `None` if there are no others.
+/// The parameters as JSON for the log, without their secrets, and without `vsn`, which has its own field in the log
+/// line. `None` if there are no other parameters.
 pub(crate) fn params(params: &Params, redaction: &Redaction) -> Option<String> {
     let mut others = params.iter().filter(|(name, _)| *name != "vsn").peekable();
     others.peek()?;

@@ -1,5 +1,6 @@
-//! Logs at levels that are settings. The macros of `tracing` need a level that is known at compile time. Callers ask
-//! [`enabled`] first, so that they neither measure times nor copy data if nothing is logged.
+//! Logs at levels that the application configures at run time. The macros of `tracing` need a level that is known at
+//! compile time. Callers check [`enabled`] first, so that they neither measure times nor copy data if nothing is
+//! logged.
 
 use tracing::Level;
 
@@ -51,7 +52,7 @@ mod tests {
 
     use super::*;
 
-    /// Callers check this first, so that they neither measure times nor copy data if nothing is logged.
+    /// Callers check `enabled` first, so that they neither measure times nor copy data if nothing is logged.
     #[test]
     fn ch_a26_nobody_listens() {
         with_default(NoSubscriber::default(), || {

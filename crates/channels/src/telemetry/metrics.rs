@@ -48,14 +48,15 @@ pub(super) fn describe() {
     describe_histogram!(BROKER_DELAY, Unit::Seconds, "How long the broker takes to answer a request");
 }
 
-/// The values of an endpoint that the recorder has. The endpoints of a process add up, so each reports only its changes.
+/// The values that one endpoint has last reported to the recorder. The metrics are the sum over all endpoints of the
+/// process, so each endpoint reports only the changes since these values.
 #[derive(Default)]
 pub(super) struct Published {
     stats: ChannelStats,
     is_broker_unavailable: bool,
 }
 
-/// An endpoint that is gone misses no broker.
+/// Takes an endpoint that has ended out of the gauge `BROKER_UNAVAILABLE`, which would otherwise stay above 0.
 impl Drop for Published {
     fn drop(&mut self) {
         if self.is_broker_unavailable {
@@ -132,7 +133,8 @@ fn record(before: &ChannelStats, after: &ChannelStats) {
     ] {
         counter!(name, "result" => result).increment(after - before);
     }
-    // A sum that is read while workers count may wrap around, so compute the difference with integers.
+    // A sum that is read while workers count may briefly wrap around below 0. So compute the difference with wrapping
+    // integers, and convert it to a float only then.
     let history_bytes = after.history_bytes.wrapping_sub(before.history_bytes);
     gauge!("wingbeat_channels_history_bytes").increment(history_bytes as i64 as f64);
     gauge!("wingbeat_channels_nodes").increment(after.nodes.wrapping_sub(before.nodes) as i64 as f64);

@@ -1,9 +1,9 @@
 //! Reports what happens on sockets and channels: to the log, to metrics and to observers.
 //!
-//! If nobody wants an event, it is not even timed: the log level is checked, which is cheap, before the clock is read.
-//! Only counters are always updated. That is one atomic addition, usually in memory that belongs to the worker, so that
-//! workers do not wait for each other. Events without a worker, such as a connecting client or a broadcast, use
-//! counters that all threads share.
+//! If neither the log nor an observer needs an event, the event is not even timed: the log level is checked, which is
+//! cheap, before the clock is read. Only counters are always updated. An update is one atomic addition, usually in
+//! memory that belongs to the worker, so that workers do not wait for each other. Events without a worker, such as a
+//! connecting client or a broadcast, use counters that all threads share.
 
 #[cfg_attr(not(feature = "metrics"), path = "no_durations.rs")]
 mod durations;
@@ -42,11 +42,13 @@ pub(crate) struct Telemetry {
     observers: OnceLock<Box<[Arc<dyn Observer>]>>,
     /// Masks secrets in the log.
     pub(crate) redaction: Redaction,
-    /// Whether the durations of callbacks are wanted.
+    /// Whether the application has installed a metrics recorder. Only then are the durations of callbacks recorded in
+    /// histograms.
     pub(crate) recorder: Recorder,
-    /// Limits the warnings about events of the wrong shape that end no channel.
+    /// Limits the warnings about pushes that cannot be deserialized as the channel's `In` type.
     pub(crate) wrong_payloads: LogThrottle,
-    /// Limits the warnings about failed broadcasts: while the broker is away, each push of a client can cause one.
+    /// Limits the warnings about failed broadcasts: while the broker is unreachable, each push of a client can cause
+    /// such a warning.
     failed_broadcasts: LogThrottle,
     /// The counters of each worker. Not set before the endpoint has workers.
     tallies: OnceLock<Box<[Tally]>>,
@@ -94,7 +96,8 @@ impl Telemetry {
         is_first
     }
 
-    /// Makes the worker of this turn count the messages that it drops, publish the counters, and report its end.
+    /// Sets up the worker that runs `turn`: it counts the messages that it drops, publishes the counters, and marks the
+    /// node as draining when it ends.
     pub(crate) fn watch(self: Arc<Self>, turn: &mut Turn) {
         let worker = turn.worker();
         turn.local::<WorkerEnd>().0.get_or_init(|| self.clone());
@@ -168,7 +171,8 @@ impl Telemetry {
     }
 }
 
-/// A drainer for raw handlers. It closes them as the server asks, and marks the node as draining.
+/// A drainer for raw handlers. It keeps the server's plan for closing their connections, and only marks the node as
+/// draining.
 impl Drainer for Telemetry {
     fn plan(&self, asked: &Drain) -> Option<Drain> {
         self.note_draining();
@@ -176,7 +180,8 @@ impl Drainer for Telemetry {
     }
 }
 
-/// Marks the node as draining when its worker ends. Drainers do that earlier, but only those that have connections.
+/// Marks the node as draining when the worker that holds this value ends. Normally a drainer has done that earlier, but
+/// a drainer is called only if it has connections.
 #[derive(Default)]
 struct WorkerEnd(OnceCell<Arc<Telemetry>>);
 

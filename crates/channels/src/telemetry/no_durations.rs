@@ -1,4 +1,4 @@
-//! Takes the place of `durations.rs` without the feature `metrics`.
+//! Replaces `durations.rs` with stubs if the feature `metrics` is off.
 
 #[derive(Debug)]
 pub(crate) struct Histogram;

@@ -1,4 +1,4 @@
-//! Takes the place of `metrics.rs` without the feature `metrics`.
+//! Replaces `metrics.rs` with stubs if the feature `metrics` is off.
 
 use std::time::Duration;
 
@@ -8,5 +8,5 @@ pub(crate) fn count_api_call(_: StatusCode) {}
 
 pub(crate) fn start_api_calls(_: &[u16]) {}
 
-/// Does nothing.
+/// Does nothing, because the feature `metrics` is off.
 pub fn note_broker_delay(_: Duration) {}

@@ -52,9 +52,9 @@ pub trait Observer: Send + Sync + 'static {
         let _ = limit;
     }
 
-    /// `count` broadcasts to `topic` were dropped for a slow client since the last call. This runs when the client
-    /// reads again or has disconnected, but not if it has left the topic meanwhile.
-    /// [`ChannelStats::dropped`](crate::ChannelStats::dropped) counts all dropped broadcasts, and at once.
+    /// `count` broadcasts to `topic` were dropped for a slow client since the last call. This callback runs when the
+    /// client reads again or has disconnected, but not if it has left the topic meanwhile.
+    /// [`ChannelStats::dropped`](crate::ChannelStats::dropped) counts all dropped broadcasts, without such a delay.
     fn handle_drop(&self, connection: ConnectionId, topic: &Topic, count: u64) {
         let _ = (connection, topic, count);
     }
@@ -74,20 +74,20 @@ pub trait Observer: Send + Sync + 'static {
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Verdict<'a> {
-    /// It succeeded.
+    /// The callback succeeded.
     Ok,
     /// The client was refused.
     Refused(&'a Refusal),
-    /// It panicked, or was cancelled because an overloaded worker could not take its push.
+    /// The callback panicked, or was cancelled because an overloaded worker could not take its push.
     Crashed,
-    /// It took longer than its timeout.
+    /// The callback took longer than its timeout.
     TimedOut,
-    /// It was dropped before its end, because the client has left or disconnected.
+    /// The callback was dropped before its end, because the client has left or disconnected.
     Abandoned,
 }
 
 impl<'a> Verdict<'a> {
-    /// The verdict for the result of a callback; `None` if it panicked.
+    /// The verdict for the result of a callback. `result` is `None` if the callback panicked.
     pub(crate) fn of<T>(result: Option<&'a Result<T, Refusal>>) -> Self {
         match result {
             Some(Ok(_)) => Self::Ok,
@@ -98,7 +98,7 @@ impl<'a> Verdict<'a> {
 }
 
 impl Verdict<'_> {
-    /// The verdict for a callback that cannot refuse; `None` if it panicked.
+    /// The verdict for a callback that cannot refuse a client. `result` is `None` if the callback panicked.
     #[inline]
     pub(crate) fn of_caught<T>(result: Option<&T>) -> Self {
         if result.is_some() { Self::Ok } else { Self::Crashed }
@@ -132,7 +132,7 @@ pub struct ObservedConnect<'a> {
     pub params: &'a Params,
     /// How long `connect` took.
     pub duration: Duration,
-    /// How it ended.
+    /// How `connect` ended.
     pub result: Verdict<'a>,
 }
 
@@ -150,7 +150,7 @@ pub struct ObservedJoin<'a> {
     pub payload: &'a Payload,
     /// How long `join` took.
     pub duration: Duration,
-    /// How it ended.
+    /// How `join` ended.
     pub result: Verdict<'a>,
 }
 
@@ -164,11 +164,11 @@ pub struct ObservedTerminate<'a> {
     pub channel: &'static str,
     /// The topic.
     pub topic: &'a Topic,
-    /// Why it ended.
+    /// Why the channel ended.
     pub reason: &'a Reason,
     /// How long `terminate` took.
     pub duration: Duration,
-    /// How it ended; `Abandoned` if it took longer than
+    /// How `terminate` ended; `Abandoned` if it took longer than
     /// [`MountOptions::shutdown_grace`](crate::MountOptions::shutdown_grace).
     pub result: Verdict<'a>,
 }
@@ -179,7 +179,7 @@ pub struct ObservedTerminate<'a> {
 pub struct ObservedLimit<'a> {
     /// The client's connection; `None` if it is not open yet.
     pub connection: Option<ConnectionId>,
-    /// Which limit.
+    /// The limit that the client has exceeded.
     pub limit: Limit,
     /// The topic, as the client wrote it.
     pub topic: Option<&'a str>,
@@ -205,7 +205,7 @@ pub struct ObservedPush<'a> {
     pub payload: &'a Payload,
     /// How long `handle_in` took.
     pub duration: Duration,
-    /// How it ended.
+    /// How `handle_in` ended.
     pub result: Verdict<'a>,
 }
 

@@ -7,10 +7,12 @@ use tracing::{Level, Span};
 
 use super::level::{enabled, span_at};
 
-/// A client may choose its socket id, so the log cuts it. Ids of real users are much shorter.
+/// The most characters of a socket id that are logged, because a client may be able to choose its id. Ids of real users
+/// are much shorter.
 const MAX_ID_CHARS: usize = 256;
 
-/// The IP address of a client, if it is known. Every idle client keeps one, and `Option<IpAddr>` would be larger.
+/// The IP address of a client, or the unspecified address if it is unknown. Every idle client keeps a `Peer`, and
+/// `Option<IpAddr>` would be larger.
 #[derive(Clone, Copy)]
 pub(crate) struct Peer(Ipv6Addr);
 
@@ -23,19 +25,19 @@ impl Peer {
         })
     }
 
-    /// The value of the field `peer`.
+    /// The value of the field `peer` in log lines; `None` if the address is unknown.
     pub(crate) fn field(self) -> Option<DisplayValue<IpAddr>> {
         (!self.0.is_unspecified()).then(|| display(self.0.to_canonical()))
     }
 }
 
-/// The value of the field `socket_id`.
+/// The value of the field `socket_id` in log lines: the id, cut to `MAX_ID_CHARS`.
 pub(crate) fn logged_id(id: &str) -> &str {
     id.char_indices().nth(MAX_ID_CHARS).map_or(id, |(end, _)| &id[..end])
 }
 
-/// The span of the lines about a client. It has the lowest usual level that the subscriber shows: some subscribers write
-/// a line for each span, which must not look like an error.
+/// The span for the log lines about a client. Its level is INFO if the subscriber shows that level, and otherwise WARN.
+/// It is never ERROR, because some subscribers write a line for each span, and that line must not look like an error.
 pub(crate) fn client_span(peer: Peer, socket_id: Option<&str>) -> Span {
     let level = enabled(Some(Level::INFO)).or_else(|| enabled(Some(Level::WARN)));
     let span = |level| span_at!(level, "client", peer = peer.field(), socket_id = socket_id.map(logged_id));

@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A counter. It is atomic, because a channel may end on another thread than that of its worker. Usually only one
-/// thread uses it, so this is cheap.
+/// thread uses a counter, so the atomic operations are cheap.
 #[derive(Debug, Default)]
 pub(crate) struct Count(AtomicU64);
 
@@ -39,8 +39,8 @@ impl Count {
 macro_rules! figures {
     ($($(#[$doc:meta])* $name:ident,)*) => {
         /// The counters of one worker. They have their own cache lines, so that no worker slows down another. A channel
-        /// may be counted at one worker when it begins and at another when it ends. The number of one worker then wraps
-        /// around, but the sum is correct.
+        /// may be counted at one worker when it begins and at another when it ends. The second worker's counter may
+        /// then wrap around below 0, but the sum over all workers is correct.
         #[derive(Debug, Default)]
         #[repr(align(128))]
         pub(crate) struct Tally {
@@ -94,7 +94,7 @@ figures! {
     exceptions,
     /// Broadcasts that were sent, disconnects by id included.
     broadcasts,
-    /// Messages from broadcasts: one for each member that got it.
+    /// Messages from broadcasts: one for each member that got a broadcast.
     deliveries,
     /// Messages from broadcasts that were dropped because the client reads too slowly, see
     /// [`WhenSlow`](crate::WhenSlow). Some of them were counted as deliveries before.
@@ -110,7 +110,7 @@ figures! {
     joins_recovered,
     /// Joins of clients that reconnected, but had missed more than the history keeps.
     joins_with_gap,
-    /// Gaps that clients were told of after their join, one for each client and topic.
+    /// Gaps that the server reported to clients after their join, one for each client and topic.
     gaps,
     /// How often this node has found that the shared log lost messages, or that the node has fallen behind it.
     shared_log_losses,

@@ -1,5 +1,5 @@
-//! Measures callbacks, and reports them to the log and to observers. This runs for every message, so it reads no clock
-//! and copies nothing if neither wants the event.
+//! Measures callbacks, and reports them to the log and to observers. This code runs for every message, so it reads no
+//! clock and copies nothing unless the log or an observer needs the event.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +29,7 @@ pub(crate) fn note_request(level: Option<Level>, request: &Request, redaction: &
     }
 }
 
-/// A client that connects to a socket of the type `socket`.
+/// Measures one call of `connect`, and reports its result. `socket` is the name of the socket's type.
 pub(crate) struct Connecting<'a> {
     telemetry: &'a Telemetry,
     socket: &'static str,
@@ -100,8 +100,8 @@ impl Watched<'_> {
     }
 }
 
-/// A running callback of a channel, if the log or an observer needs it. If this is dropped before the callback ends,
-/// the callback was abandoned.
+/// Measures a running callback of a channel, if the log or an observer needs that. If the watch is dropped before the
+/// callback ends, it reports the callback as abandoned, or a late `join` as timed out.
 pub(crate) struct Watch(Option<Box<Callback>>);
 
 struct Callback {
@@ -117,7 +117,7 @@ struct Callback {
 }
 
 enum What {
-    /// With its timeout.
+    /// The `join` callback, with its timeout.
     Join(Duration),
     HandleIn {
         event: Box<str>,
@@ -127,7 +127,7 @@ enum What {
 }
 
 impl Watch {
-    /// `join` begins, which may take `timeout`.
+    /// Starts to measure a call of `join`, which may take up to `timeout`.
     #[inline]
     pub(crate) fn join(watched: Watched<'_>, level: Option<Level>, payload: &Payload, timeout: Duration) -> Self {
         watched.wanted(level).map_or(Self(None), |level| Self::begin_join(watched, level, payload, timeout))
@@ -141,7 +141,7 @@ impl Watch {
         Self::begin(watched, level, level.map_or_else(Span::none, span), payload.clone(), What::Join(timeout))
     }
 
-    /// `handle_in` begins.
+    /// Starts to measure a call of `handle_in`.
     #[inline]
     pub(crate) fn handle_in(
         watched: Watched<'_>,
@@ -178,7 +178,7 @@ impl Watch {
         Self::begin(watched, level, level.map_or_else(Span::none, span), payload.to_payload(), what)
     }
 
-    /// `terminate` begins. It is never logged.
+    /// Starts to measure a call of `terminate`. Only observers get the result; it is never logged.
     #[inline]
     pub(crate) fn terminate(watched: Watched<'_>, reason: &Reason) -> Self {
         if !watched.telemetry.is_observed() {
@@ -204,7 +204,7 @@ impl Watch {
         match result {
             Verdict::Refused(_) => tally.joins_refused.increment(),
             Verdict::Crashed => tally.joins_crashed.increment(),
-            // These are counted when the client gets the reply.
+            // Joins that succeed or time out are counted elsewhere, when the client gets the reply.
             _ => {}
         }
         self.end(result);

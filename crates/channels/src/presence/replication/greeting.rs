@@ -1,17 +1,21 @@
-//! How a node that starts learns the presences of the others at once, instead of from their next heartbeats.
+//! The greeting: how a starting node gets the presences of the other nodes at once, instead of after their next
+//! heartbeats.
 //!
-//! It sends all nodes a request for nothing. Each answers it, also one of an older release, and so becomes known. The
-//! node then requests all presences of each.
+//! The starting node sends an empty request, which asks for no changes, to all nodes. Every node answers it, even a
+//! node of an older release, so the starting node learns which nodes exist. It then requests all presences from each of
+//! them.
 
 use super::*;
 
-/// How long a node waits for other nodes to answer. It cannot know how many there are.
+/// How long a starting node waits for other nodes to answer its first request. It always waits this long, because it
+/// cannot know how many nodes there are.
 const ANSWERS_WITHIN: Duration = Duration::from_millis(500);
 
-/// After this time, a node no longer waits for requested presences. Later heartbeats bring them.
+/// After this time, a starting node no longer waits for the presences that it has requested. It gets them after later
+/// heartbeats.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(10);
 
-/// A greeting whose answers are not complete yet.
+/// The state of a starting node that still waits for the presences of the other nodes.
 #[derive(Debug)]
 pub(super) struct Greeting {
     since: Duration,
@@ -19,7 +23,8 @@ pub(super) struct Greeting {
 }
 
 impl<M: WireMeta> Replication<M> {
-    /// Call this regularly after the start. Returns `true` once this node has the presences of all others.
+    /// Call this regularly after the start. Returns `true` once this node has the presences of all other nodes, or has
+    /// given up waiting for them.
     pub(crate) fn greet(&mut self, state: &State<M>, is_connected: bool, now: Duration) -> (bool, Output<M>) {
         let mut output = Output::new();
         let is_over = |greeting: &mut Greeting| {
@@ -38,7 +43,8 @@ impl<M: WireMeta> Replication<M> {
         (false, output)
     }
 
-    /// During the greeting, requests the presences of each node that this one hears.
+    /// Requests the presences of `from`, the sender of a message, if this node is still starting and has not requested
+    /// them yet.
     pub(super) fn request_if_greeting(
         &mut self,
         state: &State<M>,

@@ -1,14 +1,16 @@
 //! Replicates the presences of one shard between nodes. This is a state machine without IO: callers pass in the time
 //! and the messages of other nodes, and get messages and diffs.
 //!
-//! - **Heartbeats contain the changes.** Once a period, a node sends its changes to all others, and how far it has seen
-//!   each of them.
-//! - **A node requests what it has missed.** The clocks of the next heartbeat show that a message was lost. The node
-//!   requests the changes from the replica itself or, if that does not answer, from another node that has seen more.
-//! - **A silent replica is first down, then forgotten.** A replica that says that it leaves is forgotten at once, and
-//!   its late messages are ignored.
+//! - **Heartbeats contain the changes.** Once a period, a node sends its changes to all other nodes. It adds its
+//!   clocks: for each replica (one run of a node), the number up to which it has seen that replica's changes.
+//! - **A node requests the changes that it has missed.** The clocks of the next heartbeat show that a message was lost.
+//!   The node requests the changes from the replica that made them. If that replica does not answer, the node asks
+//!   another node that has seen the changes.
+//! - **A silent replica is first down, then forgotten.** A replica that sends a goodbye message is forgotten at once,
+//!   and its late messages are ignored.
 //!
-//! This file has the period and all that the node sends. `peers` has what it knows of the other nodes.
+//! This file has the periodic work and the messages that this node sends. The module `peers` keeps the state of the
+//! other nodes.
 
 mod greeting;
 mod message;
@@ -32,7 +34,8 @@ use super::clock::Replica;
 use super::delta::{Diff, Section};
 use super::state::State;
 
-/// See the [module](self). All times are counted from the same moment before the first call.
+/// The state machine that replicates one shard; see the [module](self). The caller counts all times from one fixed
+/// moment before its first call.
 #[derive(Debug)]
 pub(crate) struct Replication<M> {
     options: ReplicationOptions,
@@ -40,7 +43,7 @@ pub(crate) struct Replication<M> {
     max_message_bytes: usize,
     peers: Peers<M>,
     next_period: Duration,
-    /// The clock up to which this replica's changes were sent.
+    /// The clock value up to which this node has sent its own changes in heartbeats.
     sent: u64,
     silent_periods: u32,
     sampled_periods: u32,
@@ -55,12 +58,12 @@ pub(crate) enum To {
     Node(Arc<str>),
 }
 
-/// What the caller has to send and publish.
+/// The result of a call of the state machine: messages that the caller must send, and a diff that it must publish.
 #[derive(Debug)]
 pub(crate) struct Output<M> {
-    /// To be sent, in this order.
+    /// The messages for other nodes. The caller must send them in this order.
     pub(crate) messages: Vec<(To, Bytes)>,
-    /// To be published to clients and trackers.
+    /// The joins and leaves that the caller must publish to clients and trackers.
     pub(crate) diff: Diff<M>,
     /// The number of presences that are too long for the adapter. Other nodes do not see them.
     pub(crate) too_long: usize,
@@ -108,7 +111,8 @@ impl<M: WireMeta> Replication<M> {
     ) -> Self {
         let quarter = u64::try_from(options.broadcast_period.as_nanos() / 4).unwrap_or(u64::MAX).max(1);
         let next_period = now + Duration::from_nanos(random % quarter);
-        // Other nodes do not know this one yet, so it sends a heartbeat after the first period.
+        // Other nodes do not know this node yet. Starting the count at its maximum makes the first timeout send a
+        // heartbeat, even without changes.
         let silent_periods = options.max_silent_periods;
         Self {
             options,
@@ -129,13 +133,15 @@ impl<M: WireMeta> Replication<M> {
         self.next_period
     }
 
-    /// Call this when a period is over.
+    /// Does the periodic work: finds silent nodes, sends a heartbeat, and requests missed changes. Call this when a
+    /// broadcast period is over.
     pub(crate) fn handle_timeout(&mut self, state: &mut State<M>, now: Duration) -> Output<M> {
         let mut output = Output::new();
         if now < self.next_period {
             return output;
         }
-        // If this node itself was paused, it skips the missed periods.
+        // If this node itself was paused, it skips the missed periods, and does not count the pause as silence of the
+        // other nodes.
         let slept = now - self.next_period;
         if slept > self.options.broadcast_period {
             self.peers.note_pause(slept);
@@ -178,7 +184,7 @@ impl<M: WireMeta> Replication<M> {
             return Ok(output);
         };
         if is_new {
-            // The new peer does not know this node, either, so send a heartbeat.
+            // The new peer may not know this node yet, so make the next period send a heartbeat.
             self.silent_periods = self.options.max_silent_periods;
         }
         match body {
@@ -197,7 +203,8 @@ impl<M: WireMeta> Replication<M> {
         Ok(output)
     }
 
-    /// Sends the changes that wait for the next period now, because this node is about to leave.
+    /// Sends this node's unsent changes now, without waiting for the next period, because the node is about to shut
+    /// down.
     pub(crate) fn flush(&mut self, state: &State<M>) -> Output<M> {
         let mut output = Output::new();
         if state.context(state.replica()) > Some(self.sent) {
@@ -206,24 +213,28 @@ impl<M: WireMeta> Replication<M> {
         output
     }
 
-    /// The time up to which this node has the changes of all nodes that are up. `None` if it has missed some.
+    /// The time up to which this node has received all changes of all nodes that are up. `None` if this node may have
+    /// missed some changes.
     pub(crate) fn complete_until(&self, state: &State<M>, now: Duration) -> Option<Duration> {
         self.peers.complete_until(state, now)
     }
 
-    /// The message that tells all other nodes that `replica` leaves. They forget it at once.
+    /// The goodbye message, which announces that `replica` shuts down. The other nodes forget the replica as soon as
+    /// they receive it.
     pub(crate) fn goodbye(shards: usize, replica: &Replica) -> Bytes {
         Message::<M> { shards: shards as u64, from: replica.clone(), body: Body::Permdown }.encode().into()
     }
 
-    /// Sends the changes since the last heartbeat. Without changes, sends a heartbeat only now and then.
+    /// Sends a heartbeat with the changes since the last one. Without changes, sends a heartbeat only once in
+    /// `max_silent_periods`.
     fn heartbeat(&mut self, state: &State<M>, output: &mut Output<M>) {
         let changes = state.section(state.replica(), self.sent);
         self.silent_periods += 1;
         if changes.is_none() && self.silent_periods < self.options.max_silent_periods {
             return;
         }
-        // Also send a heartbeat in the period after a change: if this message gets lost, the others notice it soon.
+        // After a heartbeat with changes, send another one in the next period. If the first is lost, the second shows
+        // the other nodes that they have missed changes.
         self.silent_periods = match changes {
             Some(_) => self.options.max_silent_periods - 1,
             None => 0,
@@ -239,7 +250,8 @@ impl<M: WireMeta> Replication<M> {
         }
     }
 
-    /// How far this node has seen the replicas, for as many of them as fit into half a message.
+    /// For each replica, the clock value up to which this node has seen its changes. Stops when the entries fill half a
+    /// message.
     fn clocks(&self, state: &State<M>) -> impl Iterator<Item = (Replica, u64)> {
         let mut bytes = 0;
         let max = self.max_message_bytes / 2;
@@ -277,7 +289,8 @@ impl<M: WireMeta> Replication<M> {
         }
     }
 
-    /// Asks a node for the changes after these clocks, unless it has not answered an earlier request yet.
+    /// Asks the node `name` for the changes of each replica in `clocks` after the given clock value. Does nothing while
+    /// that node's answer to an earlier request is outstanding.
     fn send_request(
         &mut self,
         state: &State<M>,
@@ -292,8 +305,8 @@ impl<M: WireMeta> Replication<M> {
         output.messages.push(self.message(To::Node(name), state, Body::Request { id: self.last_id, clocks }));
     }
 
-    /// Sends the changes after the requested clocks. These are only of replicas that the other node knows, because it
-    /// requests no others.
+    /// Answers a request with the changes of each replica in `clocks` after the given clock value. The answer has no
+    /// replica that the requesting node does not know, because that node names only replicas that it knows.
     fn answer(
         &mut self,
         state: &State<M>,

@@ -5,22 +5,23 @@ use std::time::Duration;
 
 /// How nodes exchange their presences, and when a silent node counts as down. All nodes should have the same options.
 ///
-/// The presences of a node that crashes leave after [`down_period`](Self::down_period). A node that shuts down tells
-/// the others. Only heartbeats show that a node is alive, so a short `down_period` needs more of them. It also causes
-/// false alarms if the network or a node pauses for that long: presences then leave and join again.
-/// [`fast`](Self::fast) finds a crashed node within seconds.
+/// The presences of a node that crashes leave after [`down_period`](Self::down_period). A node that shuts down notifies
+/// the other nodes. Only heartbeats show that a node is alive, so a short `down_period` needs more heartbeats. It also
+/// causes false alarms if the network or a node pauses for that long: presences then leave and join again. With
+/// [`fast`](Self::fast), a crashed node is detected within seconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplicationOptions {
     /// How often a node sends its collected changes to the others. Default: 1.5 s. A node first sends after a random
     /// delay of up to a quarter of this period, so that nodes that start together do not all send at once.
     pub broadcast_period: Duration,
-    /// After how many periods without a change a node sends a heartbeat. Default: 10.
+    /// The number of broadcast periods without a change after which a node sends a heartbeat anyway. Default: 10.
     pub max_silent_periods: u32,
-    /// After how much silence a node counts as down. Its presences leave, and join again when it is back.
-    /// Default: 30 s.
+    /// How long a node may send nothing before it counts as down. Its presences then leave, and join again when it is
+    /// back. Default: 30 s.
     pub down_period: Duration,
-    /// After how much silence a node is forgotten. Default: 20 min.
+    /// How long a node may send nothing before the other nodes discard all that they have stored about it. Default: 20
+    /// min.
     pub permdown_period: Duration,
     /// The number of periods between a node's requests for the changes that it has missed. Default: 2.
     pub clock_sample_periods: u32,
@@ -28,7 +29,7 @@ pub struct ReplicationOptions {
     /// many removals gets exactly the changes that it has missed. A node that has missed more gets all presences.
     /// Phoenix instead keeps three generations of changes, of 100, 1,000 and 10,000.
     pub max_delta_size: usize,
-    /// Whether a node that shuts down tells the others, so that its presences leave at once, or after their
+    /// Whether a node that shuts down notifies the other nodes, so that its presences leave at once, or after their
     /// [linger](crate::PresenceOptions::linger). Default: yes.
     pub permdown_on_shutdown: bool,
 }
@@ -85,13 +86,13 @@ impl ReplicationOptions {
         Self { clock_sample_periods, ..self }
     }
 
-    /// Sets how many removals are remembered.
+    /// Sets how many of its latest removals of presences a node remembers, for other nodes that have missed them.
     #[must_use]
     pub fn with_max_delta_size(self, max_delta_size: usize) -> Self {
         Self { max_delta_size, ..self }
     }
 
-    /// Sets whether a node that shuts down tells the others.
+    /// Sets whether a node that shuts down notifies the other nodes.
     #[must_use]
     pub fn with_permdown_on_shutdown(self, permdown_on_shutdown: bool) -> Self {
         Self { permdown_on_shutdown, ..self }
@@ -128,7 +129,7 @@ impl ReplicationOptions {
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplicationOptionsError {
-    /// This option must not be 0.
+    /// The named option is 0, which is not allowed.
     #[error("{0} is 0, expected more")]
     Zero(&'static str),
     /// `down_period` is too short: a node would count as down after one lost message.
@@ -150,12 +151,12 @@ pub enum ReplicationOptionsError {
         /// For how long an idle node is silent.
         silence: Duration,
     },
-    /// A node would be forgotten before it is down.
+    /// `permdown_period` is too short: a silent node would be forgotten before it counts as down.
     #[error("permdown_period is {permdown_period:?}, expected more than down_period, {down_period:?}")]
     PermdownTooShort {
         /// The configured value.
         permdown_period: Duration,
-        /// It must be longer than this.
+        /// The configured `down_period`. `permdown_period` must be longer.
         down_period: Duration,
     },
 }

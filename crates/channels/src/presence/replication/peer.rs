@@ -1,5 +1,5 @@
-//! One other node: whether it is up, how far it has seen the replicas, and which parts of its heartbeat and of its
-//! answer must come next.
+//! What this node knows about one other node: whether it is up, which changes of each replica it has seen, and which
+//! parts of its split heartbeat or answer must arrive next.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,19 +13,21 @@ use crate::presence::state::State;
 /// The number of parts of one answer that may wait for earlier parts.
 const MAX_EARLY: usize = 64;
 
-/// Another node, in the run that this node knows.
+/// One run of another node. If that node restarts, it gets a new `Peer`.
 #[derive(Debug)]
 pub(super) struct Peer<M> {
     pub(super) replica: Replica,
     pub(super) last_heard: Duration,
     pub(super) is_up: bool,
-    /// It did not answer, so the next request goes to another node, if there is one.
+    /// Whether a request to this peer has just timed out. The next request then goes to another node, if there is one.
     pub(super) did_not_answer: bool,
-    /// How far it has seen all replicas, from its last heartbeat.
+    /// For each replica, the clock value up to which the peer has seen its changes, according to the peer's last
+    /// heartbeat.
     clocks: Vec<(Replica, u64)>,
     heartbeat: Parts,
     pending: Option<PendingRequest<M>>,
-    /// The number of requests in a row that it did not answer in time. Each doubles the timeout of the next request.
+    /// The number of requests in a row that the peer did not answer in time. Each doubles the timeout of the next
+    /// request.
     missed: u32,
 }
 
@@ -33,13 +35,13 @@ pub(super) struct Peer<M> {
 #[derive(Debug)]
 struct PendingRequest<M> {
     parts: Parts,
-    /// Parts that arrived before an earlier one.
+    /// The parts of the answer that have arrived while an earlier part is missing, by their index.
     early: BTreeMap<u64, (Part, Vec<Section<M>>)>,
     /// When the request was sent, or the last part arrived.
     since: Duration,
 }
 
-/// Which part must come next.
+/// Which part of a split heartbeat or answer must arrive next: the id of the series, and the index of the part.
 #[derive(Debug, Default)]
 struct Parts {
     id: u64,
@@ -61,19 +63,20 @@ impl<M: WireMeta> Peer<M> {
         }
     }
 
-    /// Marks the peer as down, and gives up its answer.
+    /// Marks the peer as down, and stops waiting for its answer to a request.
     pub(super) fn set_down(&mut self) {
         self.is_up = false;
         self.clocks.clear();
         self.pending = None;
     }
 
-    /// Whether the peer is up, and has seen more of `replica` than `seen`.
+    /// Whether the peer is up, and has seen changes of `replica` after the clock value `seen`.
     pub(super) fn is_ahead(&self, replica: &Replica, seen: u64) -> bool {
         self.is_up && self.clocks.iter().any(|(other, clock)| other == replica && *clock > seen)
     }
 
-    /// Whether the peer has sent a heartbeat since it is up, and `state` has its changes up to the last one.
+    /// Whether the peer has sent a heartbeat since it came up, and `state` has all the peer's own changes up to its
+    /// last heartbeat.
     pub(super) fn is_merged_into(&self, state: &State<M>) -> bool {
         !self.clocks.is_empty() && !self.is_ahead(&self.replica, state.context(&self.replica).unwrap_or(0))
     }
@@ -115,7 +118,8 @@ impl<M: WireMeta> Peer<M> {
         }
     }
 
-    /// Merges a part of an answer, and the next parts that have arrived before it.
+    /// Merges a part of an answer, and then the following parts that have arrived early. If an earlier part is still
+    /// missing, stores this part instead.
     pub(super) fn handle_answer(
         &mut self,
         part: Part,
@@ -125,8 +129,8 @@ impl<M: WireMeta> Peer<M> {
         diff: &mut Diff<M>,
     ) {
         let Some(pending) = self.pending.as_mut().filter(|pending| pending.parts.id == part.id) else {
-            // The answer is too late, but its first part is still valid. Later parts are not merged, because an earlier
-            // one may be missing.
+            // This node no longer waits for this answer, but its first part is still valid. Later parts are not merged,
+            // because an earlier part may be missing.
             if part.index == 0 {
                 merge(state, sections, diff);
             }
@@ -140,13 +144,14 @@ impl<M: WireMeta> Peer<M> {
         }
         let mut next = Some((part, sections));
         while let Some((part, sections)) = next {
-            // This part was merged before.
+            // Ignore a part that was merged before, or an early part for which there was no space.
             if part.index != pending.parts.next {
                 return;
             }
             let is_merged = merge(state, sections, diff);
             pending.parts.next += 1;
-            // What could not be merged is requested again later.
+            // The request ends with its last part, or with a part that could not be merged. The missing changes are
+            // then requested again later.
             if part.is_last || !is_merged {
                 self.pending = None;
                 return;
@@ -157,8 +162,8 @@ impl<M: WireMeta> Peer<M> {
 }
 
 impl Parts {
-    /// Accepts the first part of a series, and the one after the last accepted part. Refuses all others, because an
-    /// earlier part is missing.
+    /// Whether this part of a split heartbeat may be merged. Accepts a first part, and the part that follows the last
+    /// accepted one. Refuses all other parts, because an earlier part is missing.
     fn admit(&mut self, part: Part) -> bool {
         if part.index != 0 && (part.id, part.index) != (self.id, self.next) {
             return false;
@@ -167,13 +172,13 @@ impl Parts {
         true
     }
 
-    /// Refuses the rest of the series.
+    /// Makes `admit` refuse the remaining parts of the current heartbeat.
     fn refuse_rest(&mut self) {
         self.next = 0;
     }
 }
 
-/// Merges the sections up to the first that is refused. Returns whether all were merged.
+/// Merges the sections in order, and stops at the first one that `state` refuses. Returns whether all were merged.
 fn merge<M: WireMeta>(state: &mut State<M>, sections: Vec<Section<M>>, diff: &mut Diff<M>) -> bool {
     sections.into_iter().all(|section| {
         let is_accepted = state.can_merge(&section);

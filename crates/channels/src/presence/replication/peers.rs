@@ -11,14 +11,16 @@ use crate::presence::clock::Replica;
 use crate::presence::delta::Diff;
 use crate::presence::state::State;
 
-/// The number of nodes that are remembered after they have said that they leave.
+/// The most nodes that are remembered after their goodbye message, so that their late messages can be ignored.
 const MAX_DEPARTED: usize = 1_000;
 
-/// The other nodes, by name. Functions with a `diff` append the presences that come or go with a node.
+/// The other nodes, by name. A method with a `diff` argument appends to it the presences that join or leave because a
+/// node is up, down or forgotten.
 #[derive(Debug)]
 pub(super) struct Peers<M> {
     known: BTreeMap<Arc<str>, Peer<M>>,
-    /// Runs of nodes that have ended, and when. Late messages from them may still arrive.
+    /// The nodes that have sent a goodbye message, by name: the `vsn` of the run that has ended, and when the goodbye
+    /// arrived. Late messages from these runs are ignored.
     departed: HashMap<Arc<str>, (u64, Duration)>,
 }
 
@@ -42,13 +44,14 @@ impl<M: WireMeta> Peers<M> {
         up.try_fold(now, |until, peer| peer.is_merged_into(state).then(|| until.min(peer.last_heard)))
     }
 
-    /// This node was paused for this long. The time does not count as silence of the others.
+    /// Records that this node itself did not run for the time `pause`. That time does not count as silence of the other
+    /// nodes.
     pub(super) fn note_pause(&mut self, pause: Duration) {
         self.known.values_mut().for_each(|peer| peer.last_heard += pause);
     }
 
-    /// Records that the sender of a message is alive, and returns its peer and whether that is new. `None` if that run
-    /// of the node has ended: its messages are ignored.
+    /// Records that `from`, the sender of a message, is alive. Returns its peer, and whether the peer is new. Returns
+    /// `None` if that run of the node has ended: its messages are ignored.
     pub(super) fn note_sender(
         &mut self,
         state: &mut State<M>,
@@ -62,8 +65,9 @@ impl<M: WireMeta> Peers<M> {
         if let Some(peer) = self.known.get(&from.name)
             && peer.replica.vsn != from.vsn
         {
-            // The later run counts. But if the node's clock was set back, an earlier one counts once the later one is
-            // silent.
+            // The message is from another run of a known node, and the run with the later start time wins. But the
+            // node's system clock may have been set back, so a run with an earlier start time wins once the known run
+            // is down.
             if from.vsn < peer.replica.vsn && peer.is_up {
                 return None;
             }
@@ -80,7 +84,8 @@ impl<M: WireMeta> Peers<M> {
         Some((peer, is_new))
     }
 
-    /// A node has left for good, or an earlier run of it has ended.
+    /// Handles the goodbye message of `from`. Forgets the known run of that node, unless it is a later run, and
+    /// remembers the goodbye so that late messages are ignored.
     pub(super) fn permdown(&mut self, state: &mut State<M>, from: &Replica, now: Duration, diff: &mut Diff<M>) {
         if self.known.get(&from.name).is_some_and(|peer| peer.replica.vsn <= from.vsn) {
             let peer = self.known.remove(&from.name).expect("it is there");
@@ -130,8 +135,8 @@ impl<M: WireMeta> Peers<M> {
         self.known.values_mut().for_each(|peer| peer.expire_request(options, now));
         let mut wanted = BTreeMap::<Arc<str>, Vec<(Replica, u64)>>::new();
         for (name, replica, seen) in self.behind(state) {
-            // Ask the replica itself, because it sends only the missing changes. Ask another node if it did not answer,
-            // or if only others have seen the changes.
+            // Prefer the node that has made the changes, because only that node can send just the missing ones. Ask
+            // another node if it did not answer, or if only other nodes have reported the changes.
             let ahead =
                 || self.ahead(&replica, seen).filter(|peer| !peer.did_not_answer).map(|peer| &peer.replica.name);
             let source = ahead().find(|other| **other == name).or_else(|| ahead().next());
@@ -142,7 +147,8 @@ impl<M: WireMeta> Peers<M> {
         wanted
     }
 
-    /// The replicas that are up and of which other nodes have seen more, and how far this node has seen them.
+    /// The replicas that are up, and of whose changes another node has seen more than this node. Each comes with its
+    /// node's name, and the clock value up to which this node has seen it.
     fn behind(&self, state: &State<M>) -> Vec<(Arc<str>, Replica, u64)> {
         let up = self.known.iter().filter(|(_, peer)| peer.is_up);
         let seen = up.filter_map(|(name, peer)| {
@@ -152,7 +158,7 @@ impl<M: WireMeta> Peers<M> {
         seen.filter(|(_, replica, seen)| self.ahead(replica, *seen).next().is_some()).collect()
     }
 
-    /// The peers that have seen more of a replica than `seen`.
+    /// The peers that have seen changes of `replica` after the clock value `seen`.
     fn ahead(&self, replica: &Replica, seen: u64) -> impl Iterator<Item = &Peer<M>> {
         self.known.values().filter(move |peer| peer.is_ahead(replica, seen))
     }

@@ -1,5 +1,5 @@
-//! Tests of the replication between two nodes: messages that are late, repeated, out of order, too long or refused.
-//! `simulation.rs` runs random schedules with more nodes.
+//! Tests of the replication between two nodes: messages that are late, repeated, out of order, too long or refused. The
+//! module `simulation` runs random schedules with more nodes.
 
 use super::*;
 use crate::presence::delta::Change;
@@ -69,7 +69,8 @@ fn ch_t24_what_is_on_its_way_from_a_node_that_has_left_does_not_bring_it_back() 
     assert_eq!(keys(&b.hear(&next, 4).diff.joins), ["l"]);
     let goodbye = Node::new("a", 1, 1_000).goodbye();
     assert!(b.hear(&goodbye, 5).diff.is_empty(), "the life before was over");
-    // This run is forgotten some time later, so a clock that was set back does not keep a node out for long.
+    // A goodbye is forgotten after some time. So a node that restarts with its system clock set back is not ignored for
+    // long.
     b.hear(&a.goodbye(), 6);
     assert!(b.hear(&late, 7).diff.is_empty());
     b.tick(60);
@@ -86,7 +87,8 @@ fn ch_t23_a_life_that_is_over_is_not_heard_beside_the_next() {
     let diff = b.hear(&next, 2).diff;
     assert_eq!((keys(&diff.joins), keys(&diff.leaves)), (vec!["new"], vec!["old"]));
     assert!(b.hear(&late, 3).diff.is_empty());
-    // A node whose clock was set back is accepted once the other run is silent.
+    // A run with an earlier start time, as after a system clock was set back, is accepted once the later run counts as
+    // down.
     (4..=40).for_each(|seconds| drop(b.tick(seconds)));
     assert_eq!(keys(&b.hear(&late, 41).diff.joins), ["old"]);
 }
@@ -101,7 +103,7 @@ fn parts_of_a_heartbeat_that_come_out_of_order_wait_for_an_answer() {
     let parts = a.tick(3).messages;
     assert!(parts.len() > 2, "{}", parts.len());
     assert!(parts.iter().all(|(to, message)| *to == To::All && message.len() <= 300));
-    // All but the second.
+    // Deliver all parts of the heartbeat except the second.
     for (_, message) in parts.iter().take(1).chain(&parts[2..]) {
         b.hear(message, 3);
     }
@@ -141,7 +143,8 @@ fn what_follows_a_part_that_was_not_taken_is_not_taken() {
         Message { shards: 1, from: a.clone(), body }.encode()
     };
     b.hear(&Message::<Text> { shards: 1, from: a.clone(), body: Body::Request { id: 1, clocks: vec![] } }.encode(), 1);
-    // There is space for another range, but not for this many removals.
+    // Fill `b` with ranges that follow a missed change, almost up to `MAX_CLOUD`. One more range fits, but not the
+    // section with four removals below.
     for n in 1..MAX_CLOUD as u64 - 2 {
         b.state.merge(section(n * 2, n * 2 + 1, Vec::new()));
     }
@@ -149,7 +152,7 @@ fn what_follows_a_part_that_was_not_taken_is_not_taken() {
     b.hear(&heartbeat(0, section(100_000, 100_000, vec![30_002, 30_004, 30_006, 30_008])), 1);
     b.hear(&heartbeat(1, section(100_000, 100_008, Vec::new())), 1);
     assert_eq!(b.state.cloud_len(), before, "nobody knows what was removed before it");
-    // The next section that fits is merged.
+    // A section of a new heartbeat is merged, because it stays within `MAX_CLOUD`.
     b.hear(&heartbeat(0, section(100_008, 100_010, Vec::new())), 1);
     assert_eq!(b.state.cloud_len(), before + 1);
 }

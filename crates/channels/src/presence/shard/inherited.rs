@@ -1,5 +1,6 @@
-//! Presences that linger here after their node has shut down. Each node that hears the goodbye keeps them by itself, so
-//! they are not replicated, and the shutdown waits for nothing.
+//! Presences that linger on this node after their own node has shut down. Each node that receives the goodbye message
+//! keeps its own copy of these presences. So they are not replicated, and the node that shuts down need not wait for
+//! their end.
 
 use wingbeat_phoenix::Topic;
 
@@ -9,8 +10,9 @@ use crate::presence::delta::{Change, Key};
 use crate::presence::meta::Meta;
 
 impl Shard {
-    /// Takes the presences that linger out of the `leaves` of a goodbye, and lists them again. A user with another
-    /// presence may have returned already, and would be listed twice.
+    /// Lets the presences of a node that has shut down linger: takes them out of `leaves`, and lists them again. A
+    /// presence stays in `leaves` if its topic has no linger time, or if its key has a presence that is not lingering.
+    /// Such a user may have reconnected already, and would be listed twice.
     pub(in crate::presence) fn inherit(&mut self, leaves: &mut Vec<Change<Meta>>, moment: Moment<'_>) {
         let linger = |topic: &Topic| moment.rules.of(topic).options.linger;
         let lingers =
@@ -24,7 +26,7 @@ impl Shard {
         }
     }
 
-    /// Removes the inherited presences of `key`, because the user has come back.
+    /// Removes the presences of `key` that linger after their node's shutdown, because the user has reconnected.
     pub(super) fn end_inherited(&mut self, topic: &Topic, key: &Key, moment: Moment<'_>) {
         let Some(active) = self.active_topics.get_mut(topic) else { return };
         for number in active.inherited.take_all(key) {
@@ -46,7 +48,7 @@ impl Shard {
         }
     }
 
-    /// Whether `key` has no presence but those that linger here.
+    /// Whether `key` has no presence in `topic`, apart from those that linger on this node.
     fn is_away(&self, topic: &Topic, key: &str) -> bool {
         let active = self.active_topics.get(topic);
         let lingering = active.map_or(0, |active| active.lingering.count(key) + active.inherited.count(key));

@@ -108,7 +108,8 @@ fn a_presence_stays_gone_if_its_node_returns_within_the_window_and_removes_it() 
     assert_eq!((joins.len(), leaves.len()), (0, 1));
 }
 
-/// With a tracker, a join and a leave cancel out in the window, but a client may have got the count between them.
+/// In a topic with a tracker, a join and a leave between two diffs cancel each other out. A client may have got the
+/// count between the two, so the count must still be published.
 #[test]
 fn a_count_within_a_window_is_corrected_at_its_end() {
     let mut node = Node::new(PresenceOptions::count_only());
@@ -153,7 +154,7 @@ fn the_timer_leaves_the_changes_of_a_callback_to_its_worker() {
     node.shard.end_publishing(&topic, node.now);
     node.track(2);
     assert!(node.shard.schedule_publishing(&topic, 1));
-    // The timer was set after the first diff, to forget the topic.
+    // The topic is on the agenda since its first diff, so that the timer can drop its `ActiveTopic`.
     assert_eq!(node.shard.agenda.take_due(node.now), Some(topic.clone()));
     assert!(!node.shard.handle_due(&topic, Moment { now: node.now, rules: &node.rules, can_wait: true }));
     assert!(node.shard.handle_job(&topic, 1, node.now));

@@ -48,7 +48,8 @@ fn metas(changes: &[Change<u32>]) -> Vec<u32> {
     metas
 }
 
-/// Sends `to` the changes of the replica `of` that it has missed, as far as `from` knows them.
+/// Merges into the state `to` the changes of the replica named `of` that `to` has missed, as far as the state `from`
+/// has them.
 fn tell(from: &State<u32>, to: &mut State<u32>, of: &str) -> Diff<u32> {
     let since = to.context(&replica(of)).unwrap_or(0);
     from.section(&replica(of), since).map_or_else(Diff::default, |section| to.merge(section))
@@ -119,7 +120,8 @@ fn ch_t26_who_is_a_little_behind_is_told_little() {
     a.leave("t", 1, "k3");
     let small = a.section(&replica("a"), 100).unwrap();
     assert_eq!((small.from, small.to, &small.removed[..], small.values.len()), (100, 103, &[4, 8][..], 1));
-    // This is one removal more than is remembered, so only a node that has seen the forgotten one gets a short answer.
+    // After a third removal, the state has forgotten the first one. Only a node that has seen that first removal still
+    // gets just the missed changes.
     a.leave("t", 1, "k5");
     let whole = a.section(&replica("a"), 100).unwrap();
     assert_eq!((whole.from, whole.to, whole.removed.len(), whole.values.len()), (0, 104, 0, 98));
@@ -137,7 +139,7 @@ fn ch_t20_t21_t22_t29_down_is_hidden_and_permdown_is_forgotten() {
     assert_eq!(metas(&a.replica_down(&replica("b")).leaves), [1]);
     assert_eq!((a.member_count("t"), a.key_count("t")), (0, 0));
     assert!(a.clocks().all(|(other, _)| *other != replica("b")), "who is down has no clock");
-    // Changes arrive through other nodes while it is down.
+    // While b is down, its changes can still arrive through other nodes.
     join(&mut b, "t", 1, "l", 2);
     b.leave("t", 1, "k");
     assert!(tell(&b, &mut a, "b").is_empty());
@@ -145,7 +147,7 @@ fn ch_t20_t21_t22_t29_down_is_hidden_and_permdown_is_forgotten() {
     let late = b.section(&replica("b"), 0).unwrap();
     assert_eq!(metas(&a.replica_permdown(&replica("b")).leaves), [2]);
     assert_eq!(a.context(&replica("b")), None);
-    // A late message.
+    // A late message does not bring back the presences of the forgotten replica.
     assert!(a.merge(late).is_empty());
     assert_eq!(list(&a), List::new());
     assert!(a.replica_permdown(&replica("a")).is_empty() && a.replica_down(&replica("a")).is_empty());
@@ -200,7 +202,7 @@ fn what_was_tracked_before_there_were_others_is_told_to_them() {
     early.leave("t", 1, "k");
     let mut a = state("a");
     a.replica_up(&replica("b"));
-    // Earlier removals are not remembered, so the answer has all presences.
+    // The removal before `replicate` was not recorded, so a node that has missed it gets all presences.
     assert_eq!(early.section(&replica("b"), 3).unwrap().from, 0);
     assert_eq!(early.section(&replica("b"), 4).unwrap().removed, [1]);
     tell(&early, &mut a, "b");
@@ -218,8 +220,9 @@ fn a_cloud_has_its_limit() {
     assert_eq!(a.cloud_len(), MAX_CLOUD);
 }
 
-/// Runs the steps on a replica. Also returns sections that other nodes could get meanwhile, each from one clock value
-/// to another.
+/// Runs the joins, leaves and updates in `steps` on a new replica, and returns its state. Also returns sections that
+/// other nodes could get meanwhile: each entry of `tellings` selects a step, and the clock value after which the
+/// section should begin.
 fn history(name: &str, steps: &[(u8, u8)], tellings: &[(u8, u8)]) -> (State<u32>, Vec<Section<u32>>) {
     let mut state = replicated(name, 4);
     let mut sections = Vec::new();
@@ -246,7 +249,8 @@ fn steps() -> impl Strategy<Value = Vec<(u8, u8)>> {
 }
 
 proptest! {
-    /// Merging sections in any order, and any number of times, has the same result. The diffs add up to it.
+    /// Merging sections in any order, and any number of times, has the same result. Applying the returned diffs gives
+    /// that result, too.
     #[test]
     fn ch_t28_merge_is_commutative_associative_and_idempotent(
         steps in [steps(), steps()],
@@ -278,7 +282,8 @@ proptest! {
         };
         let straight: Vec<usize> = (0..told.len()).collect();
         let shuffled: Vec<usize> = order.iter().map(|index| index.index(told.len())).collect();
-        // Some of the sections, in two orders, and twice.
+        // Merge a random selection of the sections once, and then in reverse and in the original order together. The
+        // results must be equal.
         let backwards: Vec<usize> = shuffled.iter().rev().chain(&shuffled).copied().collect();
         let (one, other) = (merged(&shuffled), merged(&backwards));
         assert_eq!(sorted(&one), sorted(&other));
@@ -286,7 +291,7 @@ proptest! {
             assert_eq!(one.context(&replica(name)), other.context(&replica(name)));
         }
         assert_eq!(one.cloud_len(), other.cloud_len());
-        // All sections.
+        // After all sections are merged, in any order, the state has exactly the presences of b and c.
         let (one, other) = (merged(&straight), merged(&[shuffled, straight.clone()].concat()));
         let mut expected = sorted(&b);
         for (topic, keys) in sorted(&c) {

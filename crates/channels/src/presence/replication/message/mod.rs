@@ -20,8 +20,9 @@
 //! ```
 //!
 //! Numbers are LEB128: seven bits per byte, the lowest first. Nodes of different releases can be in one cluster, so a
-//! change of the format needs a new version. Nodes with different versions do not see each other's presences. The sizes
-//! below must be at least what is written, because `parts.rs` uses them to keep messages short enough for the adapter.
+//! change of the format needs a new version. Nodes with different versions do not see each other's presences. The size
+//! estimates in this file must never be lower than the encoded sizes, because `parts.rs` uses them to keep messages
+//! short enough for the adapter.
 
 mod reader;
 mod writer;
@@ -32,12 +33,12 @@ use crate::presence::delta::Section;
 /// The version of the format. Messages of other versions are refused.
 const VERSION: u8 = 1;
 
-/// The longest encoding of a clock, and of a count or length.
+/// The most bytes that an encoded clock value takes (`CLOCK_BYTES`), and an encoded count or length (`COUNT_BYTES`).
 const CLOCK_BYTES: usize = 7;
 const COUNT_BYTES: usize = 5;
-/// The most bytes that a value takes, without its topic, key and meta.
+/// The most bytes that one presence takes in a message, without the text of its topic, key and meta.
 pub(super) const VALUE_BYTES: usize = CLOCK_BYTES + 4 * COUNT_BYTES;
-/// The most bytes that a removed dot takes.
+/// The most bytes that the removal of one presence takes in a message. A removal is only a clock value.
 pub(super) const REMOVED_BYTES: usize = CLOCK_BYTES;
 
 /// The most bytes that a replica and its clock take.
@@ -45,7 +46,7 @@ pub(super) fn clock_bytes(replica: &Replica) -> usize {
     2 + replica.name.len() + 8 + CLOCK_BYTES
 }
 
-/// The most bytes that a section takes, without its removed dots and values.
+/// The most bytes that a section takes in a message, without its removals and presences.
 pub(super) fn section_bytes(replica: &Replica) -> usize {
     clock_bytes(replica) + CLOCK_BYTES + 2 * COUNT_BYTES
 }
@@ -75,18 +76,21 @@ pub(super) struct Message<M> {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Body<M> {
-    /// To all nodes: the sender is alive, what has changed there, and how far it has seen all replicas.
+    /// Sent to all nodes to show that the sender is alive. `sections` has the sender's new changes, and `clocks` has
+    /// the clock value up to which the sender has seen each replica.
     Heartbeat { part: Part, clocks: Vec<(Replica, u64)>, sections: Vec<Section<M>> },
-    /// To one node: requests the changes after these clocks.
+    /// Requests the changes of each named replica after the given clock value. It is sent to one node; only the empty
+    /// request of a starting node is sent to all.
     Request { id: u64, clocks: Vec<(Replica, u64)> },
-    /// To the node that has sent the request.
+    /// The requested changes, sent to the node that has asked for them. `vsn` identifies the run of that node, which
+    /// ignores answers to its earlier runs.
     Answer { vsn: u64, part: Part, sections: Vec<Section<M>> },
-    /// To all nodes: the sender leaves for good.
+    /// The goodbye message, sent to all nodes: the sender shuts down, and this run of it will not return.
     Permdown,
 }
 
-/// The position of a message in a series. The receiver must merge the parts in order, because each one relies on the
-/// removals in earlier parts.
+/// The position of a message in a heartbeat or an answer that was split into several messages. The receiver must merge
+/// the parts in order, because each part relies on the removals in earlier parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Part {
     pub(super) id: u64,

@@ -1,5 +1,5 @@
-//! Decodes a message in the [format](super) of the replication. It checks the order and the range of all values, and
-//! the result takes at most a few times the memory of the message.
+//! Decodes a message in the [format](super) of the replication, and checks the order and the range of all values. The
+//! decoded message takes at most a few times as much memory as its bytes.
 
 use std::str;
 use std::sync::Arc;

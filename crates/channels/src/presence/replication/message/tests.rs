@@ -1,4 +1,5 @@
-//! Tests that messages are read as they were written, that invalid ones are refused, and that parts fit.
+//! Tests that messages are decoded as they were encoded, that invalid messages are refused, and that the parts of a
+//! split message stay within the size limit.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ impl WireMeta for Text {
     }
 
     fn read(bytes: &[u8]) -> Option<Self> {
-        // Refuses some values, as a real meta does.
+        // Text that begins with `!` is invalid, so that this meta can fail to decode, as a real meta can.
         str::from_utf8(bytes).ok().filter(|text| !text.starts_with('!')).map(|text| Self(text.into()))
     }
 }
@@ -124,7 +125,8 @@ proptest! {
             let list = |state: &State<Text>| {
                 let topics = state.topics().map(|topic| {
                     let keys = state.list(topic).map(|(key, members)| {
-                        // The order of the replicas depends on the parts.
+                        // Sort the metas, because the order in which the replicas were merged depends on how the
+                        // sections were split.
                         let mut metas: Vec<_> = members.iter().map(|member| member.meta.0.clone()).collect();
                         metas.sort_unstable();
                         (key.clone(), metas)
@@ -174,7 +176,7 @@ fn what_is_wrong_is_said() {
     assert_eq!(decode(&kind), "expected a kind from 1 to 4, got 9");
     let text = [&[VERSION, 4, 1, 1, 0xFF][..], &[0; 8]].concat();
     assert_eq!(decode(&text), "the node's name of the message is not UTF-8");
-    // Eleven bytes of seven bits have more than 64 bits.
+    // A number of eleven bytes, with seven bits each, does not fit into 64 bits.
     assert_eq!(decode(&[&[VERSION, 4][..], &[0xFF; 11]].concat()), "the shards of the message is out of range");
     let trailing = [&[VERSION, 4, 1, 1, b'n'][..], &[0; 9]].concat();
     assert_eq!(decode(&trailing), "1 bytes follow the message");

@@ -1,6 +1,7 @@
 //! Simulates replicas in a network that loses, delays, duplicates and reorders messages, and that splits and heals.
 //! Nodes crash, restart and leave. A seed determines everything. In the end, all nodes must list the same presences:
-//! all that exist, and no others. At the end of each window, the clients of a node must show what the node lists.
+//! all that exist, and no others. Whenever a node has published its collected changes, its clients must show the
+//! presences that the node lists.
 //!
 //! `PRESENCE_SEED=n` runs only the schedule with this seed, `PRESENCE_SCHEDULES=n` runs n schedules.
 
@@ -57,7 +58,7 @@ struct Reach {
     restarts: u64,
     downs: u64,
     gaps: u64,
-    /// Answers with only the missed changes, and answers with all presences.
+    /// The number of answers with only the missed changes (`small`), and with all presences (`whole`).
     small: u64,
     whole: u64,
     third_hand: u64,
@@ -78,7 +79,7 @@ struct World {
     nodes: Vec<Option<Node>>,
     /// `blocked[from][to]`: whether messages in this direction are lost.
     blocked: Vec<Vec<bool>>,
-    /// By the time when they are due, then by the order in which they were created.
+    /// The pending events, ordered by the time when they are due, then by the order in which they were created.
     events: BTreeMap<(Duration, u64), Event>,
     count: u64,
     reach: Reach,
@@ -147,7 +148,8 @@ impl World {
         self.later(timeout, Event::Timeout { node, vsn });
     }
 
-    /// Ends the windows of all nodes that end until `end`. They do not affect other nodes.
+    /// Runs the timers of all nodes up to the time `end`, which publish the collected changes to clients. These timers
+    /// do not affect other nodes, so each node runs them on its own.
     fn end_windows(&mut self, end: Duration) {
         let begun = self.settings.begun;
         for life in self.nodes.iter_mut().flatten() {
@@ -226,7 +228,7 @@ impl World {
     }
 
     fn note(&mut self, from: usize, message: &[u8]) {
-        // Only answers are counted.
+        // Only answers are counted. The second byte of a message is its kind, and 3 is an answer.
         if message[1] != 3 {
             return;
         }
@@ -247,7 +249,7 @@ impl World {
         let node = self.random.within(0..self.nodes.len() as u64) as usize;
         match self.random.within(0..100) {
             0..34 => self.join(node),
-            // Many at once, which do not fit into one message.
+            // So many joins at once that they do not fit into one message.
             34..37 => (0..15).for_each(|_| self.join(node)),
             37..55 => self.leave(node),
             55..57 => (0..15).for_each(|_| self.leave(node)),
@@ -317,20 +319,22 @@ impl World {
     /// Repairs the network, then checks that all running nodes list all existing presences, and no others.
     fn settle(&mut self) {
         self.is_calm = true;
-        // Deliver late messages of crashed nodes first, because these nodes seem alive when they arrive.
+        // Deliver the late messages of crashed nodes first, because such a message makes its sender seem alive.
         self.run_until(self.now + self.delay);
         // Limit the delay, because a node whose heartbeats are delayed for too long counts as down.
         let Self { options: ReplicationOptions { max_silent_periods, down_period, .. }, .. } = self;
         self.delay = self.delay.min((*down_period - PERIOD * *max_silent_periods) * 9 / 10);
         self.blocked.iter_mut().for_each(|row| row.fill(false));
         let sample = self.options.clock_sample_periods;
-        // A node that is behind may have to ask several others, and wait for each. Usually it takes much less time.
+        // The deadline is generous, because a node that has missed changes may have to ask several nodes, and wait for
+        // each. Usually the nodes agree much sooner.
         let end = self.now + self.options.down_period + (20 + 6 * sample) * PERIOD + 40 * self.delay;
         let mut expected = View::new();
         for life in self.nodes.iter().flatten() {
             expected.extend(life.own.iter().map(|(topic, _, key, meta)| (*meta, (topic.clone(), key.clone()))));
         }
-        // First all nodes must hear each other again, before one that was cut off counts as down.
+        // First let every node receive a heartbeat from every other. Until then, a node that was cut off may still be
+        // marked as down.
         self.run_until(self.now + PERIOD * (self.options.max_silent_periods + 1) + self.delay);
         while self.now < end && !self.is_settled() {
             self.run_until(self.now + 2 * PERIOD);
@@ -356,7 +360,7 @@ impl World {
         })
     }
 
-    /// Checks that nothing is left of nodes that have stopped for good.
+    /// Checks that the running nodes keep no data about nodes that have stopped permanently.
     fn forget(&mut self) {
         self.run_until(self.now + self.options.permdown_period + 2 * PERIOD);
         let running: Vec<_> = self.nodes.iter().flatten().map(|life| life.shard.state.replica().clone()).collect();

@@ -39,10 +39,11 @@ pub(super) struct Node {
     pub(super) replication: Replication<Meta>,
     /// The presences that were tracked on this node, with their owners.
     pub(super) own: Vec<(Topic, u64, Key, PhxRef)>,
-    /// The presences according to all diffs of the replication so far.
+    /// The presences that this node should list, according to its own operations and all diffs of the replication so
+    /// far.
     pub(super) told: View,
     audiences: BTreeMap<Topic, Audience>,
-    /// Changes that wait for `fetch`, and until when.
+    /// The changes that wait for a simulated `fetch`, each with the time at which that `fetch` ends.
     fetching: Vec<(Instant, Topic, ToPublish)>,
 }
 
@@ -51,11 +52,11 @@ pub(super) struct Node {
 struct Audience {
     lists: Vec<Client>,
     counts: Vec<PresenceCount>,
-    /// When the last change must have reached them.
+    /// The time by which these clients must have received the topic's last change.
     told_by: Option<Instant>,
 }
 
-/// Presences and clients.
+/// Tracks presences and adds clients.
 impl Node {
     pub(super) fn new(shard: Shard, replication: Replication<Meta>) -> Self {
         Self {
@@ -134,7 +135,7 @@ impl Node {
     }
 }
 
-/// Windows.
+/// Publishes the collected changes to the clients when they are due, and checks the clients.
 impl Node {
     /// When to call [`handle_due`](Self::handle_due).
     pub(super) fn next_due(&self) -> Option<Instant> {
@@ -165,7 +166,8 @@ impl Node {
 
     fn handle_change(&mut self, topic: &Topic, settings: &Settings, now: Duration) {
         let at = settings.moment(now).now;
-        // The change waits for the window or the `fetch` before it, and then for its own `fetch`.
+        // The longest time until clients get the change: it waits for the topic's `window` or for the previous diff's
+        // `fetch`, and then for its own `fetch`.
         let longest = settings.rules.of(topic).options.window.max(settings.fetch) + settings.fetch;
         self.audiences.entry(topic.clone()).or_default().told_by = Some(at + longest);
         if self.shard.begin_publishing(topic, at) {
@@ -194,7 +196,8 @@ impl Node {
         }
     }
 
-    /// Checks that all clients of the topic show what this node lists. From then on they are alike, so one is enough.
+    /// Checks that all clients of the topic show what this node lists. The clients then have the same state, so only
+    /// one of them is kept.
     fn check_clients(&mut self, topic: &Topic) {
         let (state, audience) = (&self.shard.state, self.audiences.entry(topic.clone()).or_default());
         let count = PresenceCount { keys: state.key_count(topic), metas: state.member_count(topic) };
