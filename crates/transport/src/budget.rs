@@ -3,8 +3,8 @@
 //!
 //! A *holder* is a connection, a long-poll session or the body of a request. It counts its memory with [`Claim`]s.
 //!
-//! - While a budget is *short*, holders with more than an equal share slow down. Only memory that is freed without
-//!   further input can be limited in this way. Unfinished messages that wait for each other would never be freed.
+//! - While a budget is *short*, holders with more than an equal share slow down. This works only for memory that is
+//!   freed without further input. Unfinished messages are not slowed down: they could wait for each other for ever.
 //! - When a budget is exceeded, the holder with the most memory is ended.
 
 use std::collections::VecDeque;
@@ -19,10 +19,11 @@ use tokio::sync::Notify;
 
 use crate::clock;
 
-/// How long a holder above its share may free nothing while others wait for memory.
+/// How long a holder with more than its share of the budget may free no memory while other holders wait. It is then
+/// ended.
 const MAX_STALL: Duration = Duration::from_secs(10);
 
-/// The minimum time between two searches for such holders.
+/// The minimum time between two searches for holders that have freed no memory for [`MAX_STALL`].
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The budgets of a server.
@@ -35,7 +36,8 @@ pub(crate) struct Budgets {
 #[derive(Debug)]
 pub(crate) struct Budget {
     max_bytes: usize,
-    /// The budget is short while more than this is used.
+    /// While more bytes than this are in use, the budget is *short*: holders with more than an equal share must slow
+    /// down.
     short_bytes: usize,
     /// A copy of the sum in the ledger, for readers that must not wait for the lock.
     used_bytes: AtomicUsize,
@@ -50,7 +52,8 @@ struct Ledger {
     used_bytes: usize,
     /// The part of the used memory that ended holders have not freed yet.
     ended_bytes: usize,
-    /// The keys of the accounts that wait for memory, oldest first. Some may wait no longer.
+    /// The keys of the accounts that wait for memory, oldest first. The list may still contain accounts that have
+    /// stopped waiting.
     waiting: VecDeque<usize>,
     stalls_checked_at: Option<Instant>,
 }
@@ -70,12 +73,13 @@ struct Account {
 struct Holder {
     budget: Arc<Budget>,
     key: usize,
-    /// Makes the holder free its memory. Any thread may call it, with any lock held.
+    /// Makes the holder free its memory. Any thread may call this function, even while it holds a lock.
     end: Box<dyn Fn() + Send + Sync>,
     ended: Notify,
 }
 
-/// For the crates of Wingbeat: memory of one holder, which counts in a budget until this is dropped.
+/// For the crates of Wingbeat: memory of one holder, such as a connection. The memory counts in a budget until the
+/// claim is dropped.
 #[doc(hidden)]
 pub struct Claim {
     holder: Arc<Holder>,
@@ -84,8 +88,8 @@ pub struct Claim {
 
 wingbeat_base::unwind_safe!(Claim);
 
-/// The holders to notify after a change. They are notified when this is dropped, which must be after the lock of the
-/// ledger is released.
+/// The holders to end or wake after a change of the ledger. Dropping this value notifies them, so release the lock of
+/// the ledger first.
 #[derive(Default)]
 struct Notices {
     ended: Vec<Weak<Holder>>,
@@ -94,7 +98,8 @@ struct Notices {
 
 impl Budgets {
     pub(crate) fn new(input_bytes: usize, copies_bytes: usize) -> Self {
-        // The response to a poll is one more copy of each message, which JSON can make twice as large.
+        // The budget for copies is short already at a quarter, because the response to a long poll is one more copy of
+        // each message, and JSON can make that copy twice as large.
         Self { input: Budget::new(input_bytes, input_bytes / 2), copies: Budget::new(copies_bytes, copies_bytes / 4) }
     }
 }
@@ -112,7 +117,8 @@ impl Budget {
         self.used_bytes() > self.short_bytes
     }
 
-    /// Whether `bytes` may be taken before they are needed. That leaves half of what is not short to those in need.
+    /// Whether there is memory for `bytes` that nobody needs yet. Such memory may fill the budget only to half of
+    /// `short_bytes`, so that the other half stays free for urgent needs.
     pub(crate) fn can_spare(&self, bytes: usize) -> bool {
         self.used_bytes() + bytes <= self.short_bytes / 2
     }
@@ -128,8 +134,8 @@ impl Budget {
         Claim { holder, bytes: 0 }
     }
 
-    /// Counts `bytes` in `claim`, if they are worth counting. `add_holder` provides a claim if there is none. Returns
-    /// `false` if the holder is ended.
+    /// Sets `claim` to `bytes`, or to 0 if `bytes` is at most `Claim::UNCOUNTED_BYTES`. `add_holder` provides a claim
+    /// if one is needed. Returns `false` if the budget has ended the holder.
     pub(crate) fn count(claim: &mut Option<Claim>, bytes: usize, add_holder: impl FnOnce() -> Claim) -> bool {
         if bytes > Claim::UNCOUNTED_BYTES {
             return claim.get_or_insert_with(add_holder).set(bytes);
@@ -142,7 +148,7 @@ impl Budget {
 
 impl Claim {
     /// A holder need not count memory up to this size. So small messages never touch a budget, and no budget ends a
-    /// client that sends only those.
+    /// client that sends only small messages.
     pub const UNCOUNTED_BYTES: usize = 16 << 10;
 
     /// Returns another, empty claim of the same holder.
@@ -183,7 +189,8 @@ impl Claim {
     }
 
     /// Whether the holder may take `bytes` more without getting [above its share](Self::is_above_share). If not,
-    /// `waker` is called when memory is free. Ask again from time to time: that ends the holders that free nothing.
+    /// `waker` is called when memory is free. Call this again from time to time while waiting, because a refused call
+    /// also ends the large holders that free no memory.
     pub(crate) fn may_grow(&self, bytes: usize, waker: &Waker) -> bool {
         let (budget, key) = (&self.holder.budget, self.holder.key);
         let mut notices = Notices::default();
@@ -199,7 +206,8 @@ impl Claim {
         false
     }
 
-    /// The holder no longer waits for [memory](Self::may_grow). If its turn has come, the next holder gets it.
+    /// Stops waiting for [memory](Self::may_grow). If this holder was already woken for free memory, the next waiting
+    /// holder is woken instead.
     pub(crate) fn stop_waiting(&self) {
         let mut notices = Notices::default();
         let mut ledger = self.holder.budget.ledger.lock();
@@ -218,7 +226,7 @@ impl Claim {
 }
 
 impl Ledger {
-    /// A claim of the account `key` changes from `before` to `after` bytes.
+    /// Records that a claim of the account `key` has changed from `before` to `after` bytes.
     fn change(&mut self, key: usize, before: usize, after: usize) {
         let account = &mut self.accounts[key];
         if account.bytes == 0 || after < before {
@@ -237,10 +245,11 @@ impl Ledger {
         self.used_bytes > of_bytes && bytes > of_bytes / self.holders
     }
 
-    /// Ends holders until the others fit into `max_bytes`, after the account `grown` has grown.
+    /// Ends holders until all remaining ones except the largest fit into `max_bytes`. `grown` is the key of the account
+    /// whose growth has exceeded the budget.
     fn make_space(&mut self, grown: usize, max_bytes: usize, notices: &mut Notices) {
-        // An ended holder frees its memory only when its thread gets to it. While much of that is outstanding, ending
-        // further ones for large newcomers would not bound the sum.
+        // An ended holder frees its memory only later, on its own thread. While much memory waits to be freed, ending
+        // more holders would not limit the total. So a large account that grows in this time is ended itself.
         let own = &self.accounts[grown];
         let is_overrun = self.ended_bytes.min(self.used_bytes - max_bytes) > max_bytes / 4;
         if is_overrun && !own.is_ended && self.is_above_share(own.bytes, max_bytes) {
@@ -251,8 +260,9 @@ impl Ledger {
         }
     }
 
-    /// The largest account, unless all others fit: one message of any allowed size must get through. Among equals the
-    /// one that has `grown` loses, so that the others finish.
+    /// The account to end next: the largest one. Returns `None` if all other accounts fit into `max_bytes`, because one
+    /// message of any allowed size must get through. Among equal accounts `grown` is chosen, so that the others can
+    /// finish their messages.
     fn victim(&self, grown: usize, max_bytes: usize) -> Option<usize> {
         let live = self.accounts.iter().filter(|(_, account)| !account.is_ended);
         let (key, largest) = live.max_by_key(|(key, account)| (account.bytes, *key == grown))?;
@@ -266,7 +276,8 @@ impl Ledger {
         notices.ended.push(account.holder.clone());
     }
 
-    /// Ends the holders above their share that have freed nothing for a long time, except the one that waits.
+    /// Ends the holders that have more than their share and have freed no memory for [`MAX_STALL`]. The account
+    /// `waiting`, which asks for memory, is exempt.
     fn end_stalled(&mut self, waiting: usize, short_bytes: usize, notices: &mut Notices) {
         let now = clock::now();
         if self.stalls_checked_at.is_some_and(|at| now < at + STALL_CHECK_INTERVAL) {
@@ -281,7 +292,7 @@ impl Ledger {
         stalled.into_iter().for_each(|key| self.end(key, notices));
     }
 
-    /// Wakes as many waiting holders as find memory.
+    /// Wakes waiting holders, oldest first, until the memory that they want would make the budget short.
     fn wake_waiting(&mut self, short_bytes: usize, notices: &mut Notices) {
         let mut promised_bytes = self.used_bytes;
         while promised_bytes <= short_bytes
@@ -316,7 +327,7 @@ impl Drop for Claim {
 impl Drop for Holder {
     fn drop(&mut self) {
         let account = self.budget.ledger.lock().accounts.remove(self.key);
-        // Its waker is dropped without the lock.
+        // The account may contain a waker, which must not be dropped while the ledger is locked.
         drop(account);
     }
 }

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use tokio::time::error::Elapsed;
 
-/// After a pause of the process, timeouts wait for as long as they are late, but at most this long. The process reads
-/// meanwhile what has arrived during the pause.
+/// The longest extension of a timeout that fires late because the process was paused. The timeout is extended by its
+/// delay, so that the process can read the input that arrived during the pause.
 pub(crate) const MAX_RESPITE: Duration = Duration::from_secs(1);
 
-/// A timer that is less late than this does not show a pause.
+/// A timer that fires at most this late is no sign that the process was paused.
 const MAX_TIMER_DELAY: Duration = Duration::from_millis(20);
 
 /// The current time of tokio's clock. A test that pauses this clock also pauses every deadline of a worker.
@@ -29,7 +29,7 @@ pub(crate) fn now() -> Instant {
 pub async fn timeout<F: Future>(limit: Duration, future: F) -> Result<F::Output, Elapsed> {
     let (begun, really_begun, mut future) = (now(), Instant::now(), pin!(future));
     let result = tokio::time::timeout(limit, &mut future).await;
-    // If only tokio's clock has jumped, a test has advanced it.
+    // Use the shorter of tokio's time and the real time: a test that advances tokio's clock is no pause of the process.
     let late = || now().saturating_duration_since(begun).min(really_begun.elapsed()).saturating_sub(limit);
     match result.is_err().then(late) {
         Some(late) if late > MAX_TIMER_DELAY => tokio::time::timeout(late.min(MAX_RESPITE), future).await,

@@ -15,7 +15,7 @@ pub struct Closed {
     pub code: CloseCode,
     /// The code of the server's Close if the server closed first, else `None`.
     pub sent: Option<CloseCode>,
-    /// The reason that belongs to the code. It is not meant for end users (§5.5.1).
+    /// The reason text that belongs to the close code. It is not meant for end users (§5.5.1).
     pub reason: String,
     /// What ended the connection.
     pub cause: Cause,
@@ -62,7 +62,8 @@ pub enum Cause {
 }
 
 impl From<&ProtocolError> for Cause {
-    /// Derives the cause from the close code of the error. Of these errors, only too many fragments have code 1008.
+    /// Derives the cause from the close code of the error. The only protocol error with code 1008 is a message in too
+    /// many fragments.
     fn from(error: &ProtocolError) -> Self {
         match error.close_code() {
             CloseCode::INVALID_PAYLOAD => Self::Encoding,

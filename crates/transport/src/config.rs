@@ -16,7 +16,8 @@ pub(crate) const MAX_SPIN: Duration = Duration::from_micros(50);
 /// The memory that the budgets assume if the process has no limit.
 const DEFAULT_MEMORY_BYTES: usize = 1 << 30;
 
-/// Beyond this number of workers, the default budget for each one's output shrinks no further: it must hold a burst.
+/// The default budget for output is divided among the workers, but into at most this many shares, because each worker's
+/// share must hold a burst.
 const MAX_OUTPUT_SHARES: usize = 8;
 
 /// The options of a server: its addresses, limits and timeouts. The defaults suit a public server.

@@ -1,5 +1,6 @@
-//! What a callback can do with its connection. Small answers wait in the turn's `Answers`. So a method that sends in
-//! another way must first call `prepare` or `settle`, to keep the order in which the application sends.
+//! What a callback can do with its connection. Small messages that a handler sends to its own connection first wait in
+//! the turn's `Answers`. So a method that sends in another way must first call `prepare` or `settle`, to keep the order
+//! in which the application sends.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -37,7 +38,8 @@ pub struct Context<'a> {
     pub(crate) turn: &'a mut Turn,
     /// The connection's index in the worker's slab.
     pub(crate) index: u32,
-    /// The received bytes that contain the current message. A payload from here can be sent back without a copy.
+    /// The received bytes that contain the current message. A payload that lies in these bytes can be sent back without
+    /// a copy.
     pub(crate) input: &'a [u8],
 }
 
@@ -58,8 +60,8 @@ impl Context<'_> {
         self.turn.slots.get(self.index as usize)
     }
 
-    /// Call this before sending anything that does not go to the turn's `answers`: earlier answers and commands come
-    /// first.
+    /// Call this before sending a message that bypasses the turn's `answers`, so that earlier answers and commands keep
+    /// their order.
     #[inline]
     fn prepare(&mut self) -> ConnectionMut<'_> {
         self.settle();
@@ -67,8 +69,8 @@ impl Context<'_> {
         self.connection()
     }
 
-    /// Adds the answers to the output, and executes the posted commands. Call this before any operation other than an
-    /// answer.
+    /// Adds the handler's buffered answers to the output, and executes the posted commands. Call this before any
+    /// operation except buffering another answer.
     #[inline]
     fn settle(&mut self) {
         if self.turn.state.answers.are_open() {
@@ -92,7 +94,7 @@ impl Context<'_> {
         self.turn.workers.handle(self.id())
     }
 
-    /// The client's address: what a trusted proxy says, else the other end of the TCP connection; see
+    /// The client's address: the one from a trusted proxy, else the other end of the TCP connection; see
     /// [`Listener`](crate::Listener). `None` for a Unix socket, and possibly after the client has disconnected.
     #[must_use]
     pub fn peer_addr(&self) -> Option<SocketAddr> {
@@ -280,7 +282,7 @@ impl Context<'_> {
     }
 
     /// For `wingbeat-channels`: if so much output is queued that the server does not read from the peer, returns a
-    /// future that waits until it reads again or the connection ends.
+    /// future. The future is ready when the server reads again or the connection ends.
     #[doc(hidden)]
     #[inline]
     pub fn wait_for_space(&mut self) -> Option<impl Future<Output = ()> + Send + use<>> {
@@ -293,9 +295,9 @@ impl Context<'_> {
     }
 
     /// Returns a group whose messages to this connection were dropped, and how many were dropped since this method last
-    /// returned the group. Returns `None` if there is no such group, or if the output queue has no space for a message
-    /// about it. [`handle_drained`](crate::Handler::handle_drained) is called when there is space, and when the peer
-    /// reads again after a drop.
+    /// returned the group. Returns `None` if there is no such group, or if the output queue has no space for a notice
+    /// about the dropped messages. [`handle_drained`](crate::Handler::handle_drained) is called when there is space,
+    /// and when the peer reads again after a drop.
     pub fn take_missed(&mut self) -> Option<(u32, u64)> {
         self.settle();
         self.connection().take_missed()

@@ -37,8 +37,8 @@ impl Stream for WebSocket {
     }
 }
 
-/// Like [`WebSocket::send`]: accepts the next message once the last one has space in the output queue. Closing the sink
-/// starts the closing handshake with 1000, after all earlier messages.
+/// Like [`WebSocket::send`]: accepts the next message once the output queue has space for it. Closing the sink starts
+/// the closing handshake with 1000, after all earlier messages.
 impl Sink<OwnedMessage> for WebSocket {
     type Error = SendError;
 
@@ -65,7 +65,7 @@ impl Sink<OwnedMessage> for WebSocket {
 }
 
 impl WebSocket {
-    /// Waits until the last message has space in the output queue.
+    /// Waits until the last message is in the output queue, and the queue has space for another.
     fn poll_sent(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), SendError>> {
         let Stage::Open(Some(sending)) = &mut self.stage else { return Poll::Ready(Ok(())) };
         let sent = ready!(Pin::new(sending).poll(cx)).unwrap_or(Err(SendError::Closed));

@@ -40,7 +40,7 @@ pub enum Error {
     Path {
         /// The path as given.
         path: String,
-        /// What is wrong with it.
+        /// What is wrong with the path.
         why: &'static str,
     },
     /// The operating system refuses a handler for Ctrl-C or SIGTERM.
@@ -54,7 +54,7 @@ wingbeat_base::debug_as_sentence!(Error, TlsError, OriginError);
 mod tests {
     use super::*;
 
-    /// `fn main() -> Result<(), Error>` prints `Error: ` and this.
+    /// `fn main() -> Result<(), Error>` prints `Error: ` and then the error's `Debug` text.
     #[test]
     fn errors_read_as_a_sentence_when_main_returns_them() {
         let listen = Error::Listen {

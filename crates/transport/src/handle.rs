@@ -40,8 +40,8 @@ pub struct ConnectionHandle {
 wingbeat_base::unwind_safe!(ConnectionHandle);
 
 impl ConnectionHandle {
-    /// For the crates of Wingbeat: runs `poll`, which continues a callback of this connection in a task of its worker. If
-    /// it blocks the worker, the log names the connection's handler.
+    /// For the crates of Wingbeat: runs `poll`, which continues a callback of this connection in a task of its worker.
+    /// If `poll` blocks the worker, the log names the connection's handler.
     #[doc(hidden)]
     #[inline]
     pub fn continue_callback<T>(&self, poll: impl FnOnce() -> T) -> T {

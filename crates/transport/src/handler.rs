@@ -90,7 +90,7 @@ pub trait Handler: Any + Send {
         }
     }
 
-    /// Called for each Ping. The server has already answered it, before anything that is sent here.
+    /// Called for each Ping. The server has already queued the Pong, ahead of any message that this callback sends.
     fn handle_ping(&mut self, payload: &[u8], cx: &mut Context<'_>) {}
 
     /// Called for each Pong, also for unsolicited ones. Pongs that answer the Pings of [`KeepAlive`](crate::KeepAlive)
@@ -129,8 +129,8 @@ pub trait Handler: Any + Send {
     }
 }
 
-/// The names of the handlers that a warning was logged for. All types that use a trait's default method share its
-/// `static` variables, so one flag is not enough.
+/// The names of the handlers for which a warning was logged. A single flag would not be enough, because all types that
+/// use a trait's default method share its `static` variables.
 type Names = Mutex<BTreeSet<&'static str>>;
 
 /// Adds `name` to `names`. Returns whether it was not there.

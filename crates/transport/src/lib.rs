@@ -29,8 +29,8 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-/// Generates methods that set the fields with the names of their arguments. An optional field also accepts a value
-/// without `Some`.
+/// Generates builder methods. Each method sets the fields that have the same names as its arguments. An optional field
+/// also accepts a value without `Some`.
 macro_rules! setters {
     ($($(#[$doc:meta])* fn $name:ident($($field:ident: $type:ty),*);)*) => {$(
         $(#[$doc])*

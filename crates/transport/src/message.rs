@@ -12,9 +12,9 @@ use wingbeat_websocket::{
 /// An encoded message: a frame with header and payload, shared by all connections that receive it. A clone increments a
 /// reference count.
 ///
-/// If receivers have negotiated compression, the message is compressed once for each window size, when the first of
-/// them needs it, and this frame is shared, too. After such a message, a connection with context takeover starts with a
-/// fresh context.
+/// If receivers have negotiated compression, the message is compressed once for each window size, when the first
+/// receiver needs it, and the compressed frame is shared, too. After such a message, a connection with context takeover
+/// starts with a fresh context.
 #[derive(Clone, Debug)]
 pub struct EncodedMessage {
     frames: Arc<Frames>,
@@ -88,7 +88,8 @@ impl EncodedMessage {
     }
 
     /// The compressed frame for a window of `bits`; `None` if the message must be sent uncompressed, because
-    /// compression does not make it smaller. The options of the first receiver, such as the level, decide for all.
+    /// compression does not make it smaller. The options of the first receiver, such as the level, apply to all
+    /// receivers.
     pub(crate) fn deflated(&self, bits: u8, pool: &mut DeflatePool) -> Option<&Bytes> {
         let windows = self.frames.deflated.get_or_init(Box::default);
         let deflated = windows.get(usize::from(bits.checked_sub(MIN_WINDOW_BITS)?))?;
@@ -102,8 +103,8 @@ impl EncodedMessage {
     }
 }
 
-/// Puts `prefix` before the payload of `frame`, which is a whole message of a server. Returns the new frame in two
-/// parts, of which the second shares the memory of `frame`.
+/// Puts `prefix` before the payload of `frame`, which must be a server's frame with a whole message. Returns the new
+/// frame in two parts. The second part shares the memory of `frame`.
 pub(crate) fn with_prefix(prefix: &[u8], frame: &Bytes) -> (Vec<u8>, Bytes) {
     // RFC 6455 §5.2: the second byte says how long the header is.
     let payload = frame.slice(match frame[1] {
@@ -115,7 +116,8 @@ pub(crate) fn with_prefix(prefix: &[u8], frame: &Bytes) -> (Vec<u8>, Bytes) {
     let prefix = if frame[0] & RSV1 == 0 {
         prefix
     } else {
-        // Blocks without compression end at a byte boundary, so compressed blocks can follow (RFC 1951 §3.2.4).
+        // Put the prefix into uncompressed DEFLATE blocks. These end at a byte boundary, so the compressed payload can
+        // follow them (RFC 1951 §3.2.4).
         for block in prefix.chunks(u16::MAX.into()) {
             let length = block.len() as u16;
             blocks.push(0);

@@ -24,7 +24,8 @@ use crate::worker::task_guard::TaskGuard;
 /// The size of the queue, in messages. The docs of [`WebSocket::waiting_messages`] and `README.md` name it, too.
 const MAX_WAITING: usize = 16;
 
-/// When large messages of this size are queued, the server reads on only after the task has received them.
+/// Once the large messages in the queue have this many bytes in total, the server stops reading until the task has
+/// emptied the queue.
 const MAX_WAITING_BYTES: usize = 4 << 20;
 
 /// What [`WebSocket::recv_any`] returns: by default, only messages.
@@ -45,11 +46,12 @@ pub enum Incoming {
     Pong(Vec<u8>),
 }
 
-/// The state of a [`WebSocket`]. An enum saves memory, because no message is pending once the connection has ended.
+/// The state of a [`WebSocket`]. An enum takes less memory than two fields, and suffices because no send is pending
+/// once the connection has ended.
 #[derive(Debug)]
 pub(crate) enum Stage {
-    /// The connection is open. If the [sink](futures_util::Sink) has accepted a message, the receiver gets its result
-    /// once there is space for the next.
+    /// The connection is open. If the [sink](futures_util::Sink) has accepted a message, the channel returns the result
+    /// of that send once there is space for the next message.
     Open(Option<oneshot::Receiver<Result<(), SendError>>>),
     /// The connection has ended, and [`WebSocket::closed`] was called.
     Ended(Closed),
@@ -171,7 +173,8 @@ impl WebSocket {
         }
     }
 
-    /// The number of messages in the queue. At 16, or at 4 MiB of large ones, the server stops reading from the peer.
+    /// The number of received messages in the queue. At 16 messages, or at 4 MiB of large messages, the server stops
+    /// reading from the peer.
     #[must_use]
     pub fn waiting_messages(&self) -> usize {
         self.messages.len()
@@ -196,7 +199,7 @@ impl Drop for WebSocket {
     }
 }
 
-/// Tells the handler that the task has taken all queued messages, or wants no more.
+/// The info that the task sends to the handler when it has taken all queued messages, or wants no more.
 struct ResumeReading;
 
 /// The handler that passes messages to a [`WebSocket`]. The log and the metric `wingbeat_slow_turns_total` show the
@@ -205,7 +208,7 @@ struct Accepted<F> {
     serve: Option<F>,
     messages: Option<mpsc::Sender<Incoming>>,
     closed: Option<oneshot::Sender<Closed>>,
-    /// Counts the large messages that were queued since the queue was last empty.
+    /// Counts in the input budget the large messages that were queued since the queue was last empty.
     queued: Option<Box<Claim>>,
 }
 
@@ -223,7 +226,8 @@ where
         let handle = cx.handle();
         let guard = TaskGuard::new(handle.inbox.tasks());
         let serving = serve(WebSocket { handle, messages, closed, stage: Stage::Open(None), subprotocol });
-        // An `async` block would have space for the application's future twice: as a capture, and while it is awaited.
+        // Use `map`, because an `async` block would store the application's future twice: as a capture, and while it is
+        // awaited.
         tokio::spawn(serving.map(|()| drop(guard)));
     }
 
@@ -251,8 +255,8 @@ where
         }
     }
 
-    /// Continues to read if the queue has space. This must be checked again here, because the queue may have filled up
-    /// since the task sent [`ResumeReading`].
+    /// Resumes reading if the queue has space. The queue may have filled up again since the task sent
+    /// [`ResumeReading`].
     fn handle_info(&mut self, _: Info, cx: &mut Context<'_>) {
         let Some(messages) = &self.messages else { return };
         if messages.capacity() == MAX_WAITING || messages.is_closed() {
@@ -284,8 +288,8 @@ impl<F> Accepted<F> {
             Incoming::Fragment(fragment) => fragment.bytes().len(),
             Incoming::UncheckedText(bytes) | Incoming::Ping(bytes) | Incoming::Pong(bytes) => bytes.len(),
         };
-        // An open connection has space in the queue, because reading pauses when it is full. If the task has dropped the
-        // queue, the message is not needed.
+        // `try_send` can fail without harm. While the connection is open, the queue has space, because reading pauses
+        // when it is full. And if the task has dropped the queue, nobody needs the message.
         if messages.try_send(incoming).is_ok() && bytes > Claim::UNCOUNTED_BYTES {
             let claim = self.queued.get_or_insert_with(|| Box::new(cx.claim_input()));
             claim.set(claim.bytes() + bytes);

@@ -45,7 +45,7 @@ fn a_blocked_worker_does_not_keep_the_others_from_new_connections() {
     peers.iter_mut().for_each(|peer| peer.write(request.as_bytes()));
     assert_eq!(events.opened().id().worker().index(), 1);
     drop(release);
-    // The connections of the blocked worker have waited for it.
+    // The connections that went to the blocked worker open now that it runs again.
     (1..40).for_each(|_| drop(events.opened()));
 }
 
@@ -112,7 +112,7 @@ fn an_open_connection_does_not_wait_for_a_crowd_of_handshakes() {
     drop(go_on);
     let before = sees.recv_timeout(PATIENCE).expect("the message arrives");
     assert!(before < 30, "the message has waited for {} handshakes", before - 20);
-    // The late client waits in the listener's backlog at first, and is not forgotten there.
+    // The late client waits in the listener's backlog at first, but the worker must still accept it later.
     crowd.iter_mut().chain([&mut late]).for_each(|peer| assert_eq!(peer.response().status, 101));
 }
 

@@ -32,7 +32,7 @@ fn messages(count: u32) -> Vec<Vec<u8>> {
     (0..count).map(|index| payload(index, SIZES[index as usize % SIZES.len()])).collect()
 }
 
-/// Sends bytes as channels send their replies.
+/// Sends `bytes` with `try_send_with`, which is how channels send their replies.
 fn send_in_place(bytes: &[u8], cx: &mut Context<'_>) -> Result<(), SendError> {
     cx.try_send_with(MessageKind::Binary, |output| output.write_all(bytes)).map(|written| written.expect("a vector"))
 }

@@ -225,7 +225,7 @@ fn send_apart(server: &TestServer, id: ConnectionId, count: usize) {
     }
 }
 
-/// TLS takes a whole write even if the socket is full.
+/// A TLS stream accepts a whole write even if its socket is full. The output that waits after that must still count.
 #[test]
 fn peers_with_tls_count_towards_the_budget() {
     let identity = Identity::localhost();
@@ -245,9 +245,11 @@ fn peers_with_tls_count_towards_the_budget() {
 fn the_budget_spares_a_slow_reader_that_the_system_has_not_reported() {
     let (server, clock, events) = start_with_sockets(Listener::tcp(config().listen));
     let [(mut reader, reader_id), (_stuck, stuck_id)] = [(); 2].map(|()| (server.open("/"), events.opened().id()));
-    // Linux would enlarge this buffer while the peer reads. That can free the third, so that it does report the socket.
+    // Fix the size of the reader's receive buffer. Linux would otherwise enlarge it, which can free a third of the
+    // server's send buffer, so that the socket is reported as writable.
     socket2::SockRef::from(&reader.stream).set_recv_buffer_size(128 << 10).expect("an option");
-    // On the paused clock, both peers last accept data in the same tick. The reader must then have less output.
+    // On the paused clock, both peers last accept data in the same tick. In such a tie the budget picks the larger
+    // output, so the reader gets fewer messages than the stuck peer.
     send_apart(&server, reader_id, 700);
     (0..60).for_each(|_| drop(reader.recv_binary()));
     clock.advance(SECOND);
@@ -272,7 +274,7 @@ fn the_copies_of_long_polling_count_towards_the_budget() {
         server.running().workers().count_memory_of(&polled.client, |_| ());
         polled.client.set_polling(true);
         broadcast(&server, &[&polled], 1, copied_bytes);
-        // The copy counts until the session says that it is acknowledged.
+        // The client's copy counts in the budget even after it is received, until `set_kept_bytes` releases it.
         polled.expect(0..1, copied_bytes);
         let stuck = [(); 2].map(|()| open(&server, options()));
         for peer in &stuck {
@@ -285,7 +287,8 @@ fn the_copies_of_long_polling_count_towards_the_budget() {
     }
 }
 
-/// The server stops reading from such a peer, and keeps what it has read and not handled.
+/// The server stops reading from a peer that never reads. The input that it has read but not handled counts in the
+/// budget.
 #[test]
 fn peers_that_send_and_never_read_count_towards_the_budget() {
     let (server, clock) = start(config().with_output_budget_bytes(MIB));

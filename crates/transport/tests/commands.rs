@@ -1,5 +1,5 @@
-//! Commands to a connection from other threads, from other connections of its worker, and from other workers. They take
-//! different ways to the worker, and on each, those of one sender must keep their order.
+//! Commands to a connection from other threads, from other connections of its worker, and from other workers. The
+//! commands take different paths to the worker. On each path, the commands of one sender must keep their order.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
@@ -88,7 +88,7 @@ fn every_way(message: Message<'_>, cx: &mut Context<'_>) {
     assert_eq!(cx.turn().send_many([id, id], &encoded("11")), 2);
     let workers = cx.turn().workers().clone();
     workers.run(id.worker(), move |turn| assert!(turn.send_to(id, &encoded("12")))).expect("a worker");
-    // Large messages are written in another way, but in the same order.
+    // Large messages take another path to the socket, but must keep their place in the order.
     cx.send_encoded(&encoded(&"x".repeat(50_000))).expect("open");
     cx.send(Message::Text(&"y".repeat(50_000))).expect("open");
     handle.close(CloseCode::NORMAL, "").expect("a worker");

@@ -199,7 +199,7 @@ fn ws_cb2_open_may_close_and_may_leave_everything_unread() {
     peer.write(&glued);
     assert_eq!(peer.response().status, 101);
     log.expect("open");
-    // When the other connection gets its answer, the worker has had time to read from the first.
+    // Once a second connection gets its echo, the worker has had time to read from the paused connection.
     let mut other = server.open("/other");
     other.send_text("?");
     assert_eq!(other.recv_text(), "?");

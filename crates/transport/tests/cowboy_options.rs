@@ -150,7 +150,8 @@ fn ws_cb18_a_handler_keeps_of_its_request_what_it_wants() {
 
 #[test]
 fn ws_cb19_how_much_is_read_at_once_is_an_option() {
-    // One peer has sent more than one read takes. The other peer waits for only one such read.
+    // One peer sends 60 KB, and then a second peer sends a message. That message waits for only one read from the first
+    // peer, so it comes last only with the large buffer.
     for (read_buffer_bytes, comes_last) in [(24 << 10, false), (1 << 20, true)] {
         let mut config = config();
         config.read_buffer_bytes = read_buffer_bytes;
@@ -159,7 +160,7 @@ fn ws_cb19_how_much_is_read_at_once_is_an_option() {
         let (mut talker, mut other) = (server.open("/"), server.open("/"));
         events.opened();
         events.opened();
-        // The reads of a connection grow up to the option while its peer sends much.
+        // Send a first burst, so that the size of the connection's reads grows to `read_buffer_bytes`.
         let held = support::hold(server.running().workers());
         talker.write(&masked(FIN | TEXT, b"more").repeat(6000));
         drop(held);
@@ -191,7 +192,7 @@ fn ws_cb38_a_handler_ends_with_the_code_of_its_choice_after_last_messages() {
         peer.expect_fin();
         let closed = events.until_closed();
         assert_eq!((closed.code.value(), closed.cause), (code, Cause::Local));
-        // The same from outside of the handler.
+        // A close through `Turn::close`, from outside of the handler, sends the code, too.
         let mut peer = server.open("/");
         let id = events.opened().id();
         in_turn(&server, move |turn| turn.close(id, CloseCode::new(code).expect("may travel"), "why"));

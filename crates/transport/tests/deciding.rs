@@ -177,7 +177,7 @@ fn a_peer_that_leaves_undecided_is_opened_and_closed_or_neither() {
     }
 }
 
-/// When it is opened, sends more than fits into the output queue.
+/// A handler that sends more in `handle_open` than fits into the output queue.
 struct Talker(Sender<Closed>);
 
 impl Handler for Talker {

@@ -46,7 +46,7 @@ fn ws_c11_a_drain_closes_in_batches_with_its_code() {
     let leaving = clock.begin(running.drain(plan.with_batches(2, Duration::from_millis(100)).with_within(PATIENCE)));
     clock.advance_until("the first batch", || peers.iter().any(Peer::has_input));
     let took = clock.advance_until("the last batch", || peers.iter().all(Peer::has_input));
-    // The test has seen the first batch up to 20 ms late.
+    // The lower bound is 20 ms shorter, because the test may have noticed the first batch that much too late.
     assert!((5 * 50 - 20..12 * 150).contains(&took.as_millis()), "{took:?}");
     for mut peer in peers {
         let Received::Close(Some(frame)) = peer.recv() else { panic!("expected Close") };
@@ -76,7 +76,7 @@ fn a_drain_that_is_too_slow_hurries_at_half_of_its_time() {
         peer.expect_close(1012);
         peer.expect_fin();
     }
-    // All have answered, so no more time needs to pass.
+    // All peers have answered the Close, so the drain ends although the clock does not advance.
     block_on(leaving);
 }
 
@@ -174,13 +174,14 @@ fn who_is_not_open_yet_gets_an_answer() {
     let request = upgrade("/", addr, "");
     let (first, second) = request.split_at(30);
     half.write(first.as_bytes());
-    // When this connection is open, the worker has read from the earlier ones.
+    // Once this last connection is open, the worker has also read from the earlier connections.
     let mut last = Peer::open(addr, "/");
     events.opened();
     let leaving = clock.begin(running.drain(Drain::default()));
     assert_eq!(undecided.response().status, 503);
     last.expect_close(1012);
-    // The server had accepted the connection, so it still serves the request, and then closes it with the next batch.
+    // The server had accepted the connection, so it still serves the request, and then closes the WebSocket with the
+    // next batch.
     half.write(second.as_bytes());
     assert_eq!(half.response().status, 101);
     clock.advance_until_input(&half);
@@ -196,7 +197,7 @@ fn who_is_not_open_yet_gets_an_answer() {
 fn who_waited_to_be_accepted_is_served_and_closed() {
     let (mut running, addr, _events) = server(config());
     let mut early = Peer::open(addr, "/");
-    // The worker accepts nobody until it has the order to drain.
+    // Block the worker, so that it accepts no connection before it gets the order to drain.
     let held = hold(running.workers());
     let mut waiting: Vec<_> = (0..50)
         .map(|_| {

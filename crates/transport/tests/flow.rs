@@ -11,8 +11,8 @@ use wingbeat_websocket::{CloseCode, Received};
 
 use crate::support::{Event, TestServer, config, echo, in_turn, options, probe, probe_server, silent};
 
-/// Much more than the kernel buffers for one connection. With less, nothing would wait in the server, and these tests
-/// would check nothing.
+/// Much more than the kernel buffers for one connection. With fewer bytes, nothing would wait in the server, and these
+/// tests would check nothing.
 const MORE_THAN_THE_KERNEL_TAKES: usize = 32 << 20;
 
 #[test]
@@ -249,7 +249,8 @@ fn the_end_of_a_peer_that_does_not_read_frees_everything() {
         } else {
             drop(peer);
         }
-        // In both cases the unread input causes a reset. The server sees it as an error or as an end.
+        // In both cases the unread input causes a reset. The server sees the reset as an I/O error or as the end of the
+        // stream.
         let closed = events.until_closed();
         assert!(matches!(closed.cause, Cause::Lost | Cause::Io(_)), "{closed:?}");
         eventually("it is gone", || server.running().connections() == 0);

@@ -192,7 +192,7 @@ fn ws_s15_http_connections_count_against_the_limit() {
     assert_eq!(server.connect().ask(&get("/page")).status, 200);
 }
 
-/// A client that has closed its connection looks the same. By default, the server stops the work for it.
+/// The server cannot distinguish a half-closed connection from a closed one, so by default it drops the request.
 #[test]
 fn a_half_closed_connection_gets_an_answer_that_takes_time_if_the_config_says_so() {
     for half_close in [false, true] {
@@ -207,7 +207,7 @@ fn a_half_closed_connection_gets_an_answer_that_takes_time_if_the_config_says_so
             assert_eq!(peer.response().body, "GET /slow ");
         }
         peer.expect_fin();
-        // A response that is ready at once is sent in both cases.
+        // A response that is ready at once is sent with and without `half_close`.
         let mut peer = server.connect();
         peer.write(get("/page").as_bytes());
         peer.hang_up();

@@ -1,4 +1,5 @@
-//! Mounts that answer with HTTP responses only: on the server's own listener, over HTTP/2, and in other servers.
+//! Mounts that answer with HTTP responses only: on the server's own listener, over HTTP/2, and inside other HTTP
+//! servers.
 
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, channel};

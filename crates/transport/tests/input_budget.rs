@@ -36,7 +36,7 @@ fn the_largest_unfinished_message_is_ended_and_the_others_finish() {
     let last_bytes = peers.each_mut().map(|(peer, bytes)| begin_upload(&server, peer, *bytes));
     assert_eq!(peers[1].0.recv_close(), 1013);
     assert_eq!(events.until_closed().cause, Cause::TooBig);
-    // The ended peer is still connected, but its memory is free again.
+    // The peer that got the Close is still connected, but the server has freed its memory.
     let mut late = server.open("/");
     events.opened();
     peers[0].0.write(&last_bytes[..1]);
@@ -98,7 +98,7 @@ fn messages_that_wait_for_a_loop_count() {
     eventually("the largest is closed", || clients[0].closed().is_some_and(|close| close.code().value() == 1013));
 }
 
-/// Reports each body, which then counts for as long as the test keeps it.
+/// A mount that sends each request body to the test. A body counts in the budget for as long as the test keeps it.
 struct Uploads(Sender<Result<Bytes, BodyError>>);
 
 impl HttpMount for Uploads {

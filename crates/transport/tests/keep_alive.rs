@@ -60,7 +60,7 @@ fn ws_p6_sec6_a_half_open_peer_is_found() {
     clock.advance(2 * PRECISION);
     let closed = events.closed();
     assert_eq!((closed.sent, closed.cause), (Some(CloseCode::GOING_AWAY), Cause::Idle));
-    // The server has sent one Ping, and then a Close, although the peer did not answer.
+    // The peer has got one Ping, which it did not answer, and then a Close.
     ping(&mut peer);
     peer.expect_close(1001);
     peer.expect_fin();
@@ -114,7 +114,8 @@ fn ws_p6_sec6_a_peer_that_takes_nothing_is_given_up_although_it_has_said_somethi
 
 #[test]
 fn ws_p6_a_peer_that_reads_slowly_is_not_given_up() {
-    // The system measures in real time since when a peer is silent, so the timeout is longer than any delay.
+    // The operating system measures a peer's silence in real time, so the timeout must be longer than any delay of a
+    // thread.
     let keep_alive = KeepAlive::new(PATIENCE / 5, PATIENCE);
     let options = options().with_max_output(1 << 30, 1 << 20).with_keep_alive(keep_alive);
     let (server, events, clock) = paused_server(options, |_, cx| {
@@ -125,7 +126,7 @@ fn ws_p6_a_peer_that_reads_slowly_is_not_given_up() {
     events.opened();
     events.text();
     let mut piece = vec![0; 256 << 10];
-    // The peer sends nothing in this time, and does not read all of the message.
+    // During this loop, the peer sends nothing, and slowly reads only a part of the message.
     for _ in 0..90 {
         peer.stream.read_exact(&mut piece).expect("more of it");
         clock.advance(PATIENCE / 30);

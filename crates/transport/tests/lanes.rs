@@ -165,7 +165,7 @@ fn large_messages_reach_a_slow_reader_whole() {
 fn who_does_not_read_is_bounded_and_delays_nobody() {
     let lanes = Lanes::new("slow");
     let (handler, events) = probe(|_, cx: &mut wingbeat_transport::Context<'_>| {
-        // More than the kernel and a burst may have.
+        // Send more than the kernel's buffers and the allowance for a burst can hold together.
         for _ in 0..4_000 {
             if cx.send(Message::Binary(&[7; 10_000])).is_err() {
                 break;
@@ -200,7 +200,7 @@ fn both_sides_may_close_and_the_end_is_clean() {
         let mut peer = lanes.open(&server, lane, "/");
         peer.close(3001, "mine");
         peer.expect_close(3001);
-        // Over TLS this must be a close_notify. Without it, reading would fail.
+        // Over TLS, the stream must end with a close_notify, or this read fails.
         peer.expect_fin();
         let closed = events.until_closed();
         assert_eq!((closed.code.value(), closed.cause), (3001, Cause::Peer), "{lane}");

@@ -122,7 +122,7 @@ fn say(secret: &str, through_hyper: bool) {
     assert_eq!(peer.recv_text(), secret);
     peer.close(4000, secret);
     peer.expect_close(4000);
-    // And a session that violates the protocol with the secret in a message.
+    // A second connection violates the protocol with a message that contains the secret.
     let (mut peer, status) = ask(&format!("/ws?{query}"));
     assert_eq!(status, 101);
     peer.write(&masked(FIN | TEXT, &[secret.as_bytes(), b"\xff"].concat()));
@@ -161,7 +161,7 @@ fn a_handler_that_drops_messages_for_want_of_a_callback_is_named() {
         fn handle_message(&mut self, _: Message<'_>, _: &mut Context<'_>) {}
     }
 
-    // This installs the log.
+    // Starting the shared server also installs the log's subscriber.
     LazyLock::force(&SERVER);
     let (parts, unchecked) = (options().with_fragments(true), options().with_checked_text(false));
     let server = Server::new(config())

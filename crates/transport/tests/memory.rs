@@ -91,7 +91,8 @@ fn who_does_not_take_messages_is_a_slow_consumer() {
             count += 1;
         }
     });
-    // 64 KiB in the stream, the worker's last write, and up to 1,024 messages from the output queue.
+    // The client gets the 64 KiB that waited in the stream, the worker's last write, and up to 1,024 messages from the
+    // output queue.
     assert!((60..=85 + 1024).contains(&count), "{count} messages waited");
 }
 

@@ -1,6 +1,6 @@
-//! An observer gets exactly what is on the wire, however input was cut and whichever way output took through the
-//! server. `act` has a command for each of these ways. `cargo xtask spec` finds the tests for `conformance/rows` by
-//! names such as `ws_cb43_…`.
+//! An observer gets exactly what is on the wire, however the input was split and whichever path the output took through
+//! the server. `act` has a command for each of these paths. `cargo xtask spec` finds the tests for `conformance/rows`
+//! by names such as `ws_cb43_…`.
 
 use std::io::{Read, Write};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -364,7 +364,8 @@ fn refusals_are_seen_however_they_came() {
     let Seen::Refusal { target: None, status: 400, .. } = moments.recv_timeout(PATIENCE).expect("seen").1 else {
         panic!("a head that cannot be read")
     };
-    // Through hyper.
+    // A refusal is also reported if hyper has read the request, as it does after a first request that is not for a
+    // mount.
     let mut peer = server.connect();
     assert_eq!(ask(&mut peer, "GET /other HTTP/1.1\r\nHost: h\r\n\r\n"), 404);
     assert_eq!(ask(&mut peer, &request), 403);

@@ -1,6 +1,6 @@
-//! Peers that do not read: which messages are dropped, which never are, and who gets to know. Messages are numbered, so
-//! that each test can compare what arrived with what the server counted as dropped. `cargo xtask spec` finds the tests
-//! for `conformance/rows` by names such as `ws_sec10_…`.
+//! Peers that do not read: which messages are dropped, which never are, and how drops are reported. Messages are
+//! numbered, so that each test can compare what arrived with what the server counted as dropped. `cargo xtask spec`
+//! finds the tests for `conformance/rows` by names such as `ws_sec10_…`.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 
@@ -115,7 +115,7 @@ fn ws_sec10_drop_newest_keeps_what_waits_and_counts_what_it_drops() {
     let (got, _) = broadcast(options, 2, 3, COUNT, &[16 << 10, 300, 16 << 10, 9000]);
     for numbers in got {
         assert!(numbers.starts_with(&[0, 1, 2, 3, 4, 5]), "{numbers:?}");
-        // After those, only small messages fitted. The newest ones were dropped.
+        // Once the queue was full, only a few small messages still fitted. All newer messages were dropped.
         assert!(numbers.last().is_some_and(|last| *last < COUNT / 2), "{numbers:?}");
     }
 }
@@ -135,7 +135,7 @@ fn ws_sec10_drop_oldest_keeps_what_is_new_and_counts_what_it_drops() {
 fn ws_sec10_drop_oldest_by_messages() {
     let options = options().with_max_output(16 << 20, 10).with_when_full(WhenFull::DropOldest);
     let (got, _) = broadcast(options, 1, 1, COUNT, &[16 << 10]);
-    // Ten messages were queued: these, the text at the end, and perhaps one that was partly written.
+    // The ten queued messages were the last 8 or 9 numbers, the text "end", and perhaps a partly written message.
     let contiguous = |numbers: &[u32]| numbers.windows(2).rev().take_while(|two| two[0] + 1 == two[1]).count() + 1;
     assert!((8..=9).contains(&contiguous(&got[0])), "{:?}", got[0]);
 }
@@ -261,8 +261,8 @@ fn ws_sec10_dropped_messages_leave_both_compressors_in_step() {
         let id = handle.id();
         let (mut broadcasts, mut index) = (0, 0);
         while in_turn(&server, |turn| turn.dropped_messages()) < 50 {
-            // Sometimes, also send a message that is compressed with the context of earlier ones. The shared frame may
-            // be dropped.
+            // Send shared frames, which may be dropped. Now and then, also send a message that is compressed with the
+            // context of earlier messages.
             let message = EncodedMessage::text(&prose(index, 20_000));
             in_turn(&server, move |turn| turn.send_to(id, &message));
             if index % 100 == 0 {
@@ -328,7 +328,7 @@ fn ws_sec10_a_long_stream_waits_for_its_reader() {
     let server = TestServer::start(Server::new(config()).handler("/", options, open));
     let mut peer = server.open("/");
     peer.send_text("go");
-    // A reader that is faster than the server would never let it stop.
+    // Wait before reading: with a fast reader, the connection might never become congested.
     assert_eq!(told.recv_timeout(PATIENCE), Ok(0));
     for index in 0..CHUNKS {
         assert_eq!(number(&peer.recv_binary()), index);

@@ -152,7 +152,7 @@ fn ws_l10_a_pause_of_the_application_outlasts_that_of_the_limit() {
     peer.write(&messages(20));
     let next = || messages_heard.recv_timeout(PATIENCE).expect("a message");
     assert_eq!([next(), next(), next()], ["0", "1", "2"]);
-    // This is longer than the pause for the rate limit.
+    // Wait longer than the pause for the rate limit lasts. The handler's own pause must continue after it.
     assert!(messages_heard.recv_timeout(Duration::from_millis(300)).is_err(), "it reads nothing");
     handle.info(()).expect("a worker");
     for index in 3..20 {

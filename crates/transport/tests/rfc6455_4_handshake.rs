@@ -242,7 +242,7 @@ fn ws_s14_early_frames_are_handled_after_the_101() {
     let early = [masked(FIN | TEXT, b"one"), masked(FIN | TEXT, "zwei".as_bytes())].concat();
     let request = [upgrade("/", server.addr(), "").as_bytes(), &early].concat();
     let head = request.len() - early.len();
-    // In one piece, and split at every byte near the end of the head.
+    // Send the request in one piece, and then split in two at each position from the last bytes of the head on.
     for cut in std::iter::once(request.len()).chain(head - 3..request.len()) {
         let mut peer = server.connect();
         peer.write(&request[..cut]);

@@ -148,7 +148,7 @@ fn check_failed(server: &TestServer, events: &support::Events, bytes: &[u8], cod
     peer.write(bytes);
     peer.expect_close(code);
     peer.expect_fin();
-    // The server ignores everything after it (C6).
+    // The server ignores all input after the invalid frame (C6).
     let _ = peer.try_write(&masked(FIN | TEXT, b"too late"));
     let closed = events.closed();
     let cause = match code {
@@ -191,7 +191,7 @@ fn ws_f5_to_f15_broken_frames_are_1002() {
     ] {
         check_failed(&server, &events, &[bytes, text.clone()].concat(), 1002, name);
     }
-    // Two bytes are enough to detect this (F13).
+    // The first two bytes of a frame are enough to detect a reserved opcode (F13).
     check_failed(&server, &events, b"\x83\x80", 1002, "F13");
     assert!(events.rest().is_empty());
 }
@@ -224,7 +224,7 @@ fn ws_sec9_too_large_frames_and_messages_are_1009_before_their_payload() {
     assert_eq!(peer.recv_binary().len(), 1500, "just large enough");
     drop(peer);
     events.until_closed();
-    // Headers only.
+    // Send only the header of each frame that is too large: the server must not wait for the payload.
     check_failed(&server, &events, &masked(FIN | BINARY, &[7; 1001])[..8], 1009, "a frame");
     check_failed(&server, &events, b"\x82\xff\x7f\xff\xff\xff\xff\xff\xff\xff\0\0\0\0", 1009, "2^63 - 1");
     let second = masked(FIN | CONTINUATION, &[7; 501]);

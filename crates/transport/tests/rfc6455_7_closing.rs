@@ -95,7 +95,7 @@ fn messages_of_the_peer_are_delivered_until_it_answers() {
     let mut peer = server.open("/").rude();
     peer.send_text("close");
     peer.expect_close(4001);
-    // The test's own protocol state is closed, so write the frames directly.
+    // The peer's protocol state is closed and would refuse to send, so write the raw frames.
     peer.write(&masked(FIN | TEXT, b"I was not done"));
     peer.write(&masked(FIN | CLOSE, &close_payload(4001, "")));
     peer.expect_fin();
@@ -155,7 +155,7 @@ fn ws_c4_a_peer_with_unread_megabytes_under_way_still_sees_our_close() {
     peer.write(&bytes);
     peer.expect_close(1002);
     peer.expect_fin();
-    // When the worker opens another connection, it has finished that turn.
+    // Once the worker has opened another connection, it has finished the turn in which it sent the Close.
     let _other = server.open("/");
     // The server ignores this input, but still reads it: closing a socket with unread input would cause a reset.
     for _ in 0..100 {

@@ -96,7 +96,7 @@ fn ws_sec4_cb8_a_message_may_be_kept_from_compression() {
 #[test]
 fn a_broadcast_is_compressed_once_for_each_window_size() {
     let (server, events) = probe_server(options().with_deflate(TAKEOVER), |message, cx| {
-        // This is compressed with the connection's own context.
+        // The echo is compressed with the connection's own context.
         cx.send(message).expect("open");
     });
     let narrow = PLAIN.with_server_max_window_bits(10);
@@ -105,8 +105,8 @@ fn a_broadcast_is_compressed_once_for_each_window_size() {
     let ids: Vec<_> = peers.iter().map(|_| events.opened().id()).collect();
     for _ in 0..2 {
         for peer in &mut peers {
-            // With context takeover, this fills the connection's context. A shared frame must not refer to it, and
-            // messages after a shared frame must not, either.
+            // With context takeover, this echo fills the connection's compression context. Neither a shared frame nor
+            // the messages after it may refer to that context.
             peer.send_text(&long_text());
             assert_eq!(peer.recv_text(), long_text());
         }
@@ -128,7 +128,8 @@ fn a_broadcast_is_compressed_once_for_each_window_size() {
     assert_eq!(peers[6].inflated_messages(), 0);
 }
 
-/// With a copy for each receiver, the worker's buffer would fill, and the worker would write before the end of the turn.
+/// All receivers share one copy of a compressed broadcast. With a copy for each, the worker's write buffer would fill,
+/// and the worker would write before the end of the turn.
 #[test]
 fn compressed_broadcasts_of_a_turn_leave_in_one_write() {
     let (server, events) = probe_server(deflating(), silent);

@@ -344,7 +344,7 @@ fn ws_x9_borders_of_frames_and_data_have_nothing_to_do_with_each_other() {
         let long = "x".repeat(1 << 20);
         socket.send(&long);
         assert!(socket.recv_text().await == long);
-        // An unmasked frame is an error here, too (row F1).
+        // An unmasked frame is an error over HTTP/2, too (row F1).
         socket.write(vec![FIN | TEXT, 1, b'x']);
         assert_eq!(socket.recv_close().await, 1002);
     });
@@ -352,7 +352,8 @@ fn ws_x9_borders_of_frames_and_data_have_nothing_to_do_with_each_other() {
 
 #[test]
 fn ws_x10_after_the_closes_comes_the_end_of_the_stream() {
-    // The close timeout is long, because it would end the stream, too. The server must end it before.
+    // The server must end the stream right after the closing handshake. A long close timeout makes sure that the
+    // timeout does not end it instead.
     let (open, events) = probe(echo);
     let options = options().with_close_timeout(3 * PATIENCE);
     let server = TestServer::start(Server::new(config()).handler("/ws", options, open));
@@ -380,19 +381,19 @@ fn ws_x10_a_reset_is_a_lost_connection() {
         assert_eq!(closed.code.value(), 1006);
         assert!(matches!(closed.cause, Cause::Lost | Cause::Io(_)), "{closed:?}");
     }
-    // An END_STREAM without a Close has the same result.
+    // An END_STREAM without a Close also ends the WebSocket with 1006.
     client.headers(5, &GOOD);
     client.until(HEADERS, 5);
     client.send(DATA, END_STREAM, 5, &[]);
     assert_eq!(client.until(DATA, 5).flags, END_STREAM);
     assert_eq!(events.until_closed().code.value(), 1006);
-    // Also if a message comes directly before it.
+    // A message directly before the END_STREAM is still delivered, and the code is again 1006.
     client.headers(9, &GOOD);
     client.until(HEADERS, 9);
     client.send(DATA, END_STREAM, 9, &masked(FIN | TEXT, b"last words"));
     assert!(matches!(events.next(), Event::Opened(_)));
     assert_eq!((events.text().as_str(), events.until_closed().code.value()), ("last words", 1006));
-    // The end of the whole connection has the same result.
+    // The end of the whole HTTP/2 connection also ends the WebSocket with 1006.
     client.headers(11, &GOOD);
     client.until(HEADERS, 11);
     events.opened();
@@ -629,7 +630,7 @@ fn http2_rapid_resets_end_the_connection() {
     let (server, _events) = server();
     let mut client = Raw::connect(server.addr());
     client.until(SETTINGS, 0);
-    // Only the resets count that arrive before the server has taken their request, so it must not keep up.
+    // Block the worker at first, because a reset counts only if it arrives before the server has accepted its stream.
     let mut held = Some(support::hold(server.running().workers()));
     let gone = (0..10_000).any(|count| {
         held.take_if(|_| count == 300);
@@ -666,12 +667,13 @@ fn ws_x10_a_websocket_that_the_server_drops_gives_up_its_stream_without_a_window
     client.headers(1, &GOOD);
     client.until(HEADERS, 1);
     events.opened().close(CloseCode::NORMAL, "").expect("a worker");
-    // Twice the close timeout, and the time for the last writes.
+    // Wait for twice the close timeout, plus the 10 s that hyper's task gets for its last writes.
     clock.advance(Duration::from_secs(21));
     assert_eq!(client.until(RST_STREAM, 1).number(), CANCEL);
 }
 
-/// The answer to a PING waits behind the output before it, here for longer than its timeout.
+/// A peer can answer a PING only after it has read the output before it. In this test, that takes longer than the
+/// PING's timeout.
 #[test]
 fn http2_keep_alive_waits_for_a_peer_that_is_still_reading() {
     const BYTES: usize = 4 << 20;

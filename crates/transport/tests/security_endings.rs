@@ -81,7 +81,7 @@ struct Moment {
     reach: fn(&TestServer, &Receiver<Seen>) -> Peer,
     /// The expected cause if the peer resets the connection; `None` if the handler was never opened.
     by_reset: Option<fn(Cause) -> bool>,
-    /// The same if the peer only closes its socket.
+    /// The expected cause if the peer closes its socket without a reset.
     by_fin: Option<fn(Cause) -> bool>,
     code: u16,
 }
@@ -388,8 +388,8 @@ fn ws_sec6_half_open_peers_of_every_kind_hold_up_nobody() {
     drop(peers);
 }
 
-/// The same with TLS and HTTP/2: TLS sessions that never start or never send a complete request head, and HTTP/2
-/// connections that send only the preface.
+/// Half-open peers are also dropped with TLS and HTTP/2: TLS sessions that never start or never send a complete request
+/// head, and HTTP/2 connections that send only the preface.
 #[test]
 fn ws_sec6_half_open_peers_beneath_tls_and_http2_do_not_stay() {
     const ANY_PORT: std::net::SocketAddr =
@@ -487,7 +487,7 @@ fn ws_sec16_a_connection_ends_with_the_right_to_it() {
     let second = server.open("/ann");
     assert_eq!(server.connect().ask(&upgrade("/ann", server.addr(), "")).status, 429);
     let _another = server.open("/bob");
-    // Messages do not extend the time.
+    // Messages do not postpone the expiry of the token.
     let code = loop {
         assert!(passed < PATIENCE, "it is still open");
         clock.advance(expires_in / 10);

@@ -84,7 +84,7 @@ fn ws_sec12_nothing_is_smuggled_behind_a_request() {
     let good = upgrade("/", server.addr(), "");
     let refused = good.replacen("Sec-WebSocket-Version: 13", "Sec-WebSocket-Version: 12", 1);
     let statuses = |answer: &str| answer.matches("HTTP/1.1 ").count();
-    // Refused: the server does not answer the requests after it.
+    // After a refused request, the server answers no further request.
     for line in ["", "Content-Length: 5\r\n", "Transfer-Encoding: chunked\r\n"] {
         let first = refused.replacen("\r\n\r\n", &format!("\r\n{line}\r\n"), 1);
         let answer = answers(&server, [&first, "0\r\n\r\n", &good, &good].concat().as_bytes());
@@ -108,7 +108,7 @@ fn ws_sec12_nothing_is_smuggled_behind_a_request() {
         assert!(answer.starts_with("HTTP/1.1 400 "), "{lines:?}: {answer}");
     }
     assert!(events.rest().is_empty(), "no handler was made");
-    // Accepted: the server reads the second request as an invalid frame.
+    // After an accepted request, the server reads a second request as an invalid frame.
     let answer = answers(&server, [&good, &good[..]].concat().as_bytes());
     assert_eq!(statuses(&answer), 1, "{answer}");
     assert!(answer.starts_with("HTTP/1.1 101 ") && answer.contains(r"\x88"), "{answer}");

@@ -106,7 +106,8 @@ fn ws_sec7_a_million_pings_and_nothing_grows() {
         });
     };
     let ((), most) = most_held(flood);
-    // The write buffer of the worker, the output queue of one connection, and the thread that writes.
+    // The bound covers the worker's write buffer, the output queue of one connection, and the test's thread that
+    // writes.
     assert!(most < 1 << 20, "{most} bytes at most");
 }
 
@@ -121,13 +122,14 @@ fn ws_sec5_sec33_heads_without_end_cost_their_bytes() {
     let mut peers: Vec<_> = (0..PEERS).map(|_| server.connect()).collect();
     let ((), most) = most_held(|| {
         for peer in &mut peers {
-            // In pieces, so that the kept input grows with each.
+            // Send the head in pieces, so that the server's buffer for it must grow again and again.
             for piece in head.chunks(3000) {
                 peer.write(piece);
                 std::thread::yield_now();
             }
         }
-        // The server accepts connections in order, so this one is answered after it has read the others.
+        // The server accepts connections in order, so it answers this last connection only after it has read from all
+        // others.
         let mut last = server.open("/");
         last.send_text("seen");
         assert_eq!(last.recv_text(), "seen");
@@ -153,7 +155,7 @@ fn ws_sec21_sec33_messages_without_end_cost_twice_their_bytes() {
         last.send_text("seen");
         assert_eq!(last.recv_text(), "seen");
     });
-    // 100 KB for each, and up to twice that because a growing buffer doubles.
+    // Each peer has sent 100 KB, which may take twice as much memory because a growing buffer doubles.
     assert!(most < PEERS * 220_000 + (1 << 20), "{most} bytes at most");
 }
 
@@ -164,7 +166,8 @@ fn ws_sec10_sec33_peers_that_ask_and_never_read_cost_a_bounded_sum() {
     let _alone = alone();
     const PEERS: usize = 30;
     let config = config();
-    // The output at which the server stops reading, twice because a growing buffer doubles, and the input of one read.
+    // For each peer: the 64 KiB of output at which the server stops reading (twice, because a growing buffer doubles),
+    // plus the input of one read.
     let bound = (2 * (64 << 10)) + config.read_buffer_bytes;
     let server = TestServer::start(Server::new(config).handler("/", options(), |_| Ok(Echo)));
     let asking = masked(FIN | TEXT, &[b'?'; 1000]).repeat(100);
@@ -172,7 +175,7 @@ fn ws_sec10_sec33_peers_that_ask_and_never_read_cost_a_bounded_sum() {
     let ((), most) = most_held(|| {
         peers.iter().for_each(|peer| peer.stream.set_nonblocking(true).expect("an option"));
         let (mut written, mut before) = ([0; PEERS], None);
-        // Until the server has taken nothing from any peer for a while.
+        // Keep writing until the server has accepted nothing from any peer for 100 ms.
         while before.replace(written) != Some(written) {
             for (peer, written) in peers.iter_mut().zip(&mut written) {
                 while let Ok(count) = peer.stream.write(&asking[*written % asking.len()..]) {
@@ -290,7 +293,7 @@ fn ws_sec33_l11_l12_a_flood_of_connections_takes_no_more_than_its_share() {
                 let _ = stream.write_all(request.as_bytes());
                 held.push_back(stream);
             }
-            // Twice the limit of each address.
+            // Keep twice as many connections open as the limits of these addresses allow.
             if held.len() > addresses.len() * 2 * SHARE {
                 held.pop_front();
             }

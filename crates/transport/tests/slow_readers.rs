@@ -18,13 +18,13 @@ use crate::support::clock::Clock;
 use crate::support::wire::{self, AnyPeer};
 use crate::support::{Event, Events, TestServer, echo, options, probe};
 
-/// Much shorter than the time that the peer needs to read everything. It is also longer than any delay of a thread,
-/// because the system measures in real time since when a peer is silent.
+/// A timeout that is much shorter than the time that the peer needs to read everything. It must be longer than any
+/// delay of a thread, because the operating system measures a peer's silence in real time.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// How much a peer reads in that time.
+/// How many bytes a slow peer reads during one [`TIMEOUT`].
 const BYTES_PER_TIMEOUT: u32 = 2_000_000;
 const MESSAGE_BYTES: usize = 60_000;
-/// More than the system buffers.
+/// Enough messages to overfill the operating system's buffers.
 const MESSAGES: usize = 90;
 
 fn time_to_read(bytes: usize) -> Duration {
@@ -67,7 +67,8 @@ fn open(server: &TestServer) -> (AnyPeer, TcpStream) {
     (wire::open(Slowly(stream, server.pause_clock()), "/", "").rude(), speaker)
 }
 
-/// Windows does not tell what waits in a send buffer, so the buffer must be small. Under wine it would grow to megabytes.
+/// Uses a small send buffer on Windows, which does not report how much data waits in that buffer. Under Wine, the
+/// buffer would otherwise grow to megabytes.
 fn config() -> Config {
     crate::support::config().with_send_buffer_bytes(cfg!(windows).then_some(64 << 10))
 }

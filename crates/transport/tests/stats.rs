@@ -38,7 +38,7 @@ fn expect_stats(server: &TestServer, expected: &Stats) {
         clock.advance(Duration::from_millis(20));
         std::thread::sleep(Duration::from_millis(5));
     }
-    // The next connections need the permits.
+    // Wait until the old connections are gone, because they count against the limit for the next connections.
     eventually("it is gone", || server.running().connections() == 0);
 }
 
@@ -47,7 +47,7 @@ fn ws_cb43_figures_equal_what_happened() {
     let (open, _events) = probe(echo);
     let server = Server::new(config().with_max_connections(2)).handler("/", options(), open);
     let server = TestServer::start(server.handler("/refused", options(), refuse));
-    // Otherwise a delayed worker would count a slow turn.
+    // Pause the clock, so that a worker that is delayed on a busy machine counts no slow turn.
     let clock = server.pause_clock();
     let mut expected = Stats::default();
     // Send everything at once, so that the server handles it in one turn.
@@ -159,14 +159,14 @@ fn who_blocks_a_worker_is_named_in_real_time() {
     let mut expect = |callback: &str| {
         expected.push((callback.to_owned(), 1));
         expected.sort();
-        // Tasks are measured on the real clock, so a busy machine is enough to count one.
+        // Ignore slow tasks: they are measured on the real clock, so a busy machine can make any task slow.
         let turns = || server.running().stats().slow_turns.into_iter();
         let counted = || turns().filter(|(callback, _)| callback != "a task").collect::<Vec<_>>();
         clock.advance_until(callback, || counted() == expected);
     };
     for (text, callback) in [("message", "handle_message of the sleeper"), ("info", "handle_info of the sleeper")] {
         sleeper.send_text(text);
-        // The callbacks of other connections must not be named.
+        // The callback of another connection must not be reported as the slow one.
         bystander.send_text("hello");
         assert_eq!(bystander.recv_text(), "hello");
         expect(callback);

@@ -101,7 +101,7 @@ fn a_ping_follows_a_fragment_that_is_larger_than_the_output() {
     // The sockets take the first fragment at once, and the second one only when the peer reads.
     for (fragment_bytes, is_refused) in [(20_000, false), (32 << 20, true)] {
         let (refused, refusals) = channel();
-        // Only the refused Ping makes this connection congested.
+        // `congested_bytes` is so high that only the refused Ping can make this connection congested.
         let options = options().with_max_output(10_000, 1024).with_congested_bytes(64 << 20);
         let server = Server::new(config())
             .handler("/", options, move |_| Ok(PingBetween { fragment_bytes, refused: refused.clone() }));
@@ -150,7 +150,7 @@ fn a_stream_from_another_task_and_who_waits_for_it() {
         let mut other = socket.handle().stream(MessageKind::Text);
         assert_eq!(other.send("no").await, Err(SendError::MessageNotFinished), "one at a time");
         drop(other);
-        // A message that waits for the end of the stream does not block it.
+        // A message that waits for the end of the fragmented message must not block the remaining fragments.
         let mut waits = pin!(socket.send(Message::Text("behind")));
         assert!(waits.as_mut().poll(&mut TaskContext::from_waker(Waker::noop())).is_pending());
         stream.send(vec![b'2'; 100_000]).await.expect("open");
@@ -237,7 +237,7 @@ impl Handler for Streaming {
 
 #[test]
 fn a_handler_streams_from_its_callbacks() {
-    // With the second limit, sending fails with `NoRoom`.
+    // With the smaller limit for the output queue, `send_fragment` fails with `NoRoom`.
     for max_output_bytes in [1 << 20, 25_000] {
         let drained = Arc::new(AtomicUsize::new(0));
         let counting = drained.clone();
@@ -246,7 +246,8 @@ fn a_handler_streams_from_its_callbacks() {
         });
         let server = TestServer::start(server);
         let mut peer = server.open("/");
-        // A reader that is faster than the server would never let it stop. After this job, `handle_open` has returned.
+        // Wait until `handle_open` has returned before reading. With a fast reader, the handler might never have to
+        // wait for space.
         in_turn(&server, |_| ());
         assert_eq!(peer.recv_binary().len(), 1000 * PIECE.len());
         assert!(drained.load(Ordering::Relaxed) > 0, "it had to wait");

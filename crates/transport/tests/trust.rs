@@ -24,7 +24,7 @@ fn network(text: &str) -> Network {
     text.parse().expect(text)
 }
 
-/// The data that the mount gets with a request, and its handler later.
+/// The client's address, scheme and host, as a mount gets them with a request.
 #[derive(Debug, PartialEq, Eq)]
 struct Seen {
     address: Option<String>,

@@ -158,7 +158,7 @@ fn a_loop_that_does_not_receive_is_not_read_for() {
     let (server, sockets) = sockets(options());
     let mut peer = server.open("/");
     let mut socket = next(&sockets);
-    // Much more than the queue and the kernel buffer, so writing must stop.
+    // Try to write much more than the loop's queue and the kernel's buffers can hold, so that writing must stop.
     let message = masked(FIN | BINARY, &[7; 100_000]);
     peer.stream.set_write_timeout(Some(Duration::from_millis(300))).expect("a timeout");
     let mut written = 0;

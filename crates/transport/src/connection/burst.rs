@@ -37,7 +37,8 @@ impl ConnectionMut<'_> {
         let is_in_transfer = self.connection.stream.transfer().is_some();
         let Some(burst) = self.connection.output.burst_mut() else { return };
         burst.check_at = self.turn.deadlines.after(CHECK_INTERVAL);
-        // A long-poll client that still receives its last response cannot have taken more output.
+        // Skip the check while a long-poll client is still receiving its last response, because it cannot take more
+        // output in that time.
         let can_be_judged = burst.has_read || !is_in_transfer;
         if can_be_judged && !burst.check(queued_bytes) {
             self.close_as_too_slow();

@@ -1,5 +1,5 @@
-//! Ends a connection: by the closing handshake (RFC 6455 §7), after a failure, or because the socket has failed. The
-//! first cause counts: later ones do not replace it. The worker tells the handler.
+//! Ends a connection: by the closing handshake (RFC 6455 §7), after a failure, or because the socket has failed. Later
+//! causes do not replace the first cause. The worker reports the end to the handler.
 
 use std::io;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use crate::closed::{Cause, Closed};
 use crate::connection::{Connection, ConnectionMut, Phase};
 use crate::send_error::SendError;
 
-/// How long a shutdown waits for a peer to close its TCP connection, unless it still reads. Otherwise one silent peer
-/// would take the close timeout twice.
+/// How long a shutdown waits for a peer to close its TCP connection, unless the peer still reads. With the full close
+/// timeout here, a silent peer would delay the shutdown by two close timeouts.
 const SHUTDOWN_LINGER: Duration = Duration::from_secs(1);
 
 impl Connection {
@@ -22,7 +22,8 @@ impl Connection {
 
     /// Frees the input that was not delivered. All further input is ignored.
     fn discard_input(&mut self) {
-        // Only a failure makes the protocol give up a message. The peer does not get the Close for it.
+        // The protocol frees an incomplete message only when it fails, so make it fail. The resulting Close is
+        // discarded.
         self.protocol.fail(&ProtocolError::MessageTooBig { limit: 0 }, &mut Vec::new());
         (self.left_over, self.rest) = (false, Vec::new());
         if let Some(rare) = &mut self.rare {
@@ -42,12 +43,13 @@ impl Connection {
         let sent = self.sent_code();
         let has_failed =
             matches!(cause, Cause::Protocol | Cause::Encoding | Cause::TooBig | Cause::SlowConsumer | Cause::Panic);
-        // If the connection failed, the server's code says why.
+        // If the server has failed the connection, report the code of the server's Close instead of 1006.
         let code = sent.filter(|_| has_failed).unwrap_or(CloseCode::ABNORMAL);
         Closed { code, ..Closed::unanswered(cause, sent) }
     }
 
-    /// The end of a connection with the peer's Close. The server has sent one, too, before it or as the answer.
+    /// How the connection ended, if the peer has sent the Close `frame`. The server has also sent a Close, either first
+    /// or as the answer.
     pub(crate) fn answered(&self, frame: Option<CloseFrame>) -> Closed {
         let cause = self.closing.map_or(Cause::Peer, |(cause, _)| cause);
         let (code, reason) = match frame {
@@ -87,7 +89,7 @@ impl ConnectionMut<'_> {
         tracing::debug!(connection = %self.id(), %error, "the peer broke the protocol");
         self.turn.watcher.note_violation(self.index, error);
         self.write_corked(0, |connection, cork| connection.protocol.fail(error, cork));
-        // If the server has already sent a Close, the cause of that one stays.
+        // If the server has already sent a Close, the handler gets the cause of that earlier Close.
         let (cause, code) = (Cause::from(error), error.close_code());
         match code {
             CloseCode::TOO_BIG => self.note_limit("message_size"),
@@ -101,8 +103,8 @@ impl ConnectionMut<'_> {
         Closed { reason: error.to_string(), ..closed }
     }
 
-    /// The socket has failed, or the server does not wait for the peer any longer. The caller then removes the
-    /// connection.
+    /// Gives up the connection, because its socket has failed or the server does not wait for the peer any longer. The
+    /// caller must then remove the connection.
     pub(crate) fn lose(&mut self) {
         self.connection.phase = Phase::Lingering;
         self.connection.settle_waiting(Err(SendError::Closed));

@@ -1,6 +1,6 @@
-//! Detects peers that read too slowly, tells the handler when it can continue to send, and counts the messages that
-//! were dropped for them. Code that makes the handler wait must set `congested`: only then is `handle_drained` called
-//! later.
+//! Detects peers that read too slowly, notifies the handler when it can continue to send, and counts the messages that
+//! were dropped for slow peers. Code that makes the handler wait must set `congested`: only then is `handle_drained`
+//! called later.
 
 use std::time::Duration;
 
@@ -11,16 +11,16 @@ use crate::output::policy::Dropped;
 /// The minimum time between two reports of dropped messages while a connection stays congested.
 const DROP_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The maximum number of groups with their own count of dropped messages, per connection. Further groups only count in
-/// the total.
+/// The maximum number of message groups for which a connection counts dropped messages separately. The drops of further
+/// groups count only in the total.
 const MAX_MISSED_GROUPS: usize = 256;
 
-/// The free space in the output queue that a message about dropped messages needs.
+/// The free space that the output queue needs, so that the handler can send the peer a notice about dropped messages.
 const DROP_REPORT_BYTES: usize = 2 << 10;
 
 impl ConnectionMut<'_> {
-    /// Whether the peer reads too slowly. If much output is queued, this first tries to write it: output that was not
-    /// written yet is no congestion.
+    /// Whether the peer reads too slowly. If much output is queued, this first tries to write it, because only output
+    /// that the socket refuses counts as congestion.
     pub(crate) fn is_congested(&mut self) -> bool {
         let connection = &*self.connection;
         if !connection.congested && connection.output.len() > connection.options.congested_bytes {
@@ -54,8 +54,8 @@ impl ConnectionMut<'_> {
         self.turn.events.push_back(Event::Drained(id));
     }
 
-    /// Whether to report dropped messages although the connection is still congested. A group that sends faster than
-    /// the peer reads keeps it congested.
+    /// Whether to report dropped messages although the connection is still congested. The congestion may never end if a
+    /// group's messages arrive faster than the peer reads.
     fn reports_while_congested(&mut self) -> bool {
         let (connection, deadlines) = (&mut *self.connection, &self.turn.deadlines);
         let most = connection.options.congested_bytes / 2;
@@ -75,8 +75,8 @@ impl ConnectionMut<'_> {
         self.turn.watcher.tell(|observer| observer.handle_drop(id, messages));
     }
 
-    /// Counts dropped messages; the first of a connection counts as a limit that it has reached. For those of a group,
-    /// `handle_drained` is called once the peer reads again.
+    /// Counts dropped messages. The first drop on a connection is also reported as a reached limit. If the messages
+    /// belong to a group, `handle_drained` is called once the peer reads again.
     #[cold]
     pub(crate) fn count_dropped(&mut self, Dropped { group, messages }: Dropped) {
         self.note_drop(messages);
@@ -101,7 +101,8 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// A group with dropped messages and their number, if the output has space for a message about it.
+    /// Removes and returns a group and the number of its dropped messages. Returns `None` while the output has no space
+    /// for a notice about them.
     pub(crate) fn take_missed(&mut self) -> Option<(u32, u64)> {
         let connection = &mut *self.connection;
         connection.rare.as_ref()?.missed.first()?;

@@ -1,9 +1,10 @@
 //! The deadlines of a worker's connections, with a precision of one tick. Nothing here reads a clock:
 //! `xtask/tests/layering.rs` checks this.
 //!
-//! A connection has one deadline at a time; its phase decides what that means. Postponing a deadline only changes a
-//! field of the connection. When the old entry in this queue is due, the worker checks the field and adds an entry for
-//! the new time. So an entry may also belong to a connection that has another deadline now, or is gone.
+//! A connection has one deadline at a time; the connection's phase decides what the deadline means. Postponing a
+//! deadline only changes a field of the connection. When the old entry in this queue is due, the worker checks the
+//! field and adds an entry for the new time. So an entry may also belong to a connection that has another deadline now,
+//! or is gone.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -75,7 +76,7 @@ impl DeadlineQueue {
     }
 }
 
-/// The number of ticks that take at least `time`, wherever in a tick they begin.
+/// The number of ticks to wait so that at least `time` passes, even if the wait begins at the end of a tick.
 pub(crate) fn ticks(time: Duration) -> Tick {
     let ticks = (time.as_millis() as u64).div_ceil(TICK_MS) + 1;
     Tick::try_from(ticks).map_or(NEVER - 1, |ticks| ticks.min(NEVER - 1))

@@ -11,8 +11,8 @@ pub(crate) struct PoolId(u8);
 pub(crate) struct DeflatePools(Vec<DeflatePool>);
 
 impl DeflatePools {
-    /// Returns the pool for the options `config`. A worker has at most 256 pools. Further options use the last pool, so
-    /// their messages are compressed with other settings, such as the level.
+    /// Returns the pool for the options `config`. A worker has at most 256 pools. Beyond that, new options get the last
+    /// pool, and so that pool's settings, such as its compression level.
     pub(crate) fn find(&mut self, config: DeflateConfig) -> PoolId {
         let found = self.0.iter().position(|pool| *pool.config() == config);
         let index = found.unwrap_or_else(|| {

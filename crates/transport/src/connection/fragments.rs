@@ -1,10 +1,10 @@
 //! Sends a message in fragments, as they become available. The size of the message is not limited; its memory is
 //! limited by the output queue.
 //!
-//! Only control frames may be sent between the fragments (RFC 6455 §5.4). Messages that others send to the connection
-//! wait for the end of the message, with the same limits as the output queue. Messages of its own handler are refused,
-//! because the handler can check whether a message is unfinished. Fragments are not compressed: most large data is
-//! compressed already, and each such message would need a context of 400 KiB.
+//! Only control frames may be sent between the fragments (RFC 6455 §5.4). Messages that other senders pass to the
+//! connection wait for the end of the message, with the same limits as the output queue. Messages of the connection's
+//! own handler are refused, because the handler can check whether a message is unfinished. Fragments are not
+//! compressed: most large data is compressed already, and each such message would need a context of 400 KiB.
 
 use std::collections::VecDeque;
 
@@ -23,8 +23,8 @@ use crate::send_error::SendError;
 pub(crate) type FragmentSenderId = u64;
 pub(crate) const HANDLER: FragmentSenderId = 0;
 
-/// A message with fragments still to be sent, and the frames that wait for its end. It exists exactly while the
-/// connection's `is_streaming` is set, because most code checks only that.
+/// A message with fragments still to be sent, and the frames that wait for its end. This value must exist exactly while
+/// the connection's `is_streaming` is set, because most code checks only that flag.
 #[derive(Debug, Default)]
 pub(crate) struct UnfinishedMessage {
     by: FragmentSenderId,
@@ -121,7 +121,7 @@ impl ConnectionMut<'_> {
     #[cold]
     pub(crate) fn hold_back(&mut self, frame: &Bytes, sender: Sender<'_>) -> Result<(), SendError> {
         self.check_open()?;
-        // The limits of a group are known only during its broadcast, so those of the connection apply.
+        // A group's limits are available only during its broadcast, so a held frame uses the limits of the connection.
         let sender = match sender {
             Sender::Handler => Sender::Handler,
             Sender::Waiting => Sender::Waiting,

@@ -1,9 +1,9 @@
 //! The server's own Pings: whether a silent peer is still there, and its round-trip time (RFC 6455 §5.5.2).
 //!
-//! Whatever the peer sends moves the connection's deadline to interval plus timeout from now, so a message costs no
-//! more than with an idle timeout. The time of the last input is not stored: `Connection::heard` computes it from the
-//! deadline. When the deadline is over, the connection ends only if a Ping was due, its timeout is over, and the peer
-//! has neither sent anything nor read any queued data.
+//! Any input sets the connection's deadline to now + interval + timeout, so a message takes no more work than with a
+//! plain idle timeout. The time of the last input is not stored: `Connection::heard` computes it from the deadline.
+//! When the deadline is over, the connection ends only if a Ping was due, its timeout is over, and the peer has neither
+//! sent anything nor read any queued data.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,8 @@ use crate::options::keep_alive::KeepAlive;
 
 /// The payload of the server's Pings begins with this; a number follows.
 const PING_PREFIX: [u8; 2] = *b"ka";
-/// The last input and the next Ping must not fall into the same tick, because their order decides.
+/// The shortest interval between Pings. The last input and the next Ping must fall into different ticks, because their
+/// order shows whether the peer has answered.
 const MIN_INTERVAL: Tick = 2;
 const PAYLOAD_BYTES: usize = PING_PREFIX.len() + 4;
 
@@ -71,7 +72,8 @@ impl KeepAliveState {
         match self.ping_timeout_at(heard) {
             Some(at) if at <= now => Silence::TooLong { timeout: self.timeout },
             Some(at) => Silence::Until(at),
-            // The worker was busy for so long that it has not sent a Ping.
+            // The worker was too busy to send a Ping in time. Make the Ping due now, and give the peer the full
+            // timeout.
             None => {
                 self.ping_at = now;
                 Silence::Until(now.saturating_add(self.timeout))
@@ -84,7 +86,7 @@ impl KeepAliveState {
         if self.ping_at > now {
             return false;
         }
-        // The last Ping is not answered yet. The deadline decides.
+        // The last Ping is not answered yet, so send no other before its timeout is over.
         if let Some(at) = self.ping_timeout_at(heard) {
             self.ping_at = at.max(now).saturating_add(1);
             return false;
@@ -105,7 +107,8 @@ impl KeepAliveState {
         payload(self.pings)
     }
 
-    /// Whether a Pong answers the last of these Pings, not one of the application.
+    /// Whether the Pong with this payload answers the last keep-alive Ping, and not a Ping of the application. If so,
+    /// records the round-trip time.
     pub(crate) fn take_pong(&mut self, bytes: &[u8]) -> bool {
         let Some((ping, sent)) = self.unanswered else { return false };
         if bytes != payload(ping) {

@@ -1,12 +1,12 @@
-//! Keeps the memory of large messages for the next ones. The allocator would return it to the system after each
-//! message, and request every page again. A buffer still contains an old message, perhaps of another client: use only
-//! what was written into it since.
+//! Keeps the buffers of large messages for later messages. The allocator would return the memory to the system after
+//! each message, and then request every page again. A reused buffer still contains an old message, perhaps of another
+//! client, so read only the bytes that you have written into it.
 
 use std::time::{Duration, Instant};
 
 use crate::connection::deadlines::DeadlineQueue;
 
-/// How long a worker that keeps buffers sleeps at most.
+/// The longest sleep of a worker that keeps buffers. The worker must wake to free the unused ones.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Bytes that a worker keeps at most.
 const MAX_KEPT_BYTES: usize = 8 << 20;
@@ -46,7 +46,7 @@ impl LargeBuffers {
         }
     }
 
-    /// When an idle worker must wake, so that it gets to [`release_unused`](Self::release_unused).
+    /// When an idle worker must wake to call [`release_unused`](Self::release_unused).
     #[inline]
     pub(crate) fn next_check(&self, deadlines: &DeadlineQueue) -> Option<Instant> {
         (!self.buffers.is_empty()).then(|| deadlines.instant(deadlines.after(CHECK_INTERVAL)))

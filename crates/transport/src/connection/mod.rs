@@ -1,6 +1,6 @@
-//! One connection: its state, and the operations on it during a turn of its worker. It has no task, no timer and, while
-//! idle, no buffer. It does not know its handler; the worker calls that. Each idle connection takes the whole size of
-//! `Connection`, so state that only some need belongs in `RareState`.
+//! One connection: its state, and the operations on it during a turn of its worker. A connection has no task, no timer
+//! and, while idle, no buffer. It has no reference to its handler, which the worker calls. Each idle connection takes
+//! the whole size of `Connection`, so state that only some connections need belongs in `RareState`.
 
 pub(crate) mod burst;
 pub(crate) mod closing;
@@ -58,14 +58,14 @@ pub(crate) enum Phase {
     Lingering,
 }
 
-/// How much input a connection has had lately.
+/// How much input the recent reads of a connection have found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Volume {
     /// The last read has emptied the socket, and was not large.
     Small,
     /// The last read has left input in the socket.
     Medium,
-    /// A read was large, and no smaller one has emptied the socket since.
+    /// A read was large, and no smaller read has emptied the socket since.
     Bulk,
 }
 
@@ -85,11 +85,12 @@ pub(crate) struct Connection {
     pub(crate) pool: Option<PoolId>,
     /// A message is being sent in fragments. No other message may be sent between them.
     pub(crate) is_streaming: bool,
-    /// The connection is in the turn's flush list.
+    /// The connection is in the turn's `touched` list, so the worker writes its output at the end of the turn.
     pub(crate) touched: bool,
-    /// More than `congested_bytes` are queued, or messages were dropped. The handler is told when this is over.
+    /// More than `congested_bytes` are queued, or messages were dropped. The worker calls `handle_drained` when the
+    /// congestion ends.
     pub(crate) congested: bool,
-    /// `waiting` is not empty.
+    /// At least one sender waits for space in the output: `waiting` is not empty.
     pub(crate) is_waited_for: bool,
     /// The socket may have something to read.
     pub(crate) readable: bool,
@@ -101,11 +102,12 @@ pub(crate) struct Connection {
     pub(crate) left_over: bool,
     /// The server has sent a FIN.
     pub(crate) is_shut: bool,
-    /// The socket failed. The worker ends the connection after the current callback.
+    /// The socket has failed, or the server has given it up. The worker ends the connection after the current callback.
     pub(crate) lost: bool,
     /// The protocol returns messages in parts, because the handler wants fragments or unchecked text.
     pub(crate) takes_parts: bool,
-    /// The last message was large. Of the next one, only the beginning is read into the shared buffer.
+    /// The last message was large. The next read into the shared buffer is therefore short, so that the rest of another
+    /// large message can be read directly into its own memory.
     pub(crate) receives_large: bool,
     /// How often the size of a read has doubled; see `read_shared`.
     pub(crate) read_doublings: u8,
@@ -245,7 +247,8 @@ impl Connection {
         matches!(self.phase, Phase::Open | Phase::Closing) && !self.paused && (self.has_space() || self.must_read())
     }
 
-    /// Whether to read although much output is queued, because a POST of long polling cannot wait until it is sent.
+    /// Whether to read from the peer although much output is queued. Long polling needs this, because a client's POST
+    /// cannot wait until that output is sent.
     #[cold]
     fn must_read(&self) -> bool {
         self.options.reads_during_bursts && self.output.burst().is_some()
@@ -257,13 +260,14 @@ impl Connection {
         self.paused && (self.readable || self.left_over)
     }
 
-    /// The client's address: what a trusted proxy says, else the other end of the socket.
+    /// The client's address: the one from a trusted proxy, else that of the socket's peer.
     pub(crate) fn peer_addr(&self) -> Option<SocketAddr> {
         let named = self.rare.as_ref().and_then(|rare| rare.peer_addr);
         named.or_else(|| self.stream.peer_addr())
     }
 
-    /// Whether the socket accepts data, or only little output is queued. Messages that a group may drop do not count.
+    /// Whether the socket accepts data, or only little output is queued. Queued messages that belong to a group and may
+    /// be dropped do not count.
     pub(crate) fn has_space(&self) -> bool {
         if !self.output.is_blocked {
             return true;
@@ -278,13 +282,14 @@ impl Connection {
         self.is_waited_for = !self.waiting.is_empty();
     }
 
-    /// As [`wait`](Self::wait), for a caller that may give up waiting again and again.
+    /// As [`wait`](Self::wait), but first removes the senders that have stopped waiting, so that repeated calls do not
+    /// grow the list.
     pub(crate) fn wait_instead_of_cancelled(&mut self, notifier: SpaceNotifier) {
         self.waiting.retain(|other| !other.is_closed());
         self.wait([notifier]);
     }
 
-    /// Tells all waiting senders that there is space, or that the connection is closed.
+    /// Sends `result` to all waiting senders: there is space, or the connection is closed.
     pub(crate) fn settle_waiting(&mut self, result: Result<(), SendError>) {
         self.is_waited_for = false;
         for waiting in self.waiting.drain(..) {

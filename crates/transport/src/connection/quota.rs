@@ -11,7 +11,8 @@ use parking_lot::{Mutex, MutexGuard};
 use wingbeat_base::LogThrottle;
 use wingbeat_base::address::{is_private, key_of};
 
-/// The number of maps for addresses. With several, workers seldom wait for each other's lock.
+/// The number of maps that count connections by address. Each map has its own lock, so workers seldom wait for each
+/// other.
 const SHARDS: usize = 16;
 
 /// Counts connections against [`Config::max_connections`](crate::Config::max_connections), and those of each address
@@ -35,7 +36,7 @@ pub(crate) enum QuotaExceeded {
     Address,
 }
 
-/// Counts one connection until it is dropped. It is only one pointer, to save memory.
+/// Counts one connection towards the limits until the permit is dropped. A permit is only one pointer, to save memory.
 #[derive(Debug)]
 pub(crate) struct ConnectionPermit(Arc<Group>);
 
@@ -88,7 +89,7 @@ impl ConnectionQuota {
             })
     }
 
-    /// Returns a permit that counts for no address. A refusal is not logged.
+    /// Returns a permit that counts only towards the server's total, not for an address. A refusal is not logged.
     pub(crate) fn try_take(&self) -> Option<ConnectionPermit> {
         if self.taken.fetch_add(1, Ordering::Relaxed) < self.most {
             return Some(ConnectionPermit(self.uncounted.clone()));
@@ -135,14 +136,14 @@ impl ConnectionQuota {
         }
         counted.connections += 1;
         let group = counted.group.clone();
-        // The old permit locks a shard when it is dropped, perhaps this one.
+        // Unlock before the old permit is dropped: its `drop` locks a shard, perhaps the same one.
         drop(shard);
         self.taken.fetch_add(1, Ordering::Relaxed);
         *permit = ConnectionPermit(group);
         true
     }
 
-    /// Names the limit in the log, at most once a second.
+    /// Logs which limit has refused a connection, at most once a second.
     #[cold]
     fn log_refusal(&self, limit: &'static str, peer: Option<IpAddr>) {
         if let Some(unsaid) = self.log.admit() {
@@ -166,7 +167,7 @@ impl Drop for ConnectionPermit {
             && let Entry::Occupied(mut counted) = addresses.shard(*key).entry(*key)
         {
             counted.get_mut().connections -= 1;
-            // Otherwise the map would grow with each new address.
+            // Remove an address without connections, or the map would grow with each new address.
             if counted.get().connections == 0 {
                 counted.remove();
             }

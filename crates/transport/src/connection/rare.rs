@@ -1,5 +1,5 @@
-//! State that only some connections need. It is behind one pointer, and allocated on first use. Its memory is freed
-//! when `RareState::is_empty` returns `true`, so that must check each field whose value has to last.
+//! State that only some connections need. It is behind one pointer, and allocated on first use. The state is freed when
+//! `RareState::is_empty` returns `true`, so that method must check every field whose value must not be lost.
 
 use std::net::SocketAddr;
 
@@ -18,13 +18,14 @@ pub(crate) struct RareState {
     pub(crate) keep_alive: Option<KeepAliveState>,
     /// When the message that is arriving must be complete.
     pub(crate) message_by: Option<Tick>,
-    /// Counts the input that the connection keeps. It also exists while only the handler has claims.
+    /// Counts the connection's buffered input in the server's budget. The claim also exists while only the handler's
+    /// claims have memory.
     pub(crate) input: Option<Claim>,
     /// How much the peer may still send.
     pub(crate) meter: Option<RateMeter>,
     /// The number of dropped messages.
     pub(crate) dropped: u64,
-    /// Dropped messages by group, since the handler last asked for the group.
+    /// Pairs of a group and the number of its dropped messages that the handler has not fetched with `take_missed` yet.
     pub(crate) missed: Vec<(u32, u64)>,
     /// The earliest time to report dropped messages while the connection stays congested.
     pub(crate) report_drops_at: Tick,
@@ -32,12 +33,13 @@ pub(crate) struct RareState {
     pub(crate) subprotocol: Option<Box<str>>,
     /// The message that is being sent in fragments, while there is one.
     pub(crate) unfinished: Option<UnfinishedMessage>,
-    /// The fragments so far of the message that is arriving, if text is not checked.
+    /// The fragments received so far of an incomplete message. Used only if the options turn off the UTF-8 check of
+    /// text.
     pub(crate) gathered: Vec<u8>,
     /// The client's address, if a trusted proxy has named it.
     pub(crate) peer_addr: Option<SocketAddr>,
-    /// How many bytes the peer had acknowledged when this was last checked. This field alone does not keep the memory
-    /// allocated.
+    /// How many bytes the peer had acknowledged at the last check. `is_empty` ignores this field, so the value may be
+    /// lost.
     pub(crate) acknowledged: Option<u64>,
     /// When the server drops a closing connection, even if the peer still reads.
     pub(crate) delivered_by: Option<Tick>,

@@ -1,14 +1,14 @@
 //! Limits how many messages and bytes a peer may send, with token buckets. Only connections whose options have a rate
-//! limit use this. The application can pause reading, too. If it does so during a pause for the rate limit, this is
-//! recorded here, so that the end of one pause does not end the other.
+//! limit use this module. The application can pause reading, too. If it does so during a pause for the rate limit, the
+//! meter records that, so that the end of one pause does not end the other.
 
 use wingbeat_base::bucket::{Bucket, Refill};
 
 use crate::connection::deadlines::{TICKS_PER_SECOND, Tick};
 use crate::options::rate_limit::{Allowance, RateLimit, RateLimitAction};
 
-/// A token bucket that fills by the tick. Its unit of time is the `per_second`th part of a tick, so that a token takes a
-/// whole number of units at any rate.
+/// A token bucket that is refilled once per tick. It counts time in units of one tick divided by `per_second`, so that
+/// a token takes a whole number of units at any rate.
 #[derive(Clone, Copy, Debug)]
 struct TickBucket {
     bucket: Bucket,
@@ -21,8 +21,8 @@ impl TickBucket {
         Self { bucket: Bucket::default(), allowance }
     }
 
-    /// Removes tokens, also more than there are, because input is counted after it was received. The peer then has to
-    /// wait longer.
+    /// Removes `count` tokens, even if the bucket has fewer, because input is counted after it was received. The peer
+    /// then has to wait longer.
     fn take(&mut self, count: usize, now: Tick) {
         self.bucket.charge(self.refill(), count, u64::from(now) * self.units_per_tick());
     }
@@ -58,7 +58,7 @@ pub(crate) struct RateMeter {
     messages: TickBucket,
     bytes: TickBucket,
     action: RateLimitAction,
-    /// When the last message was judged. Input counts as received at this time.
+    /// The tick in which the limit was last checked for a message. Input counts as received in that tick.
     judged: Tick,
     /// The end of the pause for the rate limit; `None` if there is no such pause.
     pub(crate) paused_until: Option<Tick>,

@@ -6,13 +6,12 @@ use crate::connection::timers::End;
 use crate::connection::{ConnectionMut, Phase, Volume};
 use crate::system::Input;
 
-/// The size of the first read after a large message, because another one may follow. It is enough for the protocol to
-/// provide memory for the rest of the message, which then does not go through the shared buffer. The protocol does this
-/// only after it has received 64 KiB.
+/// The size of the first read after a large message, because another large message may follow. After 64 KiB of a
+/// message, the protocol provides memory for the rest, which then bypasses the shared buffer.
 const FIRST_READ_BYTES: usize = 72 << 10;
 
-/// The size of a connection's first read. It doubles with each read that fills it, and starts again when reading is
-/// paused. So the input that a connection has to keep during a pause is hardly more than it has handled before.
+/// The size of a connection's first read. The size doubles after each full read, and returns to this value when reading
+/// is paused. So during a pause, a connection keeps hardly more input than it has handled before.
 const SMALL_READ_BYTES: usize = 16 << 10;
 
 /// The size from which a read counts as [`Volume::Bulk`].
@@ -22,7 +21,7 @@ impl ConnectionMut<'_> {
     /// If a large message is arriving, reads its rest directly into its own memory.
     pub(crate) fn read_payload(&mut self) -> Option<io::Result<Input>> {
         let connection = &mut *self.connection;
-        // Observers, fragments and rate limits need all input in the shared buffer.
+        // With an observer, delivery in fragments or a rate limit, all input must pass through the shared buffer.
         if !connection.protocol.is_receiving() || connection.is_metered() || self.turn.watcher.is_on() {
             return None;
         }
@@ -40,7 +39,8 @@ impl ConnectionMut<'_> {
         rest.copy_from_slice(&connection.rest);
         let allowed = SMALL_READ_BYTES << connection.read_doublings;
         let most = if std::mem::take(&mut connection.receives_large) { FIRST_READ_BYTES } else { allowed };
-        // The worker reads a connection with little input before all others, so that read must be short.
+        // The worker reads connections with little input before all others, so limit this read to keep the others from
+        // waiting long.
         let most = if connection.volume == Volume::Small { most.min(FIRST_READ_BYTES) } else { most };
         let most = most.min(space.len());
         let input = connection.stream.read(&mut space[..most])?;
@@ -63,7 +63,8 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Keeps the input that cannot be decoded yet. Returns whether its memory may have to be counted anew.
+    /// Keeps the input that cannot be decoded yet. Returns whether the caller must update the connection's count in the
+    /// input budget.
     pub(crate) fn keep_input(&mut self, rest: &[u8]) -> bool {
         self.keep_rest(rest);
         if self.connection.protocol.is_receiving() || self.connection.rare.is_some() {
@@ -73,8 +74,8 @@ impl ConnectionMut<'_> {
         self.connection.left_over
     }
 
-    /// Keeps the input that could not be decoded yet. Only if reading is paused, this is more than an incomplete head
-    /// or frame.
+    /// Keeps the input that could not be decoded yet. Unless reading is paused, that is at most an incomplete head or
+    /// frame.
     fn keep_rest(&mut self, rest: &[u8]) {
         let connection = &mut *self.connection;
         connection.left_over = !rest.is_empty() && !connection.may_read();

@@ -17,11 +17,11 @@ use crate::send_error::SendError;
 /// The maximum payload of a control frame, in bytes (RFC 6455 §5.5).
 pub(crate) const MAX_CONTROL_BYTES: usize = 125;
 
-/// Payloads of at least this size are usually not copied into the cork.
+/// Payloads of at least this size are usually not copied into the cork, the turn's shared write buffer.
 const LARGE_BYTES: usize = 64 << 10;
 
-/// The ranges of the cork with the frames of a message that is sent to many connections; `None` until a frame is copied
-/// there. They are valid only until the cork is cleared, so do not keep them beyond one broadcast.
+/// Where the frames of a broadcast are in the cork, the turn's shared write buffer; `None` until a frame is copied
+/// there. The ranges are valid only until the cork is cleared, so do not keep them beyond one broadcast.
 #[derive(Default)]
 pub(crate) struct Corked {
     plain: Option<Range<u32>>,
@@ -30,24 +30,24 @@ pub(crate) struct Corked {
     bits: u8,
 }
 
-/// The sender of a message, which selects the policy for a peer that does not read. This type fits into two registers;
-/// a larger one costs instructions for each member of a broadcast.
+/// The sender of a message, which selects the policy for a peer that does not read. Keep this type within two
+/// registers: a larger type costs extra instructions for each receiver of a broadcast.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Sender<'a> {
     /// The connection's own handler, or a task that replies for it.
     Handler,
     /// A task that waits for space before it sends again.
     Waiting,
-    /// A group with its own limits.
+    /// The message belongs to a group, which has its own limits for queued messages.
     Group(&'a Group<'a>),
     /// Any other sender.
     Other,
 }
 
-/// The group of a message at one connection.
+/// The group that a message belongs to on one connection. The queued messages of a group share their limits.
 pub(crate) struct Group<'a> {
     pub(crate) number: u32,
-    /// Asks the application for the limits, so it is called only if they are needed.
+    /// Gets the group's limits from the application. Call it only if the limits are needed.
     pub(crate) shedding: &'a dyn Fn() -> Shedding,
 }
 
@@ -83,7 +83,8 @@ impl ConnectionMut<'_> {
         sender: Sender<'_>,
         corked: &mut Corked,
     ) -> Result<(), SendError> {
-        // A broadcast mostly consists of this case: an earlier receiver has put a small frame into the cork.
+        // The usual case in a broadcast: the frame is small, and was already copied into the cork buffer for an earlier
+        // receiver.
         let bytes = message.as_frame().len();
         if let Some(range) = &corked.plain
             && self.connection.pool.is_none()
@@ -110,8 +111,8 @@ impl ConnectionMut<'_> {
         if std::mem::replace(&mut corked.bits, bits) != bits {
             corked.deflated = None;
         }
-        // This frame does not refer to earlier messages, and after the reset later messages do not refer to it. So it
-        // can be dropped.
+        // This compressed frame does not refer to earlier messages. After the reset of the compressor below, later
+        // messages do not refer to it either. So the output queue may drop the frame.
         self.send_frame(frame, sender, &mut corked.deflated)?;
         self.connection.protocol.reset_deflater();
         Ok(())
@@ -142,8 +143,9 @@ impl ConnectionMut<'_> {
         Ok(())
     }
 
-    /// Adds a frame to the output, as a copy in the cork or as a reference. A copy in the cork takes no memory of the
-    /// connection. A reference takes less memory if the socket does not accept the frame, and can still be dropped.
+    /// Adds a frame to the output, either as a copy in the cork (the turn's shared write buffer) or as a reference. A
+    /// copy takes no memory of the connection. A reference takes less memory if the socket does not accept the frame,
+    /// and can still be dropped.
     #[inline]
     pub(crate) fn send_frame(
         &mut self,
@@ -213,7 +215,8 @@ impl ConnectionMut<'_> {
             return Err(SendError::MessageNotFinished);
         }
         let (output, limits) = (&self.connection.output, self.connection.output_limits());
-        // With a blocked socket, a write only moves the output out of the cork, and notes congestion.
+        // Try a write first. If the socket is blocked, a write only moves the output from the cork buffer to the
+        // backlog and notes congestion. So skip it then, if the message fits or belongs to a group.
         if !output.is_blocked || !(matches!(sender, Sender::Group(_)) || output.fits(bytes, limits)) {
             self.write();
             self.check_open()?;
@@ -280,7 +283,7 @@ impl ConnectionMut<'_> {
         Ok(())
     }
 
-    /// Sends a large message after the queued output, without a copy of what the socket accepts.
+    /// Sends a large message after the queued output. Only the part that the socket does not accept is copied.
     #[cold]
     fn send_large(&mut self, opcode: Opcode, payload: &[u8]) {
         self.write();

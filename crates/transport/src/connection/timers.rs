@@ -17,7 +17,7 @@ use crate::connection::{Connection, ConnectionMut, Phase};
 /// How the worker has to end a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
-    /// Tell the handler. The output is still written.
+    /// Call the handler's `handle_close`. The queued output is still written.
     Finish,
     /// Drop the socket.
     Lose,
@@ -32,14 +32,14 @@ impl Connection {
         }
     }
 
-    /// The tick in which the peer last sent something. This is valid only with Pings, where the deadline is counted
-    /// from it.
+    /// The tick in which the peer last sent something, computed from the deadline. Valid only on a connection with
+    /// keep-alive Pings.
     fn heard(&self) -> Tick {
         self.deadline.saturating_sub(self.idle_ticks)
     }
 }
 
-/// The deadline of the connection, and that of its other timers.
+/// Methods for the connection's deadline and its other timers.
 impl ConnectionMut<'_> {
     pub(crate) fn set_deadline(&mut self, at: Tick) {
         self.connection.deadline = at;
@@ -57,7 +57,7 @@ impl ConnectionMut<'_> {
     /// Sets how long the peer may be silent, counted from now.
     pub(crate) fn set_idle_ticks(&mut self, idle_ticks: Tick) {
         self.connection.idle_ticks = idle_ticks;
-        // Any other phase has a deadline of its own.
+        // The idle timeout applies only to an open connection. Each other phase has its own deadline.
         if self.connection.phase == Phase::Open {
             let now = self.turn.deadlines.now;
             self.set_deadline(if idle_ticks == NEVER { NEVER } else { now.saturating_add(idle_ticks) });
@@ -101,7 +101,7 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Handles the end of a connection's deadline after the handshake.
+    /// Handles an expired deadline of a connection whose opening handshake is done.
     pub(crate) fn handle_deadline(&mut self) -> Option<End> {
         match self.connection.phase {
             Phase::Open if self.connection.keep_alive().is_some() => self.handle_silence(),
@@ -114,19 +114,19 @@ impl ConnectionMut<'_> {
     }
 }
 
-/// Silence of the peer.
+/// Methods that handle a silent peer.
 impl ConnectionMut<'_> {
     /// The peer was silent for the idle timeout.
     fn handle_idleness(&mut self) {
         let idle_ticks = self.connection.idle_ticks;
-        // The application has paused reading, or the peer still reads queued data.
+        // Restart the idle timeout if the application has paused reading, or if the peer still reads queued data.
         if self.connection.is_kept_waiting() || self.takes_output(idle_ticks) {
             return self.set_deadline(self.turn.deadlines.now.saturating_add(idle_ticks));
         }
         self.close(Cause::Idle, self.connection.options.idle_close, "");
     }
 
-    /// The peer has sent nothing for interval plus timeout.
+    /// Handles a peer that has sent nothing for the keep-alive interval plus its timeout.
     #[cold]
     fn handle_silence(&mut self) -> Option<End> {
         let now = self.turn.deadlines.now;
@@ -144,14 +144,15 @@ impl ConnectionMut<'_> {
             self.set_deadline(now.saturating_add(idle_ticks));
             return None;
         }
-        // The peer will not answer the Close.
+        // A peer that ignores Pings will not answer a Close either, so the connection ends without waiting for that
+        // answer.
         tracing::debug!(connection = ?self.id(), "the peer does not answer pings");
         self.close(Cause::Idle, self.connection.options.idle_close, "no answer to a ping");
         Some(End::Finish)
     }
 
-    /// Sends a Ping if it is due, unless the socket is full: whether the peer reads the queued data then shows that it
-    /// is alive.
+    /// Sends a Ping if one is due, unless the socket is full. In that case, the peer shows that it is alive by reading
+    /// the queued data.
     fn ping_if_due(&mut self) {
         let (heard, now) = (self.connection.heard(), self.turn.deadlines.now);
         let is_blocked = self.connection.output.is_blocked;
@@ -177,14 +178,15 @@ impl ConnectionMut<'_> {
             return false;
         }
         if delivery.waiting == 0 {
-            // The rest has arrived since the last call, and the peer may still have to read it from its own buffer.
+            // The peer has acknowledged all output. If the last part arrived since the previous call, the peer may
+            // still be reading it from its own buffer, so it counts as reading once more.
             return connection.rare.as_mut().is_some_and(|rare| rare.acknowledged.take().is_some());
         }
         connection.rare_mut().acknowledged.replace(delivery.acknowledged) != Some(delivery.acknowledged)
     }
 }
 
-/// The end of the closing handshake.
+/// Methods for the timeout of the closing handshake.
 impl ConnectionMut<'_> {
     /// The peer has not answered the server's Close in time, or not closed the TCP connection after it. While it still
     /// reads earlier data, it may not have seen the Close.
@@ -211,7 +213,7 @@ impl ConnectionMut<'_> {
     }
 }
 
-/// How much and how slowly the peer may send.
+/// Methods for the rate limit and the message timeout.
 impl ConnectionMut<'_> {
     /// Call this after input was decoded. It starts the timeout of an incomplete message, or ends it.
     #[cold]
@@ -240,7 +242,7 @@ impl ConnectionMut<'_> {
         if *by > self.turn.deadlines.now {
             return;
         }
-        // The server does not read now, so the peer is not to blame.
+        // The server is not reading now, so the delay is not the peer's fault. Start the message timeout again.
         if let Some(timeout) = timeout.filter(|_| !receives_messages) {
             *by = self.turn.deadlines.after(timeout);
             return;

@@ -1,6 +1,6 @@
-//! The state that all connections of a worker share. It is separate from the connections, so that one of them can be
-//! borrowed together with it. The lists of numbers are indices in the slab: when one is used, its connection may be
-//! gone, or another may have its place.
+//! The state that all connections of a worker share. It is separate from the connections, so that code can borrow it
+//! together with one connection. Its lists name connections by their index in the slab. By the time an index is used,
+//! its connection may be gone, or a new connection may have the index.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,17 +19,17 @@ use crate::output::store::Store;
 
 pub(crate) struct TurnState {
     pub(crate) worker: WorkerId,
-    /// The buffer for everything that is sent in this turn, back to back. Outputs refer to ranges of it until they are
-    /// written.
+    /// The write buffer that all connections share. It holds everything that is sent in this turn, back to back. Each
+    /// connection's output refers to ranges of it until the output is written.
     pub(crate) cork: Vec<u8>,
-    /// What the current callback has sent to its own connection.
+    /// The messages that the current callback has sent to its own connection.
     pub(crate) answers: Answers,
     /// The output that sockets have not accepted, and how much memory it may take.
     pub(crate) store: Store,
     pub(crate) budget_bytes: usize,
     /// Connections with output that this turn has not written yet.
     pub(crate) touched: VecDeque<u32>,
-    /// Connections with a large write that waits for a later turn. Their output does not refer to the cork.
+    /// Connections with a large write that waits for a later turn. Their output is in `store`, not in `cork`.
     pub(crate) postponed: VecDeque<u32>,
     /// Large writes are postponed once the worker has sent this many bytes in all.
     postpones_from: u64,
@@ -41,7 +41,8 @@ pub(crate) struct TurnState {
     pub(crate) pools: DeflatePools,
     pub(crate) large_buffers: LargeBuffers,
     pub(crate) stats: Stats,
-    /// Connections whose socket has refused data. Some are listed twice, or accept data again.
+    /// Connections whose socket has refused data. The list may contain duplicates, and connections whose socket accepts
+    /// data again.
     pub(crate) stalled: Vec<u32>,
     pub(crate) reached_limits: Vec<ReachedLimit>,
     pub(crate) watcher: Watcher,
@@ -51,16 +52,16 @@ pub(crate) struct TurnState {
     pub(crate) drop_listener: Option<Box<dyn Fn(u64)>>,
 }
 
-/// How many bytes a worker writes in a row before small writes go first. Large writes to thousands of connections take
-/// seconds.
+/// How many bytes a worker may write before it postpones large writes in favour of small ones. Without this limit,
+/// large writes to thousands of connections would take seconds.
 const ALLOWANCE_BYTES: u64 = 4 << 20;
 
 /// What the worker has to do for a connection after the current callback.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Event {
-    /// The connection is no longer congested.
+    /// Call `handle_drained`: the connection is no longer congested, or has dropped messages to report.
     Drained(ConnectionId),
-    /// The socket failed.
+    /// End the connection: its socket has failed, or the server has given it up.
     Lost(ConnectionId),
 }
 
@@ -101,14 +102,14 @@ impl TurnState {
         self.postpones_from = self.stats.bytes_sent + ALLOWANCE_BYTES;
     }
 
-    /// Whether large writes wait. They do not if the budget is short, because their output could make the worker drop
-    /// slow peers.
+    /// Whether the worker postpones large writes now. It does not while more than half of its output budget is used,
+    /// because the postponed output could make it drop slow peers.
     #[inline]
     pub(crate) fn postpones_writes(&self) -> bool {
         self.stats.bytes_sent >= self.postpones_from && self.store.used_bytes() <= self.budget_bytes / 2
     }
 
-    /// Call this only when no output refers to the cork.
+    /// Empties the shared write buffer. Call this only when no connection's output refers to that buffer.
     #[inline]
     pub(crate) fn clear_cork(&mut self) {
         self.cork.clear();

@@ -1,5 +1,5 @@
-//! Writes the output of a connection. What is sent to it in one turn usually leaves in one write, at the end of the
-//! turn. If the socket fails, the connection is only marked, because a callback may be using it: the worker removes it
+//! Writes the output of a connection. All messages of one turn usually leave in one write, at the end of the turn. If
+//! the socket fails, the connection is only marked as lost, because a callback may be using it: the worker removes it
 //! after the callback.
 
 use std::io;
@@ -23,7 +23,7 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Adds what `write` appends to the cork to the output, as `messages` messages.
+    /// Calls `write` to append frames to the cork buffer, and adds these frames to the output, as `messages` messages.
     #[inline]
     pub(crate) fn write_corked(&mut self, messages: u32, write: impl FnOnce(&mut Connection, &mut Vec<u8>)) {
         let start = self.turn.cork.len();
@@ -31,7 +31,8 @@ impl ConnectionMut<'_> {
         self.take_corked(start, messages);
     }
 
-    /// Adds the cork from `start` on to the output, as `messages` messages. Control frames count as none.
+    /// Adds the bytes of the cork buffer from `start` on to the output, as `messages` messages. Control frames do not
+    /// count as messages.
     #[inline]
     pub(crate) fn take_corked(&mut self, start: usize, messages: u32) {
         let end = self.turn.cork.len();
@@ -41,12 +42,13 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// Call this before delivering a run of messages to the handler. All earlier answers must already be in an output.
+    /// Starts to collect the answers that the handler sends to its own connection. Call this before delivering a run of
+    /// messages. All earlier answers must already be in an output.
     #[inline]
     pub(crate) fn begin_answers(&mut self) {
         let connection = &*self.connection;
-        // With a rate limit, messages are delivered one by one: without space for answers, a run ends after each
-        // message.
+        // With a rate limit, messages must be delivered one by one. A limit of 0 for the answers achieves that: the
+        // delivery then stops after each message.
         let is_free = connection.phase == Phase::Open
             && !(connection.output.is_blocked | connection.is_streaming)
             && connection.pool.is_none()
@@ -55,8 +57,8 @@ impl ConnectionMut<'_> {
         self.turn.answers.begin(limit.saturating_sub(connection.output.len()), &self.turn.cork);
     }
 
-    /// Ends the run. If answers contain payloads from `input`, which is about to change, they are written now, else at
-    /// the end of the turn.
+    /// Stops collecting the handler's answers. If they refer to payloads in `input`, which is about to change, they are
+    /// written now, else at the end of the turn.
     #[inline]
     pub(crate) fn end_answers(&mut self, input: &[u8]) {
         if self.turn.answers.have_lent() {
@@ -147,7 +149,8 @@ impl ConnectionMut<'_> {
         let connection = &mut *self.connection;
         if connection.output.is_blocked {
             connection.output.copy_from_cork(&self.turn.cork, &mut self.turn.store);
-            // TLS can take a whole write and then block, so the queue may begin only here.
+            // A TLS stream can accept a whole write and be blocked afterwards. Its backlog then begins only now, so
+            // record the tick.
             connection.output.note_blocked(0, self.turn.deadlines.now, connection.options.output_limits());
             return self.note_congestion();
         }
@@ -159,7 +162,7 @@ impl ConnectionMut<'_> {
         self.after_write();
     }
 
-    /// Writes the output, and tells the observer what the socket has accepted.
+    /// Writes the output, and reports to the observer the frames that the socket has accepted.
     #[cold]
     fn write_watched(&mut self) {
         let output = &self.connection.output;
@@ -188,7 +191,7 @@ impl ConnectionMut<'_> {
         if self.connection.lost { 0 } else { offered.saturating_sub(self.connection.output.len()) }
     }
 
-    /// Handles the result of a write. Before it, `bytes` and `messages` were queued.
+    /// Handles the result of a write. `bytes` and `messages` are the size of the output queue before the write.
     #[inline]
     pub(crate) fn note_written(&mut self, written: io::Result<Written>, bytes: usize, messages: usize) {
         match written {
@@ -243,11 +246,11 @@ impl ConnectionMut<'_> {
     pub(crate) fn mark_lost(&mut self) {
         let connection = &mut *self.connection;
         connection.output = Output::default();
-        // Tell waiting senders now, before the empty output counts as space.
+        // Fail the waiting senders now. Later they would get `Ok`, because the emptied output has space.
         connection.settle_waiting(Err(SendError::Closed));
         if !connection.lost {
             connection.lost = true;
-            // The current callback may send in a loop. It gets `SendError::Closed` from now on.
+            // Leave the open phase, so that a callback that sends in a loop gets `SendError::Closed` and stops.
             if connection.phase == Phase::Open {
                 connection.phase = Phase::Closing;
             }
@@ -265,7 +268,8 @@ impl ConnectionMut<'_> {
         }
     }
 
-    /// A polled stream is ready. It does not report whether for reading or for writing.
+    /// Handles the wake-up of a polled stream. A waker does not show the direction, so this tries both writing and
+    /// reading.
     pub(crate) fn handle_wake(&mut self) {
         let connection = &mut *self.connection;
         connection.readable = true;
@@ -279,8 +283,8 @@ impl ConnectionMut<'_> {
         self.read_again();
     }
 
-    /// Whether a socket that was full, or whose write is postponed, accepts some output now. The system itself reports
-    /// that only when the socket has much space.
+    /// Tries a write to a socket that was full, or whose write is postponed. Returns whether the socket has accepted
+    /// some output. The operating system reports a socket as writable only when it has much free space.
     pub(crate) fn writes_more(&mut self) -> bool {
         let before = self.connection.output.len();
         if std::mem::take(&mut self.connection.output.is_blocked) || self.connection.is_postponed {

@@ -1,5 +1,5 @@
-//! The application's HTTP service, without its type. hyper and h2 are generic over the service and its body, so every
-//! application would otherwise compile them again.
+//! The application's HTTP service, with its type erased. hyper and h2 are generic over the service and its body, so
+//! every application would otherwise compile them again.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use crate::http::HttpService;
 use crate::mount::http_mount::BoxError;
 
-/// The response that the application is working on.
+/// The future that returns the application's response.
 type Responding = Pin<Box<dyn Future<Output = http::Response<UnsyncBoxBody<Bytes, BodyFailure>>> + Send>>;
 
 type Respond = Box<dyn Fn(http::Request<Incoming>) -> Responding + Send>;

@@ -1,10 +1,11 @@
 //! Ends the application's endless responses when the server shuts down.
 //!
-//! A drain completes all requests. A response that passes on broadcasts never completes, so it would hold up the drain,
-//! and the tasks that wait for the last request. Its source cannot end instead, because tasks use the same kind of source
-//! and need the last broadcasts. So the source reports that it was polled, and the body that has polled it ends.
+//! A drain waits for all requests to complete. A response that streams broadcasts never completes, so it would delay
+//! the drain, and also the tasks that wait for the last request. The source of the broadcasts cannot simply end,
+//! because tasks use the same kind of source and need the last broadcasts. So the source reports that it was polled,
+//! and the response body that has polled it ends.
 //!
-//! The body ends with an error, because it may be a finite one, which must not look complete to its client.
+//! The body ends with an error, because it may be a finite body, which must not look complete to its client.
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -23,8 +24,9 @@ thread_local! {
     static WAS_POLLED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// For the crates of Wingbeat: a source that never ends has nothing now. If the body of a response has polled it, that body
-/// is cut off once a drain or shutdown has [closed](crate::Workers::closed) the connections.
+/// For the crates of Wingbeat: reports that a source of data that never ends was polled and had no data. If the body of
+/// a response has polled the source, that body is cut off once a drain or shutdown has [closed](crate::Workers::closed)
+/// the connections.
 #[doc(hidden)]
 pub fn note_endless_wait() {
     WAS_POLLED.set(true);
@@ -34,14 +36,16 @@ pub fn note_endless_wait() {
 pub(super) struct MaybeEndless<B> {
     body: B,
     server: Arc<ServerState>,
-    /// Set from the first wait for an endless source on. Later polls may not reach the source, because combinators such as
-    /// `select_all` poll only the streams that were woken.
+    /// Waits until a shutdown has closed the connections. Set when the body first waits for an endless source, and then
+    /// kept: later polls may not reach the source, because combinators such as `select_all` poll only the streams that
+    /// were woken.
     closed: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
-    /// Ready when hyper has written the newest data. It discards what it still holds when a body fails.
+    /// Ready when hyper has written the newest data. The body must not fail earlier, because hyper then discards its
+    /// unwritten data.
     written: Option<oneshot::Receiver<()>>,
 }
 
-/// Data whose sender is dropped with it.
+/// Data of a response. When hyper drops the data after writing it, the dropped `_sender` notifies the body.
 struct WatchedData {
     data: Bytes,
     _sender: oneshot::Sender<()>,
@@ -59,7 +63,7 @@ impl<B> MaybeEndless<B> {
     }
 
     fn watch(&mut self, data: Bytes) -> Bytes {
-        // hyper drops empty data at once, before it has written the earlier data.
+        // Do not watch empty data: hyper drops it at once, even before the earlier data is written.
         if data.is_empty() {
             return data;
         }
@@ -68,7 +72,8 @@ impl<B> MaybeEndless<B> {
         Bytes::from_owner(WatchedData { data, _sender: sender })
     }
 
-    /// Ready when a body that has nothing now must fail.
+    /// Ready when a body that waits for data must be cut off: the shutdown has closed the connections, and hyper has
+    /// written all earlier data.
     fn poll_cut(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let Some(closed) = &mut self.closed else { return Poll::Pending };
         ready!(closed.as_mut().poll(cx));
@@ -87,7 +92,8 @@ impl<B: Body<Data = Bytes, Error = BodyFailure> + Unpin> Body for MaybeEndless<B
             let workers = self.server.workers.clone();
             self.closed = Some(Box::pin(maybe_done(async move {
                 workers.closed().await;
-                // hyper writes the head of a late response meanwhile.
+                // Yield once, so that hyper can write the head of a response that began after the connections were
+                // closed.
                 tokio::task::yield_now().await;
             })));
         }

@@ -1,8 +1,9 @@
-//! Runs hyper's tasks for HTTP/2, and can end the one that writes the stream of a WebSocket.
+//! Runs hyper's tasks for HTTP/2, and can abort the task that writes the stream of a WebSocket.
 //!
-//! That task outlives its WebSocket: it waits for the client's window without a time limit, and keeps the stream open.
-//! hyper has no handle for it, but starts it from the task of the request, so a task-local value connects the two. A response
-//! with a [feed](crate::mount::http_mount::Feed) has the same problem, but the task of the request writes it.
+//! That task outlives its WebSocket: it waits without a time limit for the client's flow-control window, and keeps the
+//! stream open. hyper offers no handle for the task, but starts it from the task of the request, so a task-local value
+//! connects the two tasks. A response with a [feed](crate::mount::http_mount::Feed) has the same problem, but there the
+//! task of the request does the writing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,21 +12,23 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
-/// How long the task may take for the last bytes of a connection that has ended.
+/// How long hyper's task for a stream may still write after the connection on that stream has ended. The task is then
+/// aborted.
 const LAST_WRITES: Duration = Duration::from_secs(10);
 
 tokio::task_local! {
     static WRITER: Arc<Writer>;
 }
 
-/// The newest task of a stream: first that of its request, and then that of its WebSocket, if it opens one.
+/// The newest of hyper's tasks for an HTTP/2 stream: first the task of the request, and then the task of the WebSocket,
+/// if the request opens one.
 type Writer = Mutex<Option<AbortHandle>>;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Executor;
 
-/// The task that writes the stream of a WebSocket or a feed. Soon after this is dropped, the task ends, which resets the
-/// stream if it is still open (RFC 8441 §5).
+/// A handle to the task that writes the HTTP/2 stream of a WebSocket or of a streamed response. The task is aborted
+/// [`LAST_WRITES`] after the handle is dropped, which resets the stream if it is still open (RFC 8441 §5).
 pub(crate) struct StreamWriter(Arc<Writer>);
 
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {

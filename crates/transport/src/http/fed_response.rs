@@ -22,11 +22,11 @@ use crate::http::upgrade::Response;
 use crate::mount::http_mount::Feed;
 use crate::stream::AsyncStream;
 
-/// How long a client may read nothing after the connection of the feed has ended.
+/// How long a client may read nothing after the in-memory connection that feeds its response has ended.
 const MAX_STALL: Duration = Duration::from_secs(5);
 
-/// How long output may wait for the client's acknowledgement. Server-sent events write at least every 15 s, so a client that
-/// has lost its network is gone after 60 s, as with a WebSocket.
+/// How long output may wait for the client's acknowledgement. Server-sent events write at least every 15 s, so a client
+/// that has lost its network is disconnected after 60 s, as with a WebSocket.
 const MAX_UNACKNOWLEDGED: Duration = Duration::from_secs(45);
 
 /// A response whose head is not written yet.
@@ -43,12 +43,13 @@ struct Writer {
     feed: Box<Feed>,
     /// [`Feed::closed`] has finished.
     is_closed: bool,
-    /// The client may close its sending side, and still read.
+    /// Whether the client may close its sending side and still get the response.
     half_close: bool,
 }
 
 impl FedResponse {
-    /// Takes the feed out of the response to a request of this `version`, if it has one.
+    /// Takes the [`Feed`] out of `response`, if it has one, and encodes the response head. `version` is the HTTP
+    /// version of the request.
     pub(super) fn take(response: &mut Response, version: Version) -> Option<Self> {
         let (feed, is_chunked) = (response.body_mut().feed.take()?, version >= Version::HTTP_11);
         let headers = response.headers_mut();
@@ -62,9 +63,10 @@ impl FedResponse {
         Some(Self { head, feed, is_chunked })
     }
 
-    /// Writes the response in a new task, which is much smaller than that of hyper.
+    /// Writes the response in a new task, which takes much less memory than hyper's task for the connection.
     pub(super) fn spawn(self, io: Rewound, mut permit: HttpPermit, half_close: bool) {
-        // hyper still held a part of the response to an earlier request, which the client had pipelined.
+        // Drop the connection if hyper's last write was blocked. The client has then pipelined its requests, and the
+        // unwritten part of an earlier response was lost with hyper's buffer.
         if io.is_blocked {
             return;
         }
@@ -81,12 +83,14 @@ impl FedResponse {
     }
 }
 
-/// Keeps the kernel from hiding a slow or dead client.
+/// Sets the socket options that let the server notice a slow or dead client.
 fn with_limits(stream: AsyncStream) -> io::Result<AsyncStream> {
     let mut stream = stream.into_stream()?;
-    // Otherwise the kernel would take megabytes, and the worker would not see the progress of a slow client.
+    // Without this limit, the kernel would buffer megabytes, and the worker would not see the progress of a slow
+    // client.
     stream.limit_unsent(MAX_UNSENT_BYTES);
-    // Otherwise Linux would take small writes for 15 minutes, while it tries to send the first of them.
+    // Without this limit, Linux would accept small writes to a dead client for 15 minutes, while it retransmits the
+    // first one.
     stream.limit_unacknowledged(MAX_UNACKNOWLEDGED);
     AsyncStream::new(stream)
 }
@@ -113,7 +117,7 @@ impl Writer {
         }
     }
 
-    /// Waits for the next piece. Fails if the client goes away, or sends anything after its request.
+    /// Waits for the next piece of the body. Fails if the client disconnects, or sends anything after its request.
     fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<bytes::Bytes>>> {
         let piece = (self.feed.poll_piece)(cx);
         if piece.is_pending()
@@ -135,7 +139,8 @@ impl Writer {
         self.wait_for(AsyncWrite::poll_flush).await
     }
 
-    /// Waits until the socket has taken `step`. While the connection of the feed is open, its limits decide how long.
+    /// Polls the socket operation `step` until it is done. While the feed's in-memory connection is open, the limits of
+    /// that connection bound the wait. After it has ended, [`MAX_STALL`] does.
     async fn wait_for<T>(
         &mut self,
         mut step: impl FnMut(Pin<&mut AsyncStream>, &mut Context<'_>) -> Poll<io::Result<T>>,
@@ -150,7 +155,7 @@ impl Writer {
         if let Some(result) = while_open.await {
             return result;
         }
-        // Boxed, so that an idle response does not have the memory of this timer.
+        // Boxed, so that the timer does not enlarge the future of every idle response.
         Box::pin(timeout(MAX_STALL, poll_fn(|cx| step(Pin::new(&mut self.stream), cx)))).await?
     }
 }

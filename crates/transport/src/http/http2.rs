@@ -24,15 +24,15 @@ use crate::mount::http_mount::Feed;
 use crate::mount::request::Source;
 use crate::server::descriptors::RESERVE_TIME;
 
-/// How much may wait to be sent in the kernel, and for each stream in hyper. All further output of a WebSocket stays in
-/// its queue, where the limits apply and the worker sees the progress of a slow client.
+/// How many unsent bytes the kernel may buffer for the connection, and hyper for each stream. All further output of a
+/// WebSocket stays in its output queue, where the limits apply and the worker sees the progress of a slow client.
 pub(super) const MAX_UNSENT_BYTES: u32 = 32 << 10;
 
 impl Http {
     /// Serves a connection that begins with the HTTP/2 preface, until it ends or is idle, or the server stops.
     ///
-    /// The task lives as long as the connection's WebSockets, so it gets only what it needs. The future of an `async fn`
-    /// would also keep space for all arguments, and for those of its callers.
+    /// The task lives as long as the connection's WebSockets, so it captures only the values that it needs. The future
+    /// of an `async fn` would also keep space for all its arguments, and for the arguments of its callers.
     pub(crate) fn spawn_http2(self, mut io: Rewound, source: Source, permit: HttpPermit) {
         let idle_timeout = self.server.config.http2.idle_timeout.min(self.max_idle_timeout(&permit));
         let Self { application, server, worker, mut stop } = self;
@@ -76,7 +76,8 @@ impl Http {
                 result = &mut connection => return log_end(result),
                 () = stopped(&mut stop) => {}
                 () = counts.idle(idle_timeout) => {}
-                // Boxed, so that only the few connections in the reserve have the memory of this timer.
+                // Boxed, so that the timer takes memory only in the few connections that have a reserved file
+                // descriptor.
                 () = async { Box::pin(sleep(RESERVE_TIME)).await }, if is_in_reserve => {}
             }
             Pin::new(&mut connection).graceful_shutdown();
@@ -114,7 +115,7 @@ fn builder(config: Http2Config, max_head_bytes: usize, timer: Timer) -> hyper::s
     builder
 }
 
-/// Counts the requests and WebSockets of a connection: those that are open, and all that have started.
+/// Counts the requests and WebSockets of a connection: how many are open now, and how many have started in total.
 #[derive(Debug, Default)]
 struct StreamCounts {
     open: AtomicUsize,
@@ -122,7 +123,7 @@ struct StreamCounts {
 }
 
 impl StreamCounts {
-    /// Waits until nothing is open, and nothing has started for `timeout`.
+    /// Waits until no request or WebSocket is open, and none has started for `timeout`.
     async fn idle(&self, timeout: Duration) {
         loop {
             let begun = self.begun.load(Ordering::Relaxed);

@@ -46,10 +46,12 @@ use crate::mount::request::Source;
 use crate::server::state::ServerState;
 use crate::stream::{AsyncStream, Stream};
 
-/// hyper adds the timeout to the current time, which must not overflow.
+/// The longest idle timeout that is passed to hyper. hyper adds the timeout to the current time, and the sum must not
+/// overflow.
 const MAX_IDLE_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// The idle timeout of a connection that opens near a limit of connections, so that idle ones cannot keep clients out.
+/// The idle timeout of an HTTP connection that opens while a connection limit is nearly reached. It is short, so that
+/// idle connections cannot keep new clients out.
 const CROWDED_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The service that [`Server::start`](crate::Server::start) uses for all requests that are not for a mount: an
@@ -94,12 +96,12 @@ pub(crate) struct Http {
     pub(crate) stop: watch::Receiver<bool>,
 }
 
-/// What the requests of an HTTP/1.1 connection share with its task.
+/// The state that the requests of an HTTP/1.1 connection share with the connection's task.
 #[derive(Default)]
 struct Served {
-    /// `None` once a WebSocket has taken it over.
+    /// The connection's permit; `None` once a WebSocket has taken the permit over.
     permit: Option<HttpPermit>,
-    /// The response that takes the connection out of hyper.
+    /// A streamed response that the server writes itself, after it has taken the connection out of hyper.
     fed: Option<Box<FedResponse>>,
 }
 
@@ -118,7 +120,8 @@ impl Http {
         let served = Arc::new(parking_lot::Mutex::new(Served { permit: Some(permit), fed: None }));
         let Self { application, server, worker, mut stop } = self;
         let (half_close, is_in_reserve) = (server.config.half_close, source.is_in_reserve);
-        // hyper never shrinks its read buffer, so an idle connection keeps the size that its largest request has needed.
+        // Limit hyper's read buffer: hyper never shrinks it, so an idle connection keeps the size that its largest
+        // request has needed.
         let max_buffer_bytes = server.config.max_head_bytes.max(Claim::UNCOUNTED_BYTES);
         let shared = served.clone();
         let answer = service_fn(move |request: http::Request<Incoming>| {

@@ -1,9 +1,9 @@
 //! The mounts as a tower service, for another server that is built with axum, tower or hyper.
 //!
 //! The other server accepts connections, handles TLS and HTTP, and routes requests. The response that opens a WebSocket
-//! goes through it, too. Then the stream is taken out of it and passed to a worker. Workers have their own threads
-//! here, too: a connection is never shared between threads, so it needs no lock, but cannot run on a multi-threaded
-//! runtime.
+//! also passes through that server. Then the stream is taken out of that server and passed to a worker. The workers
+//! still have their own threads: a connection is never shared between threads, so it needs no lock, but cannot run on a
+//! multi-threaded runtime.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -34,8 +34,8 @@ use crate::worker::inbox::Workers;
 /// the feature `axum`, use [`router`](Self::router). Requests may have any body type. Cloning is cheap, and all clones
 /// share the same workers.
 ///
-/// The response for all other paths is 404. In a nested router, paths are relative to where it is nested. The full path
-/// is in axum's `OriginalUri`, which is in the extensions of [`Request::head`](crate::Request::head).
+/// The response for all other paths is 404. In a nested router, paths are relative to the router's prefix. The full
+/// path is in axum's `OriginalUri`, which is in the extensions of [`Request::head`](crate::Request::head).
 #[derive(Clone, Debug)]
 pub struct Mounted {
     server: Arc<ServerState>,
@@ -98,7 +98,7 @@ impl Mounted {
     }
 
     /// An axum router with one route for each mount. You can merge it into another router, or nest it there, whatever
-    /// state that has.
+    /// the state type of the other router is.
     ///
     /// The router's layers see the request and its response, but no WebSocket messages.
     #[cfg(feature = "axum")]
@@ -150,7 +150,8 @@ impl Mounted {
         }
         let place = |counted_for| {
             let (permit, worker) = (self.server.quota.take_for(counted_for)?, self.next_worker());
-            // During a shutdown, the worker waits for this connection, and closes it like the others.
+            // Announce the connection to its worker, so that a shutdown waits for it and then closes it like any other
+            // connection.
             let served =
                 HttpPermit::announce(self.server.workers.inbox(worker).clone()).map_err(|_| QuotaExceeded::Server)?;
             Ok(Placement { worker, permit, served: Some(served), guard: None })

@@ -8,23 +8,23 @@ use crate::worker::inbox::{Command, Inbox};
 use crate::worker::task_guard::TaskGuard;
 use crate::worker::turn::Turn;
 
-/// Counts a connection that hyper serves. The worker does not end before this is dropped.
+/// Counts a connection that hyper serves. The connection's worker does not end before the permit is dropped.
 pub(crate) struct HttpPermit {
     permit: Option<ConnectionPermit>,
     inbox: Inbox,
-    /// Keeps the other workers running, too: a request may broadcast.
+    /// Keeps all other workers running during a shutdown, too, because a request may broadcast to them.
     guard: Option<TaskGuard>,
 }
 
 impl HttpPermit {
-    /// For a connection that the worker passes to hyper.
+    /// Creates the permit for a connection that the worker passes to hyper.
     pub(crate) fn new(permit: ConnectionPermit, turn: &mut Turn) -> Self {
         turn.state.stats.http_connections += 1;
         let inbox = turn.workers.inbox(turn.worker()).clone();
         Self { permit: Some(permit), guard: Some(TaskGuard::new(inbox.tasks())), inbox }
     }
 
-    /// For a connection that a worker will take over. The worker does not end before that.
+    /// Creates the permit for a connection that a worker will take over. The worker does not end before it has done so.
     ///
     /// # Errors
     /// The worker has ended.
@@ -37,15 +37,16 @@ impl HttpPermit {
         self.permit.as_ref()
     }
 
-    /// Stops counting the connection towards the limits and as an unfinished request, because a connection in memory counts
-    /// in its place. Its worker still waits for it, as for the last output of a WebSocket.
+    /// Stops counting the connection towards the limits and as an unfinished request, because the in-memory connection
+    /// that feeds its response counts instead. The worker still waits for the HTTP connection, as it does for the last
+    /// output of a WebSocket.
     pub(crate) fn uncount(&mut self) {
         (self.permit, self.guard) = (None, None);
     }
 
-    /// Takes out the permit for the WebSocket that the connection becomes, and counts it for `counted_for`. The worker
-    /// still waits until this is dropped. If the address has too many connections, the permit stays here, because the
-    /// HTTP connection continues.
+    /// Takes out the connection permit for the WebSocket that this connection becomes, and counts it for the address
+    /// `counted_for`. The worker still waits until `self` is dropped. If the address has too many connections, `self`
+    /// keeps the connection permit, because the HTTP connection continues.
     pub(crate) fn take_for(
         &mut self,
         counted_for: Option<IpAddr>,

@@ -18,7 +18,7 @@ pub(crate) struct Rewound {
     pub(super) stream: AsyncStream,
     /// The end of the stream was seen.
     has_ended: bool,
-    /// The last write was refused.
+    /// The stream had no space for the last write.
     pub(super) is_blocked: bool,
     progress: Option<Progress>,
 }
@@ -57,7 +57,7 @@ impl AsyncRead for Rewound {
             return Poll::Ready(Ok(()));
         }
         let count = self.early.len().min(buf.remaining());
-        // Unlike `advance`, this frees the memory with the last byte.
+        // Unlike `advance`, `split_to` frees the buffer once its last byte is read.
         buf.put_slice(&self.early.split_to(count));
         Poll::Ready(Ok(()))
     }

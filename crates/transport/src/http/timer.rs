@@ -13,20 +13,20 @@ use crate::clock;
 #[derive(Clone, Default)]
 pub(crate) struct Timer(Option<Progress>);
 
-/// Counts how often a peer has made space for more output.
+/// Counts how often a full socket has accepted output again, which shows that its peer is reading.
 #[derive(Clone, Default)]
 pub(crate) struct Progress(Arc<AtomicU64>);
 
 struct Sleep(Pin<Box<dyn Future<Output = ()> + Send + Sync>>);
 
-/// Waits for `duration`, and after a pause as much longer as [`clock::timeout`] does.
+/// Waits for `duration`. If the process was paused meanwhile, the wait is extended as in [`clock::timeout`].
 pub(crate) async fn sleep(duration: Duration) {
     let _ = clock::timeout(duration, pending::<()>()).await;
 }
 
 impl Timer {
-    /// A timer whose times start again if the peer has made `progress` in them. A peer can answer a Ping only after it
-    /// has read all output before it.
+    /// Creates a timer that starts each wait again if `progress` has grown during it. A peer can answer a Ping only
+    /// after it has read all output before the Ping.
     pub(crate) fn waiting_for(progress: Progress) -> Self {
         Self(Some(progress))
     }
@@ -59,7 +59,7 @@ impl hyper::rt::Timer for Timer {
 
     fn sleep_until(&self, deadline: Instant) -> Pin<Box<dyn hyper::rt::Sleep>> {
         let timer = self.clone();
-        // The time is read when the future is first polled.
+        // Compute the remaining time only at the first poll, because the wait begins then.
         Box::pin(Sleep(Box::pin(async move { timer.wait(deadline.saturating_duration_since(clock::now())).await })))
     }
 

@@ -32,12 +32,12 @@ use crate::system::{LocalStream, Socket};
 /// The response to a request.
 pub(crate) type Response = http::Response<ResponseBody>;
 
-/// The worker for an accepted connection, and what the connection needs there.
+/// The worker that gets an accepted WebSocket, with the permits and the guard that go with the connection.
 pub(crate) struct Placement {
     pub(crate) worker: WorkerId,
     pub(crate) permit: ConnectionPermit,
-    /// Makes the worker wait until it has taken over the connection. `None` over HTTP/2, where the HTTP connection
-    /// continues and does this.
+    /// Keeps the worker from ending until it has taken over the connection. `None` over HTTP/2, where the HTTP
+    /// connection stays open and keeps the worker running.
     pub(crate) served: Option<HttpPermit>,
     /// Dropped when the connection ends.
     pub(crate) guard: Option<Box<dyn Send>>,
@@ -60,7 +60,7 @@ pub(crate) fn check_connect(head: &http::request::Parts) -> Result<Option<Respon
             Err(h2::Reason::PROTOCOL_ERROR.into())
         }
         Err(error @ ConnectError::Protocol(_)) => Ok(error.response().map(|response| response.map(ResponseBody::new))),
-        // The mount checks for other errors itself, because it may want to refuse the request for another reason first.
+        // Leave all other errors to the mount, which may want to refuse the request for another reason first.
         Ok(_) | Err(_) => Ok(None),
     }
 }
@@ -96,8 +96,8 @@ pub(crate) fn turn_away(route: &Route, request: &Request, refusal: http::Respons
     }
 }
 
-/// Calls the mount and returns its response. `place` is called only if the mount accepts a WebSocket. If `place`
-/// refuses the connection, no permit is taken.
+/// Calls the mount and returns its response. If the mount accepts a WebSocket, `place` is called to choose a worker and
+/// take a permit. If `place` fails, the request is refused and no permit is taken.
 pub(crate) async fn answer<B>(
     server: Arc<ServerState>,
     route: Route,
@@ -202,8 +202,8 @@ fn take_out(
     Ok((Stream::Polled(Box::new(Polled::new(TokioIo::new(upgraded), peer_addr, guard))), Vec::new()))
 }
 
-/// Takes out a tokio socket, with or without the wrapper that hyper-util puts around it. The unused input is
-/// copied: a conversion would keep hyper's whole buffer until the client sends something.
+/// Takes out a tokio socket, with or without the wrapper that hyper-util puts around it. The unused input is copied,
+/// because converting its `Bytes` to a `Vec` would keep hyper's whole buffer until the client sends something.
 fn raw<T: AsyncRead + AsyncWrite + Unpin + Send + 'static>(upgraded: Upgraded) -> Result<(T, Vec<u8>), Upgraded> {
     match upgraded.downcast::<TokioIo<T>>() {
         Ok(parts) => Ok((parts.io.into_inner(), parts.read_buf.to_vec())),

@@ -12,7 +12,7 @@ use crate::handler::Handler;
 use crate::observer::redaction::Redaction;
 use crate::options::SocketOptions;
 
-/// Fields that only the handshake may set. Those of the application are ignored.
+/// Header fields that only the handshake may set. The server ignores the application's values for them.
 const HANDSHAKE_HEADERS: [HeaderName; 7] = [
     header::CONNECTION,
     header::UPGRADE,

@@ -1,5 +1,5 @@
-//! Calls mounts with a request. If a mount panics, the response is 500. It runs on the thread of a worker, whose other
-//! connections must not end with it.
+//! Calls mounts with a request. If a mount panics, the response is 500. The panic must be caught, because a mount runs
+//! on the thread of a worker that has other connections.
 
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -38,7 +38,7 @@ pub(crate) fn ask(mount: &Arc<dyn Mount>, request: Request, redaction: &Redactio
     }
 }
 
-/// Polls an answer that takes time.
+/// Polls the future of an [`Answer::Later`]. If the future panics, the answer is 500.
 pub(crate) fn poll_answer(future: &mut LaterAnswer, cx: &mut Context<'_>) -> Poll<Answer> {
     let poll = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(cx)));
     poll.unwrap_or_else(|_| Poll::Ready(Answer::Respond(failed())))

@@ -79,8 +79,9 @@ impl Workers {
         adoption.post(self, worker, ()).map_err(|_| OpenError::Closed)
     }
 
-    /// For long polling: counts the memory of `client` in the server's budgets. If it holds too much, `end` is called
-    /// with the name of the limit, and must drop the client soon. Any thread may call `end`, with any lock held.
+    /// For long polling: counts the memory of `client` in the server's budgets. If the client holds too much, `end` is
+    /// called with the name of the limit, and must drop the client soon. Any thread may call `end`, even while it holds
+    /// a lock.
     #[doc(hidden)]
     pub fn count_memory_of(&self, client: &MemoryClient, end: impl Fn(&'static str) + Send + Sync + 'static) {
         client.set_budgets(self.budgets().clone(), Arc::new(end));

@@ -2,8 +2,8 @@
 //! fuzzer compiles it with only `network.rs` beside it, so it imports nothing else of this crate.
 //!
 //! Any client can send these fields, so only entries from trusted proxies count. Each proxy appends the address that it
-//! got the request from, so the lists are read from the right. An entry was written by the hop that the entry to its
-//! right names, and counts only if that hop is trusted. The peer has written the last entry.
+//! got the request from, so the lists are read from the right. The direct peer has written the last entry. Each earlier
+//! entry was written by the proxy whose address is the next entry, and counts only if that proxy is trusted.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -40,7 +40,7 @@ const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 /// The maximum number of hops that are followed.
 const MAX_HOPS: usize = 32;
 
-/// What the trusted proxies say about the client.
+/// The client's address, scheme and host, as the trusted proxies report them.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct ForwardedClient {
     client: Option<SocketAddr>,
@@ -89,8 +89,8 @@ impl Trust {
                 break;
             }
         }
-        // The entry of the hop that has written the client's address, if every hop writes one. Otherwise the first
-        // entry.
+        // If every proxy appends a scheme and a host, take the entries of the proxy that has appended the client's
+        // address. If a list is too short for that, take its first entry.
         let nth_last = |name| {
             let entries = items(headers, name, split_plainly);
             entries.get(entries.len().saturating_sub(hops.max(1))).cloned()
@@ -139,11 +139,12 @@ fn set_host(head: &mut Parts, host: Authority) {
     }
 }
 
-/// Replaces a field that cannot be parsed. It is not an address, so the entries to its left do not count.
+/// The entry that stands for a header field that cannot be parsed. It is not an address, so the entries to its left do
+/// not count.
 const UNREADABLE: &str = "?";
 
-/// The items of a list, from all fields with this name, in order. A byte that is not text spoils only its own item.
-/// Otherwise a client could send one to hide the address that the proxy appends.
+/// The items of a list, from all fields with this name, in order. A byte that is not UTF-8 invalidates only its own
+/// item. Otherwise a client could send such a byte to hide the address that the proxy appends.
 fn items(headers: &HeaderMap, name: &HeaderName, split: impl Fn(&str) -> Vec<&str>) -> Vec<String> {
     let fields: Vec<_> = headers.get_all(name).iter().map(|field| String::from_utf8_lossy(field.as_bytes())).collect();
     let items = fields.iter().flat_map(|field| split(field));

@@ -12,7 +12,7 @@ use crate::mount::refusal::refuse;
 #[derive(Clone)]
 pub struct Handshake(Kind);
 
-/// Shows no subprotocols, because browsers send tokens as such.
+/// Shows no subprotocols, because browsers send tokens as subprotocols.
 impl std::fmt::Debug for Handshake {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Handshake").field("is_http2", &matches!(self.0, Kind::Connect(_))).finish_non_exhaustive()
@@ -91,10 +91,10 @@ pub(crate) fn protocol(head: &Parts) -> Option<&str> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpeningError {
-    /// Over HTTP/1.1.
+    /// The error of an upgrade over HTTP/1.1.
     #[error(transparent)]
     Upgrade(#[from] HandshakeError),
-    /// Over HTTP/2.
+    /// The error of an extended CONNECT over HTTP/2.
     #[error(transparent)]
     Connect(#[from] ConnectError),
 }
@@ -109,7 +109,8 @@ impl OpeningError {
         };
         match response {
             Some(response) => response.map(Bytes::from),
-            // The server's own listeners reset the stream instead, before a mount is called.
+            // Only requests from another server get here. The server's own listeners reset the stream of a malformed
+            // CONNECT before a mount is called.
             None => refuse(StatusCode::BAD_REQUEST, "the extended CONNECT is malformed"),
         }
     }

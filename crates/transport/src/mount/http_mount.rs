@@ -1,5 +1,5 @@
 //! Mounts that answer with HTTP responses only, and can read request bodies. hyper serves them. Long polling deletes
-//! its queued messages when [`ResponseBody::on_taken`] reports that hyper has taken them, so this must not be reported
+//! its queued messages when [`ResponseBody::on_taken`] reports that hyper has taken them, so that callback must not run
 //! earlier.
 
 use std::convert::Infallible;
@@ -24,11 +24,12 @@ use crate::clock::timeout;
 use crate::mount::Request;
 use crate::observer::limits::note_limit;
 
-/// How long the rest of an unread body is discarded, and how long it may pause meanwhile.
+/// How long the server reads and discards the rest of an unread body. It stops earlier if the client sends nothing for
+/// `DISCARD_PAUSE`.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(30);
 const DISCARD_PAUSE: Duration = Duration::from_secs(5);
 
-/// The size of the pieces in which hyper gets a response that counts in a budget.
+/// The size of the pieces in which hyper gets a response body whose memory counts in a budget.
 const PIECE_BYTES: usize = 16 << 10;
 
 /// Answers the requests for one path with HTTP responses only. It gets requests of any method, with their bodies. To
@@ -65,7 +66,7 @@ pub struct RequestBody {
     body: Body,
     /// The smallest size in bytes that the request head allows.
     announced: u64,
-    /// The client sends, or is about to. It does not while it waits for `100 Continue`.
+    /// Whether the client is sending the body, or is about to. `false` while the client waits for `100 Continue`.
     is_arriving: bool,
     max_pause: Option<Duration>,
     budget: Arc<Budget>,
@@ -145,7 +146,7 @@ impl RequestBody {
                 return Err(BodyError::TooLarge(max_bytes));
             }
             if needed > bytes.capacity() {
-                // An announced length alone must not cost memory.
+                // Grow the buffer only as data arrives, so that a large `Content-Length` alone takes no memory.
                 let most = Some(self.announced as usize).filter(|most| *most >= needed).unwrap_or(max_bytes);
                 let capacity = needed.saturating_mul(2).min(most);
                 if !Budget::count(&mut claim, capacity, || self.budget.add_holder(|| ())) {
@@ -203,9 +204,9 @@ pub struct ResponseBody {
     pub(crate) bytes: Bytes,
     on_taken: Option<Box<dyn FnOnce() + Send>>,
     pub(crate) refusal: Option<StatusCode>,
-    /// Takes the place of `bytes` if they count in a budget.
+    /// Replaces `bytes` if the body counts in a memory budget.
     pieces: Option<Pieces>,
-    /// Takes the place of `bytes` if the length is not known.
+    /// Replaces `bytes` if the length of the body is not known in advance.
     pub(crate) feed: Option<Box<Feed>>,
 }
 
@@ -215,11 +216,12 @@ type PollPiece = Box<dyn FnMut(&mut Context<'_>) -> Poll<Option<Bytes>> + Send>;
 /// The output of a connection in memory, as the body of a response.
 pub(crate) struct Feed {
     pub(crate) poll_piece: PollPiece,
-    /// Ready when the connection has ended. The server then cuts off a client that does not read the rest.
+    /// Ready when the in-memory connection has ended. The server then disconnects a client that does not read the rest
+    /// of the body.
     pub(crate) closed: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
-/// The rest of a response, which a task passes on piece by piece.
+/// The rest of a response body, which a task sends to hyper piece by piece.
 struct Pieces {
     receiver: mpsc::Receiver<Bytes>,
     missing_bytes: usize,
@@ -247,9 +249,9 @@ impl ResponseBody {
         Self { on_taken: Some(Box::new(on_taken)), ..self }
     }
 
-    /// For long polling: counts the bytes in `claim` until the HTTP server has taken the last of them. If the holder is
-    /// ended before, the response is cut off. hyper gets only copies of small pieces, because it keeps what it has
-    /// taken for as long as the client does not read.
+    /// For long polling: counts the bytes in `claim` until the HTTP server has taken the last of them. If the budget
+    /// ends the claim's holder before that, the response is cut off. hyper gets only copies of small pieces, because it
+    /// keeps each piece for as long as the client does not read.
     #[doc(hidden)]
     #[must_use]
     pub fn with_claim(mut self, mut claim: Claim) -> Self {
@@ -304,7 +306,8 @@ impl http_body::Body for ResponseBody {
         let data = match &mut self.pieces {
             None => mem::take(&mut self.bytes),
             Some(pieces) => {
-                // A body that is shorter than its announced length fails the response.
+                // If the sending task has stopped early, the body ends before its announced length, so hyper aborts the
+                // response.
                 let Some(piece) = ready!(pieces.receiver.poll_recv(cx)) else { return Poll::Ready(None) };
                 pieces.missing_bytes -= piece.len();
                 piece

@@ -62,7 +62,7 @@ pub struct Request {
     pub path_params: PathParams,
     /// The workers of the server.
     pub workers: Workers,
-    /// The address that the connection is counted for, if the request opens one.
+    /// The address whose connection limit applies, if the request opens a connection.
     pub(crate) counted_for: Option<IpAddr>,
     /// The worker on whose thread hyper serves the request.
     pub(crate) worker: Option<WorkerId>,
@@ -83,7 +83,7 @@ impl Request {
     }
 }
 
-/// Masks what [`Redaction::default`] masks.
+/// Masks the same secrets as [`Redaction::default`].
 impl fmt::Debug for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let redaction = Redaction::default();
@@ -131,7 +131,7 @@ pub struct Upgrade {
     pub(crate) deflate: Option<(DeflateParams, Option<DeflateGrant>)>,
     /// The request, if hyper has read it and the log or an observer needs it.
     pub(crate) request_head: Option<Box<RequestHead>>,
-    /// For connections without a handshake: the client's address, and the address that the connection is counted for.
+    /// For connections without a handshake: the client's address, and the address whose connection limit applies.
     pub(crate) client: (Option<SocketAddr>, Option<IpAddr>),
 }
 
@@ -194,7 +194,7 @@ impl Routes {
             return Err(fail("a variable has no name"));
         }
         if self.patterns.iter().any(|(pattern, _)| are_same(pattern, tail)) {
-            // Not an error: applications that do this must keep starting.
+            // Only warn: an error would keep existing applications with such a mount from starting.
             tracing::warn!(path, "this mount gets no requests: an earlier one matches the same paths");
         }
         self.patterns.push((tail.to_owned(), mount));

@@ -7,10 +7,11 @@ use wingbeat_base::LogThrottles;
 
 use crate::id::ConnectionId;
 
-/// Each limit has its own throttle, so that a frequent one does not hide the others.
+/// Each limit has its own log throttle, so that a limit that is reached often does not hide the other limits.
 static THROTTLES: LogThrottles<&str> = LogThrottles::new(Duration::from_secs(1));
 
-/// A log line that waits for the socket id of its connection. The throttle admits one a second for each limit.
+/// A log line about a reached limit. It is written later, when the handler can be asked for the client's socket id. The
+/// throttle allows one line a second for each limit.
 pub(crate) struct ReachedLimit {
     pub(crate) id: ConnectionId,
     pub(crate) peer: Option<SocketAddr>,
@@ -32,8 +33,8 @@ pub(crate) fn log_limit(limit: &str, topic: Option<&str>, unsaid: u64) {
     tracing::warn!(limit, topic, unsaid, "a client exceeded a limit");
 }
 
-/// As [`note_limit`], for a caller with a log line of its own. Returns the number of lines that were left out since the
-/// last one, or `None` if this one must be left out, too.
+/// As [`note_limit`], for a caller that writes its own log line. Returns how many lines were suppressed since the last
+/// line, or `None` if the caller must suppress its line, too.
 #[doc(hidden)]
 #[cold]
 #[must_use]

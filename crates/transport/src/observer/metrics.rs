@@ -83,8 +83,8 @@ const LIMITS: &[&str] = &[
     "snapshot_size",
 ];
 
-/// Registers the descriptions with the recorder, and starts the counters at 0 that [`record`] does not always report.
-/// Prometheus sees no increase in a series that begins with 1.
+/// Registers the descriptions with the recorder, and sets to 0 the counters that [`record`] reports only after an
+/// event. Without the 0, Prometheus would see no increase in a series that begins with 1.
 pub(crate) fn describe() {
     for (name, unit, meaning) in COUNTERS {
         describe_counter!(*name, *unit, *meaning);

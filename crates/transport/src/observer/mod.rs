@@ -48,7 +48,8 @@ pub trait Observer: Send + Sync + 'static {
     /// number.
     fn handle_drop(&self, connection: ConnectionId, messages: u64) {}
 
-    /// The connection has closed for its handler. The last frames may still be sent after this.
+    /// The connection has ended, and its handler gets `handle_close` next. The last frames may still be sent after this
+    /// event.
     fn handle_close(&self, connection: ConnectionId, closed: &Closed) {}
 
     /// The socket is closed. This is the last event of the connection.
@@ -134,8 +135,8 @@ pub struct Frame<'a> {
     pub mask: Option<[u8; 4]>,
     /// The size of the payload, from the frame header.
     pub payload_bytes: u64,
-    /// The size of the header, including the masking key. It shows whether the length was not sent in its shortest
-    /// form.
+    /// The size of the header, including the masking key. It reveals a payload length that was not encoded in its
+    /// shortest form.
     pub header_bytes: usize,
     /// The unmasked payload. It is compressed if RSV1 is set. It is shorter than [`payload_bytes`](Self::payload_bytes)
     /// only if the connection ended in the middle of the frame.

@@ -38,11 +38,13 @@ const WORDS: &[&str] = &[
 /// A value is a secret if its whole name is one of these.
 const NAMES: &[&str] = &["key", "code", "sig", "sid", "otp", "pin", "pass"];
 
-/// Header fields that hold a URL, whose query may have a secret. With the last ones, proxies pass on the request target.
+/// Header fields that hold a URL, whose query may have a secret. Proxies use the `x-` fields to pass on the request
+/// target.
 const URL_FIELDS: &[&str] =
     &["referer", "location", "origin", "x-forwarded-uri", "x-original-uri", "x-original-url", "x-envoy-original-path"];
 
-/// Well-known subprotocols. Other values may be tokens, because browsers can send them only in this field.
+/// Well-known subprotocols. Other values may be tokens, because the subprotocol is the only header field in which a
+/// browser can send a token.
 const SUBPROTOCOLS: &[&str] = &[
     "phoenix",
     "graphql-ws",
@@ -93,7 +95,7 @@ impl Redaction {
         self
     }
 
-    /// Adds the secrets and the subprotocols of `other`. Only the inspector may use this.
+    /// Adds the secrets and the subprotocols of `other`. Only the inspector may use this method.
     #[doc(hidden)]
     #[must_use]
     pub fn __with_all_of(mut self, other: &Self) -> Self {
@@ -178,7 +180,7 @@ impl Redaction {
         let text = value.to_str().ok()?;
         let (rest, fragment) = text.split_once('#').map_or((text, None), |(rest, fragment)| (rest, Some(fragment)));
         let (place, query) = rest.split_once('?').map_or((rest, None), |(place, query)| (place, Some(query)));
-        // Before an `@` there may be a password.
+        // Mask the whole URL if it has an `@`, because a password may come before that.
         if place.contains('@') {
             return None;
         }

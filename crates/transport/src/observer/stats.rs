@@ -44,7 +44,7 @@ pub struct Stats {
     /// counted together as 3000, codes from 4000 to 4999 as 4000, and undefined codes as 0.
     pub closes: BTreeMap<(&'static str, u16), u64>,
     /// Turns that took longer than 100 ms, by the callback that blocked the worker. The server checks every 20 ms which
-    /// callback runs, and counts the turn for the one that was seen most often in a row.
+    /// callback runs, and counts the turn for the callback that it has seen at the most checks in a row.
     pub slow_turns: BTreeMap<String, u64>,
     /// Commands that wait in the workers' inboxes now.
     pub inbox_commands: u64,

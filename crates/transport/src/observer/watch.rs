@@ -21,11 +21,11 @@ pub(crate) struct Watcher(Option<Box<WatcherState>>);
 
 struct WatcherState {
     observer: Arc<dyn Observer>,
-    /// Open connections, by place in the slab.
+    /// The open connections, by their index in the worker's slab.
     open: Vec<Option<Box<WatchedConnection>>>,
     /// When the current input arrived. The clock is read once for each read of a socket, not for each frame.
     came_at: Instant,
-    /// Whether all of that input was decoded.
+    /// Whether all input that arrived at `came_at` was decoded. The next frame then gets a new time.
     is_taken: bool,
     /// A buffer for unmasked payloads.
     unmasked: Vec<u8>,
@@ -98,7 +98,8 @@ impl Watcher {
         });
     }
 
-    /// New input has arrived, even if some of the last is left.
+    /// Records that new input has arrived. Its frames get a new arrival time, even if some earlier input is not decoded
+    /// yet.
     #[inline]
     pub(crate) fn begin_input(&mut self) {
         if let Some(watch) = &mut self.0 {
@@ -106,7 +107,8 @@ impl Watcher {
         }
     }
 
-    /// Reports the frame at the front of `input`, and returns how far the input may be decoded before the next.
+    /// Reports the frame at the front of `input` to the observer. Returns how many bytes may be decoded before the next
+    /// frame must be reported.
     pub(crate) fn find_received(&mut self, index: u32, input: &mut [u8]) -> usize {
         let mut end = input.len();
         self.with(|watch| {
@@ -141,7 +143,7 @@ impl Watcher {
         }
     }
 
-    /// Reports a protocol violation, after what has arrived of the last frame.
+    /// Reports the received part of an incomplete frame, and then the protocol violation.
     pub(crate) fn note_violation(&mut self, index: u32, error: &ProtocolError) {
         self.with(|watch| {
             let Some((observer, WatchedConnection { id, received, .. })) = watch.watched(index) else { return };

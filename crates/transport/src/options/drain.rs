@@ -39,15 +39,18 @@ impl Default for Drain {
 }
 
 impl Drain {
-    /// The size of the batches for `total` connections, for a drainer whose batches grow.
+    /// The batch size for draining `total` connections, for a drainer with `has_growing_batches`.
     pub(crate) fn grown_batch(&self, total: usize) -> usize {
-        /// Docker kills a process 10 s after SIGTERM, and the last tasks need time, too.
+        /// The time in which the batches should be done. Docker kills a process 10 s after SIGTERM, and the last tasks
+        /// need time, too.
         const USUAL_TIME: Duration = Duration::from_secs(5);
-        /// With the default batches, this is the pace of Phoenix: 5,000 connections a second.
+        /// The factor by which a batch may grow to meet `USUAL_TIME`. With the default batches, it gives the pace of
+        /// Phoenix: 5,000 connections a second.
         const USUAL_GROWTH: usize = 5;
         let to_end_in = |time: Duration| total.div_ceil((time.div_duration_f64(self.interval) as usize).max(1));
         let usual = to_end_in(USUAL_TIME).clamp(self.batch, self.batch.saturating_mul(USUAL_GROWTH));
-        // After half of its time, a worker closes all remaining connections at once.
+        // The batches must in any case be done after half of the drain's time, because a worker then closes all
+        // remaining connections at once.
         usual.max(to_end_in(self.within / 2))
     }
 
@@ -69,8 +72,8 @@ pub trait Drainer: Send + Sync + std::fmt::Debug {
     /// `asked.within`. `None` closes all connections of the group at once, with 1001.
     fn plan(&self, asked: &Drain) -> Option<Drain>;
 
-    /// Whether the batches grow until all of them fit into the first half of the drain. Only for the crate
-    /// `wingbeat-channels`: it may change in any release.
+    /// Whether the server enlarges the batches so that all connections are closed in the first half of the drain. Only
+    /// for the crate `wingbeat-channels`: it may change in any release.
     #[doc(hidden)]
     fn has_growing_batches(&self) -> bool {
         false
@@ -89,8 +92,8 @@ pub struct DrainRound {
     pub worker: WorkerId,
     /// The number of connections in the batch.
     pub count: usize,
-    /// The number of connections that the worker had in this group at the beginning, or has closed so far if that is
-    /// more.
+    /// The number of this group's connections on the worker when the drain began. If the worker has closed more than
+    /// that so far, this is the number of closed connections.
     pub total: usize,
     /// The number of the batch, from 1.
     pub index: usize,

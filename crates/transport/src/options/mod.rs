@@ -91,8 +91,8 @@ pub struct SocketOptions {
     pub checks_text: bool,
     /// Which origins may open a connection from a browser. Default: [`CheckOrigin::SameHost`].
     pub check_origin: CheckOrigin,
-    /// Decides how these connections are closed when the server [drains](crate::Running::drain). Default: `None`, as
-    /// the call of `drain` says.
+    /// Decides how these connections are closed when the server [drains](crate::Running::drain). Default: `None`, so
+    /// the argument of `drain` applies.
     pub drainer: Option<Arc<dyn Drainer>>,
     /// The application has called `with_max_output`, perhaps with the default values.
     is_output_limited: bool,
@@ -138,12 +138,14 @@ impl SocketOptions {
         OutputLimits { max_bytes: self.max_output_bytes, max_messages: self.max_output_messages }
     }
 
-    /// Whether a burst may exceed the limits of the output queue. Those that an application has chosen are strict.
+    /// Whether a burst may exceed the limits of the output queue. Only the default limits allow that; limits that an
+    /// application has set are strict.
     pub(crate) fn allows_bursts(&self) -> bool {
         self.output_limits() == DEFAULT_OUTPUT && self.when_full == WhenFull::Close && !self.is_output_limited
     }
 
-    /// For long polling: reads from the peer while it catches up with a burst, because a POST cannot wait that long.
+    /// For long polling: the server keeps reading from a peer that is catching up with a burst, because a POST cannot
+    /// wait for the end of the burst.
     #[doc(hidden)]
     #[must_use]
     pub fn with_reading_during_bursts(self) -> Self {

@@ -21,9 +21,9 @@ pub struct RateLimit {
 /// An allowed rate, with bursts (a token bucket).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Allowance {
-    /// The average number per second. 0 counts as 1.
+    /// The average number of messages or bytes per second. 0 counts as 1.
     pub per_second: u32,
-    /// How many may come at once after a pause. 0 counts as 1.
+    /// How many messages or bytes may arrive at once after a pause. 0 counts as 1.
     pub burst: u32,
 }
 

@@ -1,8 +1,10 @@
-//! The answers of a handler: what it sends to its own connection while a run of messages is delivered to it.
+//! The *answers* of a handler: the messages that it sends to its own connection during a *run*, in which the worker
+//! delivers received messages to it without a break.
 //!
-//! Most messages are answers. Their frames are appended to the cork and counted here, so a small answer needs no change
-//! to the connection's output, and a large payload from the input is not copied. The answers are added to the
-//! connection's output at the end of the run, or before the handler does anything else.
+//! Most sent messages are answers. Their frames are appended to the cork, the turn's shared write buffer, and counted
+//! here. So a small answer needs no change to the connection's output, and a large payload from the input is not
+//! copied. The answers are added to the connection's output at the end of the run, or before the handler does anything
+//! else.
 
 use std::ops::Range;
 
@@ -10,42 +12,45 @@ use wingbeat_websocket::{Message, MessageKind, encode_server_frame, encode_serve
 
 use crate::output::SHARED_FROM_BYTES;
 
-/// A run ends after this many bytes of answers, so that they are written before the end of the turn.
+/// The worker stops delivering messages after this many bytes of answers, and writes the answers before the end of the
+/// turn.
 const WRITE_FROM_BYTES: usize = 256 << 10;
 /// Payloads of at least this size are not copied from the input.
 const LENT_FROM_BYTES: usize = 4 << 10;
 /// The maximum size of a frame header.
 pub(crate) const HEADER_BYTES: usize = 10;
-/// Space for one more answer: a run delivers payloads of at most 65,535 bytes.
+/// Extra space for the answer that exceeds [`WRITE_FROM_BYTES`]. It fits an echo of the largest payload on the fast
+/// path, 65,535 bytes.
 const ONE_MORE_BYTES: usize = (64 << 10) + HEADER_BYTES;
 
 const _: () = assert!(LENT_FROM_BYTES <= SHARED_FROM_BYTES);
 
-/// The answers of the current run. Outside of a run there are none, and none are accepted.
+/// The messages that a handler has sent to its own connection during the current run of received messages. Outside of a
+/// run, this is empty and accepts none.
 #[derive(Debug, Default)]
 pub(crate) struct Answers {
     /// Bytes that can still be added without a check of the connection.
     space: usize,
-    /// The run ends if there is less space than this.
+    /// The worker stops delivering messages once `space` is below this value.
     low: usize,
-    /// The position in the cork where the answers begin.
+    /// The position in the cork buffer where the answers begin.
     start: usize,
     messages: u32,
     lent: Vec<Lent>,
 }
 
-/// A payload that is not copied from the input.
+/// The payload of an answer that still lies in the input buffer, and was not copied.
 #[derive(Debug)]
 struct Lent {
-    /// The position in the cork where the payload belongs.
+    /// The position in the cork buffer where the payload belongs.
     at: usize,
     payload: Range<usize>,
-    /// The number of answers up to this one, included.
+    /// The number of answers up to and including the one with this payload.
     messages: u32,
 }
 
 impl Answers {
-    /// Starts a run. The connection accepts `space` bytes without further checks. The answers are appended to `cork`.
+    /// Starts to collect answers, at the end of `cork`. The connection accepts `space` bytes without further checks.
     #[inline]
     pub(crate) fn begin(&mut self, space: usize, cork: &[u8]) {
         self.space = space.min(WRITE_FROM_BYTES + ONE_MORE_BYTES);
@@ -76,7 +81,8 @@ impl Answers {
         self.space >= HEADER_BYTES
     }
 
-    /// Adds the answer that `write` appends. Its size is known only afterwards: if it exceeds the space, the run ends.
+    /// Adds the answer that `write` appends. Its size is known only afterwards, so it may exceed the space. The worker
+    /// then stops delivering messages.
     #[inline]
     pub(crate) fn push_with<E>(
         &mut self,
@@ -109,7 +115,7 @@ impl Answers {
         self.messages += 1;
     }
 
-    /// Whether the run has space for more answers.
+    /// Whether there is space for more answers, so that the worker may deliver the next message.
     #[inline]
     pub(crate) fn have_space(&self) -> bool {
         self.space >= self.low
@@ -121,19 +127,20 @@ impl Answers {
         self.messages == 0
     }
 
-    /// Whether a run is in progress, or has left answers.
+    /// Whether answers are being collected, or some are not added to the output yet.
     #[inline]
     pub(crate) fn are_open(&self) -> bool {
         self.space > 0 || self.messages > 0
     }
 
-    /// Whether some payloads are still in the input.
+    /// Whether some answers refer to payloads in the input buffer.
     #[inline]
     pub(crate) fn have_lent(&self) -> bool {
         !self.lent.is_empty()
     }
 
-    /// Ends the run. Returns the range of `cork` with the answers, and their number.
+    /// Stops collecting answers, and copies their payloads from `input` into `cork`. Returns the range of `cork` with
+    /// the answers, and their number.
     #[inline]
     pub(crate) fn take(&mut self, input: &[u8], cork: &mut Vec<u8>) -> (Range<u32>, u32) {
         if !self.lent.is_empty() {
@@ -169,8 +176,8 @@ impl Answers {
         self.messages
     }
 
-    /// How many messages are not complete after the first `written` bytes. Small answers after the last complete
-    /// payload from the input always count.
+    /// How many answers are not completely written after the first `written` bytes. Only the ends of uncopied payloads
+    /// are known, so all small answers after the last written one of these count as unwritten.
     pub(crate) fn messages_after(&self, written: usize) -> u32 {
         let (mut end, mut begun, mut messages) = (0, self.start, self.messages);
         for lent in &self.lent {
@@ -183,7 +190,7 @@ impl Answers {
         messages
     }
 
-    /// Removes the answers, also from the cork, after they were written.
+    /// Removes the answers after they were written, and truncates `cork` to where they began.
     pub(crate) fn discard(&mut self, cork: &mut Vec<u8>) {
         cork.truncate(self.start);
         self.clear();
@@ -195,8 +202,8 @@ impl Answers {
     }
 }
 
-/// Appends a frame with the payload that `write` appends. If `write` fails or panics, the cork stays as it was: the part
-/// of a frame would be sent with the answers before it.
+/// Appends a frame with the payload that `write` appends. If `write` fails or panics, `cork` is restored, because an
+/// incomplete frame would otherwise be sent with the earlier answers.
 #[inline]
 pub(crate) fn try_append_frame<E>(
     kind: MessageKind,

@@ -15,19 +15,20 @@ pub(super) struct Backlog {
     pub(super) bytes: usize,
     pub(super) messages: usize,
     pub(super) burst: Option<Burst>,
-    /// The last tick in which the socket accepted some output, or else in which it first refused it.
+    /// The last tick in which the socket accepted some output. If it has accepted none yet, the tick in which it first
+    /// refused output.
     pub(super) progressed_at: Option<u32>,
     /// The input that the connection keeps until this output is written, in bytes.
     pub(super) input_bytes: usize,
-    /// Counts the memory that is not in chunks: the list of segments, and that input.
+    /// Counts the backlog's memory outside of the store's chunks: the list of segments, and `input_bytes`.
     charge: Option<Charge>,
-    /// The number of segments at the front that are known not to refer to the cork.
+    /// The number of segments at the front that are known not to refer to the cork buffer.
     kept: usize,
-    /// What may be dropped, by group. There are few groups, usually one.
+    /// The size of the queued messages that may be dropped, for each group. There are few groups, usually one.
     droppable: Vec<Droppable>,
 }
 
-/// How much of one group is queued and may be dropped.
+/// The number and size of one group's queued messages that may be dropped.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Droppable {
     group: u32,
@@ -44,7 +45,7 @@ pub(super) struct Segment {
     tag: Option<Tag>,
 }
 
-/// How a message may be dropped.
+/// The group of a queued message that may be dropped, and the rule for dropping it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Tag {
     group: u32,
@@ -53,7 +54,7 @@ pub(super) struct Tag {
     key: u64,
 }
 
-/// Which messages are dropped first if others need space.
+/// Which queued messages are dropped first when a new message needs space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Order {
     OldestFirst,
@@ -132,18 +133,19 @@ impl Backlog {
         self.segments.capacity() * size_of::<Segment>() + self.droppable.capacity() * size_of::<Droppable>()
     }
 
-    /// Tells the store how much memory the backlog takes besides its chunks.
+    /// Updates the store's count of the memory that the backlog takes besides its chunks.
     pub(super) fn update_charge(&mut self, store: &Store) {
         let bytes = self.list_bytes() + self.input_bytes;
         self.charge.get_or_insert_with(|| store.charge(0)).set(bytes);
     }
 
-    /// How much of `group` may be dropped.
+    /// The number and size of the queued messages of `group` that may be dropped.
     pub(super) fn droppable_of(&self, group: u32) -> Droppable {
         self.droppable.iter().find(|droppable| droppable.group == group).copied().unwrap_or_default()
     }
 
-    /// Bytes that may be dropped in all groups except 0, which stands for the policy of the connection itself.
+    /// The size of the queued messages that may be dropped, in all groups except 0. Group 0 stands for messages without
+    /// a group.
     pub(super) fn grouped_bytes(&self) -> usize {
         self.droppable.iter().filter(|droppable| droppable.group != 0).map(|droppable| droppable.bytes).sum()
     }
@@ -256,7 +258,7 @@ impl Backlog {
         }
     }
 
-    /// Moves what is still in the cork to the store.
+    /// Copies the segments that still refer to the cork buffer into the store, so that the buffer can be cleared.
     pub(super) fn keep(&mut self, cork: &[u8], store: &mut Store) {
         let mut unkept = self.segments.iter().skip(self.kept);
         if let Some(first) = unkept.position(|segment| matches!(segment.data, Data::Corked(_))) {
@@ -277,7 +279,7 @@ impl Backlog {
         self.update_charge(store);
     }
 
-    /// Adds a piece whose size is already counted, as a part of the last segment if possible.
+    /// Appends a piece that `self.bytes` already includes. The piece is merged into the last segment if possible.
     fn append(&mut self, piece: Piece, messages: u32) {
         if let Some(Segment { data: Data::Stored(last), messages: before, tag: None }) = self.segments.back_mut()
             && last.join(&piece)

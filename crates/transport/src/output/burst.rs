@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use crate::output::policy::OutputLimits;
 
-/// How much a burst may add to the queue: 16 MiB of payloads, their envelopes, and other messages meanwhile.
+/// How much a burst may add to the queue: 16 MiB of payloads, plus space for their envelopes and for other messages
+/// that are sent meanwhile.
 const MAX_BURST_BYTES: usize = 24 << 20;
 
-/// The time between two checks. A proxy in front of a slow client reads in large steps, which can be over 10 s apart.
+/// The time between two checks that the peer is catching up. It is long because a proxy in front of a slow client reads
+/// in large steps, which can be over 10 s apart.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
@@ -23,7 +25,8 @@ pub(crate) struct Burst {
 }
 
 impl Burst {
-    /// Begins a burst on top of `queued_bytes`, which may be one message of any size.
+    /// Begins a burst. Its limit is added to `queued_bytes`, because the queue may already hold one message of any
+    /// size.
     pub(crate) fn new(queued_bytes: usize, check_at: u32) -> Self {
         let limits = OutputLimits { max_bytes: queued_bytes + MAX_BURST_BYTES, max_messages: usize::MAX };
         Self { limits, check_at, has_read: false, checked_bytes: usize::MAX }

@@ -30,26 +30,27 @@ pub(crate) const SHARED_FROM_BYTES: usize = 16 << 10;
 /// count: if the group sends faster than the peer reads, the server would never read again.
 pub(crate) const PAUSE_OUTPUT_BYTES: usize = 64 << 10;
 
-/// If a message belongs to a group and more than this is queued, the output is written first, to see whether the socket
-/// accepts it. Messages in the cork can no longer be dropped if it does not.
+/// If more than this is queued when a message of a group arrives, the worker first writes the output, to see whether
+/// the socket is full. This bounds the messages in the cork buffer, which cannot be dropped even if the socket refuses
+/// them.
 const GROUPED: OutputLimits = OutputLimits { max_bytes: 16 << 10, max_messages: 64 };
 
 /// The maximum number of slices in one vectored write.
 const MAX_SLICES: usize = 64;
 
-/// What is left after a write.
+/// Whether a write has left output queued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Written {
-    /// Nothing.
+    /// All output was written.
     All,
-    /// Something, here or in the stream. The socket accepts no more data until it is writable again.
+    /// Some output is left, in the queue or in the stream. The socket accepts no more data until it is writable again.
     Blocked,
 }
 
 /// The output of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct Output {
-    /// The newest messages: a range of the cork.
+    /// The newest messages, as a range of the cork, the turn's shared write buffer.
     corked: Range<u32>,
     corked_messages: u32,
     /// The socket accepts no data, and has not become writable again.
@@ -58,7 +59,7 @@ pub(crate) struct Output {
     backlog: Option<Box<Backlog>>,
 }
 
-/// The size of the queue.
+/// Methods for the size of the queue.
 impl Output {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
@@ -81,12 +82,12 @@ impl Output {
         self.corked_messages as usize + self.backlog.as_ref().map_or(0, |backlog| backlog.messages)
     }
 
-    /// The number of queued bytes that no group may drop.
+    /// The number of queued bytes, without the messages that belong to a group and may be dropped.
     pub(crate) fn lasting_bytes(&self) -> usize {
         self.len() - self.backlog.as_ref().map_or(0, |backlog| backlog.grouped_bytes())
     }
 
-    /// Whether the socket accepts data, and the next write includes a large frame that is not in the cork.
+    /// Whether the socket accepts data, and the next write includes a large frame from the worker's store.
     pub(crate) fn has_large_write(&self) -> bool {
         let is_large = |data: &Data| matches!(data, Data::Stored(piece) if piece.range.len() >= SHARED_FROM_BYTES);
         let mut segments = self.backlog.iter().flat_map(|backlog| &backlog.segments);
@@ -122,7 +123,7 @@ impl Output {
     }
 }
 
-/// A peer that is behind.
+/// Methods for a peer that reads more slowly than the server sends.
 impl Output {
     pub(crate) fn burst(&self) -> Option<&Burst> {
         self.backlog.as_ref()?.burst.as_ref()
@@ -136,12 +137,14 @@ impl Output {
         self.sealed().burst = Some(burst);
     }
 
-    /// The last tick in which the socket accepted some of this queue, or else in which it first refused it.
+    /// The last tick in which the socket accepted some of this queue. If it has accepted nothing yet, the tick in which
+    /// it first refused output.
     pub(crate) fn progressed_at(&self) -> Option<u32> {
         self.backlog.as_ref()?.progressed_at
     }
 
-    /// A write in the tick `now` has left something in the queue. A burst ends once at most half of `limits` is left.
+    /// Records that a write in the tick `now` has left output in the queue. Ends a burst if the queue has shrunk to
+    /// half of `limits`.
     pub(crate) fn note_blocked(&mut self, written_bytes: usize, now: u32, limits: OutputLimits) {
         let has_caught_up = self.lasting_bytes() <= limits.max_bytes / 2;
         let Some(backlog) = &mut self.backlog else { return };
@@ -153,7 +156,8 @@ impl Output {
         }
     }
 
-    /// The connection keeps `bytes` of input that it cannot handle now. If output is queued, they count as its memory.
+    /// Records that the connection keeps `bytes` of input that it cannot handle now. While output is queued, these
+    /// bytes count in the worker's output budget.
     pub(crate) fn note_kept_input(&mut self, bytes: usize, store: &Store) {
         if let Some(backlog) = &mut self.backlog {
             backlog.input_bytes = bytes;
@@ -164,8 +168,8 @@ impl Output {
 
 /// Adding messages.
 impl Output {
-    /// Decides whether the caller may add a frame of `bytes`: if there is space, or if `policy` allows making space. Adds
-    /// what was dropped to `dropped`, possibly this message itself.
+    /// Decides whether the caller may add a frame of `bytes`: if there is space, or if `policy` allows making space.
+    /// Adds the dropped messages to `dropped`, which may include the new message itself.
     pub(crate) fn make_space(
         &mut self,
         bytes: usize,
@@ -198,14 +202,14 @@ impl Output {
         let Some(backlog) = &mut self.backlog else {
             return if lacking == Excess::NONE { Verdict::Taken } else { refuse(dropped) };
         };
-        // A message with the same key is replaced, which makes space. It is dropped only if the new message is certain
-        // to fit.
+        // The new message replaces a queued message with the same key, which makes space. The queued message is dropped
+        // only once the new one is certain to fit.
         let tag = Tag::new(group, shedding.when_shed);
         let stale = backlog.stale_bytes(tag);
         let waiting = backlog.droppable_of(group);
         let waiting_bytes = waiting.bytes - stale.unwrap_or(0);
         let waiting_messages = waiting.messages - usize::from(stale.is_some());
-        // What the limits of the group require to be dropped: at most all of its messages.
+        // How much must be dropped to keep the group within its limits: at most all its queued messages.
         let excess = Excess {
             bytes: (waiting_bytes + bytes).saturating_sub(shedding.max_bytes).min(waiting_bytes),
             messages: (waiting_messages + 1).saturating_sub(shedding.max_messages).min(waiting_messages),
@@ -224,8 +228,8 @@ impl Output {
         if messages > 0 {
             dropped.push(Dropped { group, messages });
         }
-        // All groups make space for the limits of the connection. Otherwise one group could fill the queue and keep out
-        // the others.
+        // To keep the limits of the connection, messages of any group may be dropped. Otherwise one group could fill
+        // the queue and keep out the other groups.
         let lacking = self.lacking(bytes, limits);
         if self.drop_any(lacking, dropped) { Verdict::Taken } else { refuse(dropped) }
     }
@@ -240,7 +244,7 @@ impl Output {
         self.len() <= (most / 2).max(PAUSE_OUTPUT_BYTES.min(most))
     }
 
-    /// Adds `range` of the cork, as `messages` messages.
+    /// Adds `range` of the cork buffer to the queue, as `messages` messages.
     #[inline]
     pub(crate) fn push_corked(&mut self, range: Range<u32>, messages: u32) {
         if self.corked.end == range.start && !self.corked.is_empty() {
@@ -252,7 +256,7 @@ impl Output {
         self.corked_messages += messages;
     }
 
-    /// Adds a frame that is not in the cork, as one message.
+    /// Adds a frame to the queue by reference, without a copy, as one message.
     pub(crate) fn push_shared(&mut self, frame: &Bytes, policy: Policy, store: &mut Store) {
         let tag = match policy {
             Policy::Drop { group, shedding } => Some(Tag::new(group, shedding.when_shed)),
@@ -263,13 +267,12 @@ impl Output {
         backlog.update_charge(store);
     }
 
-    /// Adds frames, or the rest of them, as `messages` messages.
+    /// Adds `bytes`, which are whole frames or their unwritten rest, as `messages` messages.
     pub(crate) fn push_owned(&mut self, bytes: Vec<u8>, messages: u32, store: &mut Store) {
         self.sealed().push(Data::Stored(store.adopt(bytes)), messages, None);
     }
 
-    /// Moves the current range into the backlog and returns it, because something follows that does not continue the
-    /// range.
+    /// Moves the `corked` range into the backlog, so that other data can be queued after it. Returns the backlog.
     fn sealed(&mut self) -> &mut Backlog {
         self.seal();
         self.backlog.get_or_insert_default()
@@ -308,7 +311,7 @@ impl Output {
         Ok(self.note(is_blocked))
     }
 
-    /// Copies everything from the cork into the backlog, without a write.
+    /// Copies all queued bytes from the cork buffer into the backlog, without a write.
     pub(crate) fn copy_from_cork(&mut self, cork: &[u8], store: &mut Store) {
         self.seal();
         if let Some(backlog) = &mut self.backlog {
@@ -361,7 +364,7 @@ impl Output {
         }
     }
 
-    /// The range of the cork with all queued bytes, unless some are in the backlog.
+    /// The range of the cork buffer with all queued bytes; `None` if some are in the backlog.
     pub(crate) fn corked_only(&self) -> Option<Range<usize>> {
         self.backlog.is_none().then_some(self.corked.start as usize..self.corked.end as usize)
     }
@@ -374,7 +377,7 @@ impl Output {
         each(Data::Corked(self.corked.clone()).as_slice(cork, store));
     }
 
-    /// Writes the backlog. Returns whether something is left, here or in the stream.
+    /// Writes the backlog. Returns whether output is left, in the backlog or in the stream.
     fn write_backlog(&mut self, stream: &mut Stream, cork: &[u8], store: &Store) -> io::Result<bool> {
         let Some(backlog) = &mut self.backlog else { return Ok(stream.has_unsent()) };
         while !backlog.segments.is_empty() {

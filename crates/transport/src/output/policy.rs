@@ -55,16 +55,16 @@ pub enum WhenShed {
     LatestByKey(u64),
 }
 
-/// What may happen to one message.
+/// Whether a message may be dropped if its peer does not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Policy {
-    /// It is never dropped.
+    /// The message is never dropped.
     Keep,
-    /// It is never dropped, and its sender waits until there is space. So while little is queued, it is accepted
-    /// whatever its size.
+    /// The message is never dropped, and its sender waits until there is space. While little is queued, such a message
+    /// is accepted whatever its size.
     Await,
-    /// It may be dropped while it is queued. Messages of one group share limits; group 0 stands for the connection
-    /// itself.
+    /// The message may be dropped while it is queued. Messages of one group share limits. Group 0 stands for messages
+    /// without a group, to which only the connection's limits apply.
     Drop { group: u32, shedding: Shedding },
 }
 
@@ -86,13 +86,13 @@ pub(crate) struct OutputLimits {
     pub(crate) max_messages: usize,
 }
 
-/// What happened to a message.
+/// Whether a new message gets space in the output queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Taken,
-    /// There was no space, and its policy allows dropping it.
+    /// There was no space, so the message was dropped, as its policy allows.
     Dropped,
-    /// There is no space, and it must not be dropped.
+    /// There is no space, and the message must not be dropped.
     Full,
 }
 

@@ -1,9 +1,9 @@
 //! The memory of all output that waits in one worker. Bytes that several connections wait for are stored and counted
 //! once.
 //!
-//! Output that a socket has not accepted is copied from the cork into *chunks*. The receivers of a broadcast have the
-//! same range of the cork, so they get the same part of a chunk. A large frame is not copied: it becomes a chunk of its
-//! own. A chunk is freed when no connection refers to it any more.
+//! Output that a socket has not accepted is copied from the cork, the turn's shared write buffer, into *chunks*. The
+//! receivers of a broadcast have the same range of the cork, so they get the same part of a chunk. A large frame is not
+//! copied: it becomes a chunk of its own. A chunk is freed when no connection refers to it any more.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashMap;
@@ -12,8 +12,8 @@ use std::rc::{Rc, Weak};
 
 use bytes::Bytes;
 
-/// The size of the chunks for copies. The messages that a connection has in one chunk count as queued until all of them
-/// are written.
+/// The size of the chunks into which unwritten output is copied. A connection's messages in one chunk all count as
+/// queued until the last of them is written.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 
 /// The memory of a chunk besides its bytes, roughly.
@@ -22,22 +22,23 @@ const CHUNK_OVERHEAD_BYTES: usize = 128;
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     ledger: Rc<Ledger>,
-    /// The chunk that takes the next copies, and its bytes so far.
+    /// The chunk that the next copies are appended to. Its bytes are in `open_bytes` until it is full.
     open: Option<Rc<Chunk>>,
     open_bytes: Vec<u8>,
-    /// The parts of the present cork that have a copy, by their start in the cork. They do not overlap.
+    /// The parts of the cork buffer that were already copied into chunks, sorted by their start in the buffer. They do
+    /// not overlap.
     copies: Vec<(usize, Piece)>,
 }
 
 #[derive(Debug, Default)]
 struct Ledger {
-    /// The sum of all charges.
+    /// The memory that the store uses, in bytes: the sum of all [`Charge`]s.
     bytes: Cell<usize>,
     /// The chunks of shared frames, by the address of their bytes.
     frames: RefCell<HashMap<*const u8, Weak<Chunk>>>,
 }
 
-/// Memory that counts as used until this is dropped.
+/// Memory that counts as used in the store until this value is dropped.
 #[derive(Debug)]
 pub(super) struct Charge {
     ledger: Rc<Ledger>,
@@ -46,7 +47,7 @@ pub(super) struct Charge {
 
 #[derive(Debug)]
 struct Chunk {
-    /// Unset while this is the open chunk, whose bytes the store has.
+    /// Unset while the chunk is still being filled. Its bytes are in the store's `open_bytes` until then.
     bytes: OnceCell<Bytes>,
     charge: Charge,
     is_frame: bool,
@@ -66,7 +67,8 @@ impl Store {
         self.ledger.bytes.get()
     }
 
-    /// Call this when the cork is cleared. At any other time it only costs further copies.
+    /// Forgets which parts of the cork buffer were copied. Call this when the buffer is cleared. A call at another time
+    /// is harmless, but the same bytes may then be copied again.
     #[inline]
     pub(crate) fn forget_cork(&mut self) {
         if !self.copies.is_empty() {
@@ -96,13 +98,14 @@ impl Store {
         Piece { chunk, range: 0..frame.len() }
     }
 
-    /// Stores bytes of one connection.
+    /// Stores bytes that only one connection waits for.
     pub(super) fn adopt(&mut self, bytes: Vec<u8>) -> Piece {
         let (range, capacity) = (0..bytes.len(), bytes.capacity());
         Piece { chunk: self.chunk(Bytes::from(bytes).into(), capacity, false), range }
     }
 
-    /// Stores the beginning of `range` of the cork, at least one byte. Copies it, unless it has a copy already.
+    /// Stores the beginning of `range` of `cork`, at least one byte. The bytes are copied only if no chunk has a copy
+    /// of them yet.
     pub(super) fn copy(&mut self, cork: &[u8], range: Range<usize>) -> Piece {
         let place = self.copies.partition_point(|(start, copy)| start + copy.range.len() <= range.start);
         let end = match self.copies.get(place) {
@@ -146,7 +149,8 @@ impl Store {
 }
 
 impl Piece {
-    /// Extends this piece by `next` if that follows it in the same chunk. Returns whether it does.
+    /// Extends this piece by `next`, if `next` directly follows it in the same chunk. Returns whether the pieces were
+    /// joined.
     pub(super) fn join(&mut self, next: &Self) -> bool {
         let follows = Rc::ptr_eq(&self.chunk, &next.chunk) && self.range.end == next.range.start;
         if follows {

@@ -16,7 +16,7 @@ use crate::system::Socket;
 struct Queue(Output, Store);
 
 impl Queue {
-    /// Adds `frame` if it gets space, as a connection does whose socket accepts no data.
+    /// Adds `frame` if the queue can make space for it, as a connection with a blocked socket does.
     fn enqueue(&mut self, frame: Bytes, policy: Policy, limits: OutputLimits, dropped: &mut Vec<Dropped>) -> Verdict {
         let verdict = self.0.make_space(frame.len(), policy, limits, dropped);
         if verdict == Verdict::Taken {
@@ -159,7 +159,8 @@ fn ws_sec10_what_is_held_is_what_it_takes() {
         }
         let _ = output.write(&mut stream, &cork).expect("open");
         let (held, memory) = (output.held(), output.1.used_bytes());
-        // A part of the first chunk is written, the last chunk is not full, and each has some overhead.
+        // The store may use a little more than the queue holds: a part of the first chunk is already written, the last
+        // chunk is not full, and each chunk has some overhead.
         let is_near = memory <= held + held / 50 + 3 * CHUNK_BYTES;
         assert!(output.len() <= held.min(memory) && is_near, "{} bytes take {memory}, {held} are told", output.len());
         if output.len() > 4 << 20 {
@@ -188,7 +189,7 @@ fn ws_sec10_only_whole_droppable_messages_of_which_nothing_is_written_go() {
     let mut output = Queue::default();
     let (oldest, newest) = (Policy::from(WhenFull::DropOldest), Policy::from(WhenFull::DropNewest));
     let mut begun = 0_u8;
-    // Until the socket accepts no more data and a frame is partly written.
+    // Queue messages until the socket accepts no more data and a frame is partly written.
     while output.write(&mut stream, &[]).expect("open") == Written::All || output.len() % 20_000 == 0 {
         begun += 1;
         enqueue(&mut output, begun, oldest, UNLIMITED);
@@ -244,7 +245,8 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// Its group, and which messages of the group are dropped first; `None` if it must not be dropped.
+    /// The message's group, and which messages of the group are dropped first; `None` if the message must not be
+    /// dropped.
     fn rule(&self) -> Option<(u32, WhenShed)> {
         match self.policy {
             Policy::Drop { group, shedding } => Some((group, shedding.when_shed)),

@@ -24,18 +24,19 @@ use crate::worker::turn::Turn;
 /// The response to a client if the server has too many connections.
 const FULL_HEAD: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
 
-/// The number of connections that are accepted from one listener in a batch.
+/// The maximum number of connections that are accepted from one listener at a time.
 const ACCEPTS_PER_BATCH: usize = 256;
 /// How long the worker waits after an accept has failed, for example because no file descriptor is left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long the worker waits for connections to end if no file descriptor is left for another.
 const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(10);
 
-/// How the systems report that a client has given up before it was accepted.
+/// The errors with which operating systems report that a client has disconnected before it was accepted.
 const HAS_GIVEN_UP: [ErrorKind; 3] =
     [ErrorKind::ConnectionAborted, ErrorKind::ConnectionReset, ErrorKind::NotConnected];
 
-/// This token and those after it belong to the listeners, in their order. Smaller tokens belong to connections.
+/// The poll token of the first listener. The other listeners have the next tokens, in their order. Smaller tokens
+/// belong to connections.
 const FIRST_LISTENER: usize = usize::MAX - 1 - MAX_LISTENERS;
 
 pub(crate) fn is_listener(token: usize) -> bool {
@@ -58,7 +59,7 @@ impl Acceptors {
         Ok(Self { acceptors, retry_at: None })
     }
 
-    /// Accepts waiting connections, at most [`ACCEPTS_PER_BATCH`] from each listener. Does nothing during a pause.
+    /// Accepts waiting connections, at most [`ACCEPTS_PER_BATCH`] from each listener. Does nothing before `retry_at`.
     pub(crate) fn accept(&mut self, server: &ServerState, mut take: impl FnMut(Arrival)) {
         if self.retry_at.is_some_and(|at| at > clock::now()) {
             return;
@@ -187,8 +188,9 @@ fn admit(server: &ServerState, index: u8, socket: Socket, peer: Option<SocketAdd
     session.ok().map(|session| Stream::Tls(Box::new(session)))
 }
 
-/// Sends a refusal, and returns the stream, whose input the worker ignores until the client closes it: a reset would
-/// keep a client that still sends from reading the refusal. If too many refused clients wait already, this only sends.
+/// Writes the refusal `head`, and returns the stream. The worker then ignores its input until the client closes it,
+/// because a reset would keep a client that still sends from reading the refusal. If too many refused clients are still
+/// connected, the socket is closed after the write instead.
 fn turn_away(server: &ServerState, mut socket: Socket, head: &[u8]) -> Option<(Stream, ConnectionPermit)> {
     // One small write to an empty socket buffer: it succeeds, or the client is gone.
     let _ = socket.send(head);

@@ -11,8 +11,9 @@ use crate::error::Error;
 use crate::server::listener::Place;
 use crate::system::{Acceptor, BACKLOG, prepare_listener};
 
-/// Makes `count` acceptors for one place. Also returns the TCP address, with the port that the system chose if it was
-/// 0, or `None` for a Unix socket. Accepted TCP connections inherit the size of the send buffer.
+/// Makes `count` acceptors for one TCP address or Unix socket path. Also returns the TCP address, with the port that
+/// the system chose if it was 0, or `None` for a Unix socket. Accepted TCP connections inherit the size of the send
+/// buffer.
 pub(crate) fn bind(place: &Place, count: usize, config: &Config) -> Result<(Vec<Acceptor>, Option<SocketAddr>), Error> {
     match place {
         Place::Tcp(address) => bind_tcp(*address, count, config).map(|(acceptors, local)| (acceptors, Some(local))),
@@ -24,8 +25,8 @@ pub(crate) fn bind(place: &Place, count: usize, config: &Config) -> Result<(Vec<
 
 fn bind_tcp(address: SocketAddr, count: usize, config: &Config) -> Result<(Vec<Acceptor>, SocketAddr), Error> {
     let fail = |source| Error::Listen { address, source };
-    // Sockets that share a port with each other would also share it with another process of the same user. Unless the
-    // configuration allows that, first bind a socket that does not share, to check that the port is free.
+    // The workers' sockets share their port, which would also share it with other processes of the same user. So unless
+    // `shared_port` allows that, first bind a socket that does not share, to check that the port is free.
     let first = bind_one(address, config.shared_port).map_err(fail)?;
     let local = first.local_addr().map_err(fail)?;
     let listeners = listen(first, count).map_err(fail)?;
@@ -81,7 +82,8 @@ mod tests {
         }
     }
 
-    /// A child process has a copy of each socket until it runs its program.
+    /// A child process has a copy of each socket until it calls `exec`. So binding must work even if the first socket
+    /// is still open.
     #[test]
     #[cfg(target_os = "linux")]
     fn workers_listen_without_a_release_of_the_port() {

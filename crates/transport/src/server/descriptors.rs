@@ -1,8 +1,8 @@
-//! Keeps the last file descriptors of the process from clients that would stay. The process needs them to reach its
-//! broker, to read files, and to answer short HTTP requests, such as a readiness check.
+//! Reserves the last file descriptors of the process, so that long-lived connections cannot take them. The process
+//! needs them to reach its broker, to read files, and to answer short HTTP requests, such as a readiness check.
 //!
-//! Unix gives each new socket the lowest free number. So the number of a socket shows how many are left at most,
-//! whoever uses the others.
+//! Unix gives each new socket the lowest free number. So the number of a socket shows how many descriptors are left at
+//! most, even if other code of the process uses descriptors, too.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,25 +18,25 @@ use crate::system::{self, Acceptor, Socket};
 /// The reserve is an eighth of the limit, but at most this number of descriptors.
 const MAX_RESERVE: u64 = 128;
 
-/// How long a connection in the reserve may take for its request.
+/// How long a connection with a reserved file descriptor may take for its request.
 pub(crate) const RESERVE_TIME: Duration = Duration::from_secs(1);
 
 /// How many descriptors were left when a socket was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Supply {
-    /// More than the reserve.
+    /// More descriptors were left than the reserve has.
     Ample,
-    /// The socket is in the reserve.
+    /// The socket has one of the reserved descriptors.
     Reserve,
     /// The socket is in the last quarter of the reserve, which is not for connections.
     Exhausted,
 }
 
-/// The limit of the process, as it was at the last accept.
+/// The process's limit for file descriptors, as read at the last accept, and whether they are running out.
 #[derive(Debug)]
 pub(crate) struct Descriptors {
     limit: AtomicU64,
-    /// A connection has got a descriptor of the reserve, and no lower one has been free since.
+    /// A connection has got a reserved descriptor, and no unreserved descriptor has been free since.
     are_short: AtomicBool,
     log: LogThrottle,
 }
@@ -62,8 +62,8 @@ impl Descriptors {
         }
     }
 
-    /// Whether the connection with this descriptor is in the reserve. It may then make a short HTTP request, but not
-    /// for a mount.
+    /// Whether `descriptor` is one of the reserved ones. Its connection may then make one short HTTP request, but no
+    /// request for a mount.
     pub(crate) fn is_in_reserve(&self, descriptor: Option<u64>) -> bool {
         self.supply(descriptor) != Supply::Ample
     }
@@ -93,7 +93,7 @@ impl Descriptors {
         descriptor.map_or(Supply::Ample, |descriptor| supply(descriptor, self.limit.load(Ordering::Relaxed)))
     }
 
-    /// The response to a request for a mount on a connection in the reserve.
+    /// The 503 response to a request for a mount, on a connection that has a reserved descriptor.
     pub(crate) fn refusal(&self) -> http::Response<Bytes> {
         self.warn(None);
         let mut response = refuse(StatusCode::SERVICE_UNAVAILABLE, "the server cannot take another connection");

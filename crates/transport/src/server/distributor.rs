@@ -57,7 +57,8 @@ fn distribute(
     let mut workers = workers.iter().cycle();
     let mut pass_on = |arrival: Arrival| {
         let inbox = workers.next().expect("there is at least one worker");
-        // The limit for connections bounds the open ones. A closed one is only counted, if the inbox has space.
+        // An open connection may exceed the inbox's limit, because the connection limit already bounds their number. A
+        // closed connection is posted only for the statistics, and only if the inbox has space.
         let post = if arrival.is_open() { Inbox::post_always } else { Inbox::post };
         let _ = post(inbox, Command::RunLater(Box::new(|turn| arrival.enter(turn))));
     };

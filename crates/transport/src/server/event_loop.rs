@@ -1,10 +1,11 @@
 //! The event loop of a worker. It waits for ready sockets, commands in its inbox, and the next deadline.
 //!
-//! It works in batches. For each ready connection, the worker reads its input, calls its handler, and writes its
-//! output. Output that a handler has sent to other connections is written at the end of the batch. It is written for at
-//! most [`WRITES_PER_BATCH`] connections, and for the others in the next batches, so that ready sockets need not wait
-//! for all of them. A batch that has written a few MiB also postpones large writes, and makes the small ones first.
-//! New connections and uploads are read after the other connections, as far as the [`ReadQueues`] allow.
+//! The loop works in turns, which this file also calls batches. For each ready connection, the worker reads its input,
+//! calls its handler, and writes its output. Output that a handler has sent to other connections is written at the end
+//! of the batch. That output is written for at most [`WRITES_PER_BATCH`] connections, and for the remaining ones in the
+//! next batches, so that ready sockets need not wait for all these writes. A batch that has written a few MiB also
+//! postpones large writes, and makes the small ones first. New connections and uploads are read after the other
+//! connections, as far as the [`ReadQueues`] allow.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -36,13 +37,13 @@ use crate::worker::inbox::{InTurn, Inbox, InboxReceiver};
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::{Activity, SLOW, Watchdog};
 
-/// The number of readiness events in a batch.
+/// The maximum number of readiness events that the worker takes in one turn.
 const EVENTS_PER_BATCH: usize = 1024;
 /// The free space for each read, even if the buffer already holds the largest unfinished request head.
 const MIN_READ_BYTES: usize = 4 << 10;
-/// The number of connections that are written at the end of a batch, before the worker checks for ready sockets again.
-/// During a large broadcast, the reply to a push waits for this many writes. With half as many, the broadcast would
-/// be up to 3 % slower.
+/// The number of connections that are written at the end of a turn, before the worker checks for ready sockets again.
+/// During a large broadcast, the reply to a push waits for this many writes. With half as many, the broadcast would be
+/// up to 3 % slower.
 const WRITES_PER_BATCH: usize = 128;
 /// How many times a spinning worker polls before it lets other tasks run.
 const POLLS_PER_YIELD: usize = 16;
@@ -58,11 +59,11 @@ pub(crate) struct EventLoop {
     publisher: Publisher,
     shutdown: Rc<Shutdown>,
     holds: Rc<Holds>,
-    /// `None` for the worker of a test, whose clock jumps.
+    /// Detects times in which the worker did not run. `None` for the worker of a test, whose clock jumps.
     pub(crate) pauses: Option<Pauses>,
 }
 
-/// Waiting for something to do.
+/// Methods that run the loop and wait for work.
 impl EventLoop {
     pub(crate) fn new(
         id: WorkerId,
@@ -85,7 +86,7 @@ impl EventLoop {
         );
         let mut turn = Turn::new(state, server.workers.clone(), inbox, watchdog)?;
         Ok(Self {
-            // An unfinished request head is kept before the next input, so both must fit.
+            // The buffer must hold an unfinished request head together with the next read.
             buffer: vec![0; config.read_buffer_bytes.max(config.max_head_bytes + MIN_READ_BYTES)],
             inbox: turn.workers.inbox(turn.worker()).clone(),
             shutdown: turn.local(),
@@ -153,7 +154,7 @@ impl EventLoop {
             pauses.note_sleep(next);
         }
         let next = next.map(tokio::time::Instant::from_std);
-        // Resetting the timer costs more than this comparison.
+        // Reset the timer only if its deadline has changed, because a reset costs more than the comparison.
         if let Some(next) = next.filter(|next| *next != alarm.deadline()) {
             alarm.as_mut().reset(next);
         }
@@ -188,14 +189,14 @@ impl EventLoop {
     }
 }
 
-/// A worker that has failed must not keep the others from ending.
+/// Reports the worker's connections as closed, so that a failed worker does not keep the other workers from ending.
 impl Drop for EventLoop {
     fn drop(&mut self) {
         self.shutdown.note_closed(&self.turn.workers);
     }
 }
 
-/// One batch.
+/// Methods that do the work of one turn.
 impl EventLoop {
     fn take_batch(&mut self, events: &mut Events) -> io::Result<()> {
         let _in_turn = InTurn::enter(&self.inbox);
@@ -252,14 +253,16 @@ impl EventLoop {
         for event in events.iter().filter(|event| !is_listener(event.token)) {
             self.handle_event(event);
         }
-        // Accept last. A new connection may reuse the index of a closed one, and would then get its events.
+        // Accept after all other events are handled. A new connection may reuse the index of a closed connection, and
+        // would then get that connection's events.
         if events.iter().any(|event| is_listener(event.token)) {
             self.accept();
         }
         Ok(())
     }
 
-    /// Reads the connections of each queue, until its share of the batch that began at `begun` is over.
+    /// Reads the connections that wait in the read queues. Each queue gets a limited time, which depends on how long
+    /// this turn has taken since `begun`.
     fn serve_waiting(&mut self, begun: Instant) {
         let mut now = clock::now();
         let taken = now.saturating_duration_since(begun);
@@ -294,7 +297,8 @@ impl EventLoop {
         if event.is_writable {
             connection.handle_writable();
         }
-        // After a hangup, a write may fail and end the connection. Its last messages must not wait in a queue until then.
+        // After a hangup, a write may fail and end the connection. So read its last messages at once, instead of
+        // putting it into a read queue.
         let is_last_input = event.has_ended && Costly::of(&connection) != Some(Costly::Handshake);
         if is_last_input || (event.is_readable || event.has_ended) && !self.waiting.defer(index, &mut connection) {
             self.take_turn(index);
@@ -308,7 +312,8 @@ impl EventLoop {
         self.turn.flush_one(index);
     }
 
-    /// Reads once. Returns whether to read again at once, which finds the end of the stream after a hangup.
+    /// Reads once. Returns whether the caller should try another read at once. After a hangup, that read finds the end
+    /// of the stream.
     fn read(&mut self, index: u32) -> bool {
         self.take_left_over(index);
         let Some(mut connection) = self.turn.connection(index) else { return false };
@@ -356,7 +361,7 @@ impl EventLoop {
         }
     }
 
-    /// Handles the input that is left from before a pause. This comes before any new input.
+    /// Handles the input that the connection has kept while reading was paused. Call this before reading new input.
     fn take_left_over(&mut self, index: u32) {
         let Some(mut connection) = self.turn.connection(index) else { return };
         if connection.left_over && connection.may_read() {
@@ -420,9 +425,9 @@ impl EventLoop {
         self.turn.carry_out();
     }
 
-    /// Reads a connection that is about to time out. Its input may have arrived without an event so far, or the event may
-    /// wait behind those of a full batch. A new connection that still waits in the queue is not read: the worker cannot
-    /// keep up with the handshakes.
+    /// Reads a connection that is about to time out. Its input may have arrived without an event so far, or the event
+    /// may not have fitted into this turn. A new connection that still waits in the queue of handshakes is not read,
+    /// because the worker then cannot keep up with the handshakes.
     fn read_before_timeout(&mut self, index: u32, tick: Tick) {
         if let Some(mut connection) = self.turn.connection(index)
             && connection.is_timing_out(tick)

@@ -29,7 +29,7 @@ use crate::worker::watchdog::Activity;
 pub(crate) const TOO_MANY_HEAD: &[u8] =
     b"HTTP/1.1 429 Too Many Requests\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
 
-/// How long a refused client may keep a file descriptor of the reserve.
+/// How long a refused client may stay connected if it has one of the reserved file descriptors.
 const REFUSED_IN_RESERVE: Duration = Duration::from_millis(100);
 
 /// Serves a connection with hyper, beginning with the bytes that were already read.
@@ -57,7 +57,8 @@ impl Handshakes {
         connection.phase = Phase::Head;
         if let Some(client) = header.client {
             connection.rare_mut().peer_addr = Some(client);
-            // If this address is another trusted proxy, the client's address comes with the request.
+            // If the address in the PROXY header is another trusted proxy, do not count it: the client's address comes
+            // with the request.
             let trust = &self.server.listener(connection.listener).trust;
             let names_others = trust.as_ref().is_some_and(|trust| trust.includes(Some(client)));
             if !names_others && !self.server.quota.assign(&mut connection.permit, client.ip()) {
@@ -114,7 +115,7 @@ impl Handshakes {
         // The worker handles no further input until the request is answered.
         connection.phase = Phase::Deciding;
         self.server.identify(&mut request, Some(connection.listener));
-        // A trusted proxy has sent the client's address.
+        // If a trusted proxy has sent the client's address, count the connection for that address.
         if let Some(client) = request.peer_addr.filter(|_| request.peer_addr != peer_addr) {
             connection.rare_mut().peer_addr = Some(client);
             if !self.server.quota.assign(&mut connection.permit, client.ip()) {

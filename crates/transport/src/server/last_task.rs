@@ -1,5 +1,6 @@
-//! The task that runs when all workers have ended, for example to send what their callbacks and tasks have queued for
-//! another server. The worker that ends last runs it, so it does not depend on how the application awaits the shutdown.
+//! The task that runs when all workers have ended, for example to send the messages that their callbacks and tasks have
+//! queued for another server. The worker that ends last runs the task, so the task does not depend on how the
+//! application awaits the shutdown.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,7 +16,7 @@ const MIN_TIME: Duration = Duration::from_secs(1);
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// See the [module](self). By default there is no task.
+/// The task that runs after all workers have ended; see the [module](self). By default there is no task.
 #[derive(Default)]
 pub(crate) struct LastTask {
     task: Mutex<Option<Task>>,
@@ -29,18 +30,19 @@ impl LastTask {
         Self { task: Mutex::new(Some(task)), ..Self::default() }
     }
 
-    /// A drain begins, which must end `by` then. As for the workers, only the first drain counts.
+    /// Records that a drain begins, with the deadline `by`. The deadline of an earlier drain or shutdown stays, as it
+    /// does for the workers.
     pub(crate) fn handle_drain(&self, by: Instant) {
         self.deadline.send_modify(|deadline| *deadline = deadline.or(Some(by)));
     }
 
-    /// A shutdown begins, which must end `by` then. It replaces a drain.
+    /// Records that a shutdown begins, with the deadline `by`, which replaces the deadline of a drain.
     pub(crate) fn handle_shutdown(&self, by: Instant) {
         self.deadline.send_replace(Some(by));
     }
 
-    /// Each of the `workers` calls this when it has ended. The last one gets a future, which runs the task until the
-    /// time of the shutdown is over.
+    /// Each worker calls this when it has ended; `workers` is their number. The last worker gets a future, which runs
+    /// the task until the deadline of the shutdown at the latest.
     pub(crate) fn handle_worker_end(&self, workers: usize) -> Option<impl Future<Output = ()>> {
         let is_last = self.ended_workers.fetch_add(1, Ordering::AcqRel) + 1 == workers;
         let mut task = self.task.lock().take_if(|_| is_last)?;

@@ -27,7 +27,8 @@ pub struct Listener {
     pub(crate) proxies: Option<Vec<Network>>,
     /// The proxies whose header fields are trusted.
     pub(crate) trust: Option<Trust>,
-    /// Other listeners do not serve the mounts below this path, which has no slash at its end.
+    /// Only this listener and those with the same option serve the mounts at and below this path. The path has no slash
+    /// at its end.
     exclusive_path: Option<String>,
 }
 

@@ -293,7 +293,7 @@ fn spawn_worker(
 ) -> Result<(), Error> {
     let (started, is_started) = std::sync::mpsc::channel();
     let run = move || {
-        // `Running::wait` returns when the last worker has dropped this.
+        // `Running::wait` returns when every worker has dropped its clone of `done`.
         let _done = done;
         let server = handshakes.server.clone();
         let new_builder = tokio::runtime::Builder::new_current_thread;
@@ -304,7 +304,8 @@ fn spawn_worker(
             Ok((runtime, worker)) => {
                 let _ = started.send(Ok(()));
                 failure::run_or_exit(|| runtime.block_on(worker.run()));
-                // This drops the worker's remaining tasks, which may leave work for the last task.
+                // Drop the runtime before the last task runs. That drops the worker's remaining tasks, whose
+                // destructors may leave work for the last task.
                 drop(runtime);
                 if let Some(last_task) = server.last_task.handle_worker_end(server.workers.len()) {
                     match new_builder().enable_all().build() {

@@ -1,5 +1,5 @@
-//! Carries out what a mount has answered: opens the connection, or refuses the request. Also opens connections that
-//! need no handshake here, because hyper or the application has done it.
+//! Carries out what a mount has answered: opens the connection, or refuses the request. Also opens connections whose
+//! handshake hyper or the application has already done.
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ pub(crate) fn handle_answer(cx: &mut Context<'_>, answer: Answer) {
         }
         Answer::Respond(response) => respond(cx, response),
         Answer::Later(mut future) => {
-            // Most answers are ready at the first poll. Only the others need a task.
+            // Most answers are ready at the first poll, so spawn a task only if this poll is pending.
             match poll_answer(&mut future, &mut TaskContext::from_waker(Waker::noop())) {
                 Poll::Ready(answer) => handle_answer(cx, answer),
                 Poll::Pending => decide_later(cx, future),
@@ -101,7 +101,7 @@ pub(crate) fn respond(cx: &mut Context<'_>, response: http::Response<Bytes>) {
     // The body is sent without a transfer encoding.
     parts.headers.remove(header::TRANSFER_ENCODING);
     match parts.status {
-        // These have no body. Only a 304 may have a Content-Length (RFC 9110 §8.6).
+        // Responses with 204 or 304 have no body. Of the two, only 304 may have a Content-Length (RFC 9110 §8.6).
         StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED => {
             body.clear();
             if parts.status == StatusCode::NO_CONTENT {

@@ -1,20 +1,20 @@
 //! Finds the times in which a worker did not run: its process was stopped, its virtual machine was moved, or a callback
-//! blocked it. They must not count towards the deadlines of connections, because peers cannot answer what the server
-//! has not sent, and the server has not read what they have sent.
+//! blocked it. These pauses must not count towards the deadlines of connections, because in that time the server has
+//! neither sent its output nor read the peers' input.
 
 use std::time::{Duration, Instant};
 
 use crate::clock::MAX_RESPITE;
 
-/// A busy worker may be this late, or take this long for a batch. Only more is a pause.
+/// A busy worker may wake this late, or take this long for a turn. Only a longer delay counts as a pause.
 const MAX_DELAY: Duration = Duration::from_millis(200);
 
-/// When a worker should run. Its methods return how much of the time since the last call must not count.
+/// Detects pauses of a worker. `begin_batch` and `end_batch` return how much time must not count towards deadlines.
 #[derive(Clone, Copy)]
 pub(crate) struct Pauses {
-    /// The end of the last batch.
+    /// When the last turn ended.
     ended: Instant,
-    /// When the next batch should begin at the latest; `None` if the worker sleeps until something happens.
+    /// When the next turn should begin at the latest; `None` if the worker sleeps without a deadline.
     expected: Option<Instant>,
 }
 
@@ -23,22 +23,26 @@ impl Pauses {
         Self { ended: now, expected: None }
     }
 
-    /// The worker sleeps until `alarm`, or until something happens.
+    /// Records that the worker goes to sleep until `alarm` at the latest; `None` for no deadline.
     pub(crate) fn note_sleep(&mut self, alarm: Option<Instant>) {
         self.expected = alarm.map(|alarm| alarm.max(self.ended));
     }
 
-    /// A batch begins. After a pause, the deadline that the worker has slept for is a little while away again.
+    /// Call this when a turn begins. If the worker is late, returns the time that must not count towards deadlines.
+    /// That time is up to [`MAX_RESPITE`] longer than the delay, so that the worker can read its input before the
+    /// overdue deadline expires.
     pub(crate) fn begin_batch(&self, now: Instant) -> Duration {
         let late = self.expected.map_or(Duration::ZERO, |expected| now.saturating_duration_since(expected));
         if late <= MAX_DELAY {
             return Duration::ZERO;
         }
-        // Without sleep in between, some time counts, so that deadlines come even if the worker is always late.
+        // At least `MAX_DELAY` of the time since the last turn counts, so that deadlines expire even if the worker is
+        // always late.
         (late + late.min(MAX_RESPITE)).min(now.saturating_duration_since(self.ended) - MAX_DELAY)
     }
 
-    /// A batch that began at `begun` has ended.
+    /// Call this when the turn that began at `begun` ends. Returns how much of its time must not count towards
+    /// deadlines.
     pub(crate) fn end_batch(&mut self, begun: Instant, now: Instant) -> Duration {
         *self = Self { ended: now, expected: Some(now) };
         now.saturating_duration_since(begun).saturating_sub(MAX_DELAY)

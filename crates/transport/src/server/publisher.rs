@@ -31,7 +31,7 @@ impl Publisher {
         self.is_stale.then(|| turn.state.deadlines.instant(self.publish_at))
     }
 
-    /// Publishes if the interval is over. The worker calls this at the end of each batch.
+    /// Publishes if the interval is over. The worker calls this at the end of each turn.
     #[inline]
     pub(crate) fn publish_in_time(&mut self, turn: &mut Turn) {
         if turn.state.deadlines.now >= self.publish_at {
@@ -57,7 +57,7 @@ impl Publisher {
             crate::observer::metrics::record(&self.published, stats);
             self.published.clone_from(stats);
         }
-        // Publish again even if no batch follows, to count the queued output and to release unused buffers.
+        // Publish again even if no other turn follows, to count the queued output and to release unused buffers.
         self.is_stale = stats.output_bytes > 0 || keeps_buffers;
         self.publish_at = turn.state.deadlines.now.saturating_add(INTERVAL);
         for publish in &mut turn.publish_listeners {

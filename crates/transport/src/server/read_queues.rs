@@ -1,6 +1,6 @@
-//! The connections whose input takes long to handle, and waits until their worker has time for it. A handshake can cost
-//! as much as hundreds of messages, because of the signature of TLS. So can one read of an upload. A batch therefore serves
-//! the connections with little input first, and limits its time for the others.
+//! Queues for connections whose input takes long to handle, and so waits until the worker has time. A handshake can
+//! cost as much as hundreds of messages, because TLS computes a signature. One read of an upload can cost as much. A
+//! turn therefore first serves the connections with little input, and limits its time for the queued connections.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -8,17 +8,17 @@ use std::time::{Duration, Instant};
 use crate::clock;
 use crate::connection::{Connection, Phase, Volume};
 
-/// The time for each queue in a batch that has little else to do.
+/// The time that each queue gets at least in a turn, even if the turn has little other work.
 const MIN_SHARE: Duration = Duration::from_millis(2);
-/// The longest time for a queue of uploads in a batch. A batch that begins with empty queues also reads uploads at once for
-/// this long, because a few clients with large messages get more throughput in that order.
+/// The longest time that a turn spends on a queue of uploads. A turn that begins with empty queues also reads uploads
+/// without queueing them for this long, which gives more throughput to a few clients with large messages.
 const UPLOAD_TIME: Duration = Duration::from_millis(6);
 /// With this many waiting handshakes, the worker accepts no more connections. They wait in the listener's backlog instead,
 /// where their handshake timeout has not begun.
 const MAX_HANDSHAKES: usize = 256;
 
-/// The reason why the input of a connection waits. Each has its own queue, so that uploads delay neither
-/// handshakes nor messages of medium size.
+/// The kind of input that takes long to handle. Each kind has its own queue, so that uploads delay neither handshakes
+/// nor messages of medium size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Costly {
     Handshake,
@@ -29,7 +29,7 @@ pub(crate) enum Costly {
 impl Costly {
     pub(crate) const ALL: [Self; 3] = [Self::Handshake, Self::Medium, Self::Bulk];
 
-    /// Returns `None` if the worker reads `connection` at once.
+    /// The kind of input that `connection` has; `None` if the input is small, so that the worker reads it at once.
     #[inline]
     pub(crate) fn of(connection: &Connection) -> Option<Self> {
         match (connection.phase, connection.volume) {
@@ -41,17 +41,18 @@ impl Costly {
     }
 }
 
-/// Indices of connections, oldest first. As in the lists of `TurnState`, a connection may be gone when its turn comes.
+/// The indices of the connections that wait to be read, oldest first. As in the lists of `TurnState`, a connection may
+/// be gone by the time its index is taken out.
 #[derive(Default)]
 pub(crate) struct ReadQueues {
     queues: [VecDeque<u32>; Costly::ALL.len()],
-    /// When the batch began, if the queues were empty then.
+    /// When the current turn began; `None` if the queues were not empty then.
     prompt_since: Option<Instant>,
 }
 
 impl ReadQueues {
-    /// The time for a queue in a batch that has `taken` this long for the other connections. A busy worker gives the queue
-    /// as much, so that new clients still get in, and uploads still proceed.
+    /// How long a turn may read from the queue for `kind`, after it has spent `taken` on other work. The queue gets as
+    /// much time as that work, within limits, so that a busy worker still serves new clients and uploads.
     pub(crate) fn share(kind: Costly, taken: Duration) -> Duration {
         if kind == Costly::Handshake { taken.max(MIN_SHARE) } else { taken.clamp(MIN_SHARE, UPLOAD_TIME) }
     }
@@ -61,7 +62,8 @@ impl ReadQueues {
         self.prompt_since = self.is_empty().then_some(begun);
     }
 
-    /// Queues the connection if its input is costly, unless it waits already. Returns `false` if the caller must read it.
+    /// Queues the connection if its input is costly, unless it is queued already. Returns `false` if the caller must
+    /// read the connection now.
     #[inline]
     pub(crate) fn defer(&mut self, index: u32, connection: &mut Connection) -> bool {
         let Some(kind) = Costly::of(connection) else { return false };
@@ -74,7 +76,7 @@ impl ReadQueues {
         true
     }
 
-    /// The caller must clear the connection's `is_queued`.
+    /// Removes the oldest connection from the queue for `kind`. The caller must clear the connection's `is_queued`.
     pub(crate) fn pop(&mut self, kind: Costly) -> Option<u32> {
         self.queues[kind as usize].pop_front()
     }

@@ -45,8 +45,8 @@ impl ServerState {
         report(request, &self.config.redaction, self.observer.is_some())
     }
 
-    /// Reports that a request for a mount was refused. This may run on any thread, so it counts in the inbox of the
-    /// first worker. The statistics are the sum over all workers.
+    /// Reports that a request for a mount was refused. This may run on any thread, so the refusal is counted for the
+    /// first worker. Any worker would do, because the statistics are the sum over all workers.
     pub(crate) fn note_refusal(&self, request: Option<&RequestHead>, response: &http::Response<Bytes>) {
         let status = response.status();
         log_refusal(None, request, status);

@@ -22,7 +22,7 @@ use crate::server::tls::TlsError;
 use crate::system::{Signal, Signals};
 use crate::worker::inbox::Workers;
 
-/// How long a worker may take to end after its time is over. It must drop all its connections.
+/// How long a worker may take to drop its remaining connections and end, after the deadline of a drain or shutdown.
 const END_TIME: Duration = Duration::from_secs(2);
 
 /// An address that a server listens on. It is displayed as `127.0.0.1:4000` or `unix:/run/wingbeat/http.sock`.
@@ -187,7 +187,8 @@ impl Running {
     }
 
     fn order(&mut self, order: &Order) {
-        // A worker without connections ends at once, so it must get the last ones before the order.
+        // Stop the distributor first. A worker without connections ends as soon as it gets the order, so it must get
+        // its last connections before that.
         self.distributor.take().into_iter().for_each(Distributor::stop);
         order.post(self.workers());
         let _ = self.stop.send(true);

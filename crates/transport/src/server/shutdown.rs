@@ -1,6 +1,6 @@
 //! Shuts down a worker: it stops accepting, closes its connections, either all at once or in batches, and then ends.
 //!
-//! All workers end together, when no task is left, because a task of one worker may need the others.
+//! All workers end together, when no task is left, because a task of one worker may need other workers.
 
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -28,7 +28,7 @@ use crate::worker::turn::Turn;
 const MAX_HEAD_TIME: Duration = Duration::from_secs(1);
 /// How often a worker checks whether all workers have stopped accepting, or have finished.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
-/// How often a worker checks for connections that have opened late, after it has closed all others.
+/// How often a worker that has closed all its connections checks for connections that have opened since.
 const LATE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How a worker must shut down.
@@ -36,7 +36,7 @@ const LATE_INTERVAL: Duration = Duration::from_millis(50);
 pub(crate) enum Order {
     /// Close all connections at once.
     Stop { code: CloseCode, reason: Box<str>, by: Instant },
-    /// Close them in groups. `listening` counts the workers that still accept connections.
+    /// Close the connections in batches. `listening` counts the workers that still accept connections.
     Drain { drain: Drain, listening: Arc<AtomicUsize>, by: Instant },
 }
 
@@ -54,10 +54,10 @@ impl Order {
 /// The shutdown state of a worker. It is stored with [`Turn::local`], so that jobs can access it.
 #[derive(Default)]
 pub(crate) struct Shutdown {
-    /// An order that the worker has not taken yet.
+    /// An order to shut down that the event loop has not handled yet.
     order: RefCell<Option<Order>>,
     progress: RefCell<Option<Progress>>,
-    /// The other workers know that this one has no open connection.
+    /// Whether this worker has reported to the other workers that it has no open connection.
     has_closed: Cell<bool>,
 }
 
@@ -69,22 +69,23 @@ struct Progress {
     /// When the worker stops waiting for peers to answer its Close, so that their handlers have time for their last
     /// tasks. `None` after that.
     finish_at: Option<Instant>,
-    /// When the worker last looked at the shutdown.
+    /// When the worker last checked the progress of the shutdown.
     checked_at: Instant,
     /// From when on the worker also drops connections that have not sent a request.
     drop_without_request_at: Instant,
-    /// Each group closes its connections at its own pace. Empty if all connections are closed at once.
+    /// The groups of a drain, each of which closes its connections at its own pace. Empty if all connections are closed
+    /// at once.
     groups: Vec<DrainGroup>,
 }
 
-/// Connections that are closed by the same plan.
+/// Connections of one worker that a drain closes by the same plan.
 struct DrainGroup {
     /// The drainer of these connections; `None` for all connections without a drainer.
     drainer: Option<Arc<dyn Drainer>>,
-    /// How this worker closes them.
+    /// How this worker closes the group's connections.
     plan: Drain,
-    /// The number of workers that still accept connections. The group waits until it is 0, because a closed client
-    /// could reconnect to one of them.
+    /// The number of workers that still accept connections. The group closes no batch until this is 0, because a closed
+    /// client could reconnect to such a worker.
     listening: Arc<AtomicUsize>,
     next: Instant,
     /// From when on the worker closes all remaining connections at once.
@@ -93,7 +94,7 @@ struct DrainGroup {
     cursor: u32,
     /// The last batch reached the end of the slab, so all connections of the group are closed.
     is_idle: bool,
-    /// The number of connections, of those closed so far, and of batches so far.
+    /// The number of the group's connections. The next two fields count the connections and the batches closed so far.
     total: usize,
     closed: usize,
     round: usize,
@@ -106,7 +107,7 @@ impl Shutdown {
         self.order.take().filter(|order| !is_begun || matches!(order, Order::Stop { .. }))
     }
 
-    /// When there is something to do next.
+    /// When the shutdown next needs the worker; `None` if no shutdown has begun.
     pub(crate) fn next(&self) -> Option<Instant> {
         let progress = self.progress.borrow();
         let progress = progress.as_ref()?;
@@ -130,7 +131,7 @@ impl Shutdown {
             .is_some_and(|progress| is_empty() && turn.workers.are_finished() || clock::now() >= progress.by)
     }
 
-    /// Tells the other workers that this one has no open connection, unless they know it.
+    /// Reports to the other workers that this worker has no open connection. Only the first call has an effect.
     pub(crate) fn note_closed(&self, workers: &Workers) {
         if !self.has_closed.replace(true) {
             workers.note_closed();
@@ -328,8 +329,8 @@ impl DrainGroup {
         }
     }
 
-    /// When the next batch is due. If only connections that open late are left to close, even an interval of zero must
-    /// not keep the worker busy.
+    /// When the next batch is due. Once the group only waits for connections that open late, the pause is
+    /// [`LATE_INTERVAL`] or longer, so that an interval of zero does not keep the worker busy.
     fn after(&self, now: Instant) -> Instant {
         let least = if self.is_idle { LATE_INTERVAL } else { Duration::ZERO };
         if self.close_all_at <= now {
@@ -347,7 +348,7 @@ impl DrainGroup {
     fn report_batch(&mut self, worker: WorkerId, count: usize) {
         self.round += 1;
         self.closed += count;
-        // Connections that were still opening at the beginning are not in the total.
+        // `closed` may exceed `total`, which lacks the connections that were still opening when the drain began.
         self.total = self.total.max(self.closed);
         let Some(drainer) = &self.drainer else { return };
         let (total, index, interval) = (self.total, self.round, self.plan.interval);

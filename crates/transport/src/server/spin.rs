@@ -6,9 +6,10 @@
 
 use std::time::Duration;
 
-/// The highest credit. It limits how long past successes count.
+/// The upper limit of `credit`, which grows with each short wait for work and is halved by each long wait. The limit
+/// lets a few long waits stop the polling.
 const MAX_CREDIT: u8 = 16;
-/// With at least this credit, the worker polls.
+/// The worker polls before it sleeps only while `credit`, a score of its recent short waits, is at least this high.
 const MIN_CREDIT: u8 = 4;
 
 /// Decides from past waiting times whether to poll.

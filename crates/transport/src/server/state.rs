@@ -41,8 +41,8 @@ impl ServerState {
         self.routes.find(path).filter(|_| is_own || !self.listeners.iter().any(|other| other.owns(path)))
     }
 
-    /// Replaces the client's address, scheme and host by those from trusted proxies, and sets the address that the
-    /// connection is counted for. Call this before a mount gets the request.
+    /// Replaces the client's address, scheme and host by those from trusted proxies, and sets the address whose
+    /// connection limit applies. Call this before a mount gets the request.
     pub(crate) fn identify(&self, request: &mut Request, listener: Option<u8>) {
         let listener = listener.map(|listener| self.listener(listener));
         if let Some(trust) = listener.and_then(|listener| listener.trust.as_ref()) {

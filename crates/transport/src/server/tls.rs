@@ -42,7 +42,7 @@ struct Files {
 struct Current {
     /// The configuration without HTTP/2, and the one with it.
     configs: [Arc<ServerConfig>; 2],
-    /// The dates of the server's own certificate. They are unknown for a configuration of the application.
+    /// The dates of the server's own certificate. `None` if the application has supplied its own rustls configuration.
     validity: Option<Validity>,
 }
 
@@ -110,7 +110,7 @@ impl TlsConfig {
         self.report();
     }
 
-    /// Tells the log and the metrics when the certificate ends. A server calls this when it starts.
+    /// Reports the certificate's expiry date to the log and the metrics. A server calls this when it starts.
     pub(crate) fn report(&self) {
         let validity = self.inner.current.read().validity;
         let file = self.inner.files.as_ref().map(|files| name(&files.certificates));
@@ -150,7 +150,7 @@ impl Files {
 
 /// A text in PEM.
 struct Pem<'a> {
-    /// What errors call it: a file path or a description.
+    /// The name of the text in error messages: a file path or a description.
     place: &'a str,
     text: &'a [u8],
 }
@@ -211,7 +211,7 @@ pub enum TlsError {
     Pem {
         /// The path of the file, or which text was given.
         place: String,
-        /// What is wrong with it.
+        /// What is wrong with the file or text.
         source: PemError,
     },
     /// The file or text for the certificate chain contains no certificate.

@@ -1,4 +1,4 @@
-//! A stream with the traits of tokio, while hyper serves it.
+//! Gives a stream tokio's `AsyncRead` and `AsyncWrite`, so that hyper can serve it.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
@@ -20,7 +20,7 @@ pub(crate) enum AsyncStream {
 
 /// A TLS session or a Unix socket, whose readiness tokio reports.
 pub(crate) struct Watched {
-    /// This comes first, so that it is dropped before the socket.
+    /// This field comes first, so that it is dropped before the socket.
     readiness: Readiness,
     stream: Stream,
     /// The last read has [drained](crate::system::Input::is_drained) the stream, so the next one waits for the socket.
@@ -52,14 +52,14 @@ impl AsyncStream {
     }
 }
 
-/// Polled streams have no socket. They come from hyper, and are never given to it.
+/// The socket under `stream`. Only polled streams have none, and they are never passed to hyper.
 fn socket_of(stream: &mut Stream) -> io::Result<&mut Socket> {
     stream.socket().ok_or_else(|| ErrorKind::Unsupported.into())
 }
 
 impl Watched {
     fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        // A peer that sends without a pause must leave time for the other tasks.
+        // Use tokio's cooperative budget, so that a peer that sends without a pause cannot starve the other tasks.
         let budget = ready!(coop::poll_proceed(cx));
         loop {
             if self.is_drained {
@@ -138,7 +138,7 @@ impl AsyncWrite for AsyncStream {
             Self::Tcp(stream) => Pin::new(stream).poll_flush(cx),
             Self::Watched(watched) if !watched.stream.has_unsent() => Poll::Ready(Ok(())),
             Self::Watched(watched) => watched.poll_writable(cx, |stream| {
-                // A write of nothing sends what the stream holds.
+                // An empty write flushes the bytes that the stream has buffered.
                 stream.write(&[])?;
                 if stream.has_unsent() { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
             }),

@@ -1,9 +1,9 @@
 //! An in-memory connection: one end is for a worker, the other is a client without a socket.
 //!
 //! The client needs no task of its own. When the worker writes, the bytes are decoded at once, so that Pings and a
-//! Close are answered even if nobody waits for messages. What the client sends wakes the worker. While the connection
-//! is idle, it holds no buffer. Both directions are limited: if the client has too many messages, further ones wait in
-//! the connection's output queue. If the worker has too much unread data, the client cannot send.
+//! Close are answered even if nobody waits for messages. The client wakes the worker when it sends. While the
+//! connection is idle, it holds no buffer. Both directions are limited: if the client has too many messages, further
+//! ones wait in the connection's output queue. If the worker has too much unread data, the client cannot send.
 
 mod charges;
 mod client;

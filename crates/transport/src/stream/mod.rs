@@ -129,7 +129,7 @@ impl Stream {
         }
     }
 
-    /// The transfer of written data that a long-poll client has under way.
+    /// If a long-poll client is still passing the written data on to its remote peer, returns that transfer.
     #[cold]
     pub(crate) fn transfer(&self) -> Option<Transfer> {
         match self {

@@ -1,8 +1,8 @@
 //! Streams that other code reads and writes: an HTTP/2 stream, a TLS session of another server, memory.
 //!
-//! The worker polls such a stream instead of a socket. The waker sends a command to the worker's inbox. So there is no
-//! task and no buffer in between: unread data stays in the stream, and a paused handler thus delays the WINDOW_UPDATE
-//! of its HTTP/2 stream (RFC 8441).
+//! The worker polls such a stream instead of a socket. The stream's waker sends a command to the worker's inbox. So
+//! there is no task and no buffer in between: unread data stays in the stream, and a paused handler thus delays the
+//! WINDOW_UPDATE of its HTTP/2 stream (RFC 8441).
 
 use std::any::Any;
 use std::io::{self, ErrorKind, IoSlice};
@@ -41,7 +41,8 @@ impl Polled {
         Self { io, peer_addr, waker, has_unsent: false, _guard: guard }
     }
 
-    /// Reads until the buffer is full or the stream has no more data. Then the waker is called when there is some.
+    /// Reads until the buffer is full or the stream has no more data. In the second case, the waker is called when more
+    /// data arrives.
     pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Input> {
         let mut buffer = ReadBuf::new(buffer);
         while buffer.remaining() > 0 {
@@ -88,7 +89,8 @@ impl Polled {
         self.poll(AsyncWrite::poll_shutdown).is_ready()
     }
 
-    /// The transfer that the client of a stream in memory has under way.
+    /// If this is an in-memory stream whose client is still passing messages on to a remote peer, returns that
+    /// transfer.
     pub(super) fn transfer(&self) -> Option<Transfer> {
         let io: &dyn Any = &*self.io;
         io.downcast_ref().and_then(MemoryStream::transfer)

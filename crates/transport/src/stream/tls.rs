@@ -2,7 +2,8 @@
 //!
 //! An idle session holds no buffer. All sessions of a thread read into one shared buffer, and each keeps only an
 //! incomplete record, decrypted bytes that were not read yet, and ciphertext that the socket did not accept. The size
-//! of the shared buffer limits the first two together. [`CHUNK_BYTES`] and the size of the handshake limit the last.
+//! of the shared buffer limits the kept input. [`CHUNK_BYTES`] and the size of the handshake limit the unsent
+//! ciphertext.
 
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, IoSlice};
@@ -17,17 +18,18 @@ use crate::system::{Input, Socket};
 /// The size of the shared buffer for ciphertext. It holds several records of the maximum size, and more than the 64 KiB
 /// that rustls allows for a handshake message.
 const INCOMING_BYTES: usize = 80 << 10;
-/// The maximum size of one read before the session starts. What follows the PROXY header must fit into the buffer for
-/// ciphertext.
+/// The maximum size of one read before the TLS session starts. The bytes after the PROXY header must fit into the
+/// buffer for ciphertext.
 const RAW_BYTES: usize = 16 << 10;
-/// The amount of plaintext that is encrypted at once: two records of the maximum size. More is accepted only after the
-/// socket has accepted this.
+/// The amount of plaintext that is encrypted at once: two records of the maximum size. The stream accepts more
+/// plaintext only after the socket has accepted the last chunk.
 const CHUNK_BYTES: usize = 32 << 10;
-/// The maximum size of the headers and tags of such a chunk, including a key update before it.
+/// The maximum size that TLS adds to [`CHUNK_BYTES`] of plaintext: record headers, authentication tags, and a key
+/// update.
 const OVERHEAD_BYTES: usize = 512;
 
-/// Buffers that all sessions of a thread share. While one session has borrowed them, no other of the thread may read or
-/// write: the `RefCell` would panic.
+/// Buffers that all sessions of a thread share. While one session has borrowed them, no other session of the thread may
+/// read or write: the `RefCell` would panic.
 struct Scratch {
     incoming: Vec<u8>,
     plain: Vec<u8>,
@@ -197,7 +199,8 @@ impl TlsStream {
                     result = Some(ready(&mut traffic));
                     return (used + discard, Ok(result));
                 }
-                // The server never offers early data. All other states wait for the peer.
+                // rustls could also report early data, but the server never offers that. In all remaining states, the
+                // session waits for the peer.
                 Ok(_) => goes_on = false,
             }
             used += discard;
@@ -232,7 +235,7 @@ impl TlsStream {
         ErrorKind::InvalidData.into()
     }
 
-    /// Whether the session holds something for the next read: data, its end or an error.
+    /// Whether the next read has a result without new input from the socket: data, the end of the stream, or an error.
     fn holds_input(&self) -> bool {
         !self.plain.is_empty() || self.is_behind || self.is_failed || self.is_closed
     }
@@ -302,15 +305,15 @@ impl TlsStream {
             }
             Err(error) => return Err(io::Error::other(error)),
         };
-        // The session may have queued something that must be sent first.
+        // The session may have queued a TLS message, such as a key update, that must be sent before this chunk.
         self.flush()?;
         let written = if self.has_unsent() { 0 } else { write_all(&mut self.socket, &outgoing[..length])? };
         self.unsent.extend_from_slice(&outgoing[written..length]);
         Ok(true)
     }
 
-    /// Calls `write` if the handshake is done. Before that, the session must see all ciphertext that is not decrypted
-    /// yet.
+    /// Calls `write` if the handshake is done. First passes all undecrypted input to rustls, which allows a write only
+    /// after that.
     fn encrypt<R>(
         &mut self,
         write: impl FnOnce(&mut WriteTraffic<'_, ServerConnectionData>) -> R,

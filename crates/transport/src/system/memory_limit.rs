@@ -14,18 +14,18 @@ pub(crate) fn memory_limit() -> Option<usize> {
 fn find_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let (cgroups, mounts) = (read("/proc/self/cgroup".as_ref())?, read("/proc/self/mountinfo".as_ref())?);
     let files = mounts.lines().filter_map(|mount| limit_files(mount, &cgroups)).flatten();
-    // Version 2 writes "no limit" as `max`.
+    // Version 2 of cgroups writes "no limit" as `max`, which is skipped because it is not a number.
     files.filter_map(|file| read(&file)?.trim().parse().ok()).filter(|bytes| *bytes < UNLIMITED_FROM_BYTES).min()
 }
 
-/// The files with the limits that apply to this process, if the line of `mountinfo` is a mount of its cgroups. The
-/// formats are those of proc_pid_mountinfo(5) and cgroups(7).
+/// The files with the memory limits of this process; `None` unless `mount`, a line of `mountinfo`, mounts the process's
+/// cgroups. The formats are those of proc_pid_mountinfo(5) and cgroups(7).
 fn limit_files(mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
     let (place, file_system) = mount.split_once(" - ")?;
     let mut paths = place.split(' ').skip(3).map(|path| path.replace("\\040", " ").replace("\\134", "\\"));
     let (root, mount_point) = (paths.next()?, paths.next()?);
     let has = |list: &str, name| list.split(',').any(|entry| entry == name);
-    // The line of version 2 in `/proc/self/cgroup` names no controller.
+    // For version 2 of cgroups, the line in `/proc/self/cgroup` has an empty list of controllers.
     let (controller, file) = match file_system.split(' ').collect::<Vec<_>>()[..] {
         ["cgroup2", ..] => ("", "memory.max"),
         ["cgroup", _, options] if has(options, "memory") => ("memory", "memory.limit_in_bytes"),
@@ -33,7 +33,7 @@ fn limit_files(mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
     };
     let mut entries = cgroups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
     let (_, cgroup) = entries.find(|(controllers, _)| has(controllers, controller))?;
-    // A container often has only its own part of the tree, which begins at `root`.
+    // A container often mounts only its own part of the cgroup tree, which begins at `root`.
     let inside = Path::new(cgroup).strip_prefix(root).ok().filter(|inside| !inside.starts_with(".."))?;
     Some(inside.ancestors().map(|folder| Path::new(&mount_point).join(folder).join(file)).collect())
 }

@@ -39,7 +39,8 @@ pub(crate) struct Event {
     pub(crate) token: usize,
     pub(crate) is_readable: bool,
     pub(crate) is_writable: bool,
-    /// The peer has closed its sending side, or the socket has failed. A short read does not show this.
+    /// The peer has closed its sending side, or the socket has failed. A short read does not reveal that, so the worker
+    /// must read again.
     pub(crate) has_ended: bool,
 }
 

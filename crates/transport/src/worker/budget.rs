@@ -9,7 +9,8 @@ use crate::closed::Cause;
 use crate::worker::turn::Turn;
 
 impl Turn {
-    /// Call this after writes, because they store the output that sockets have not accepted.
+    /// Drops slow connections if the queued output exceeds the worker's budget. Call this after writes, because a write
+    /// stores the output that the socket has not accepted.
     #[inline]
     pub(crate) fn keep_budget(&mut self) {
         if self.state.store.used_bytes() > self.state.budget_bytes / 2 {
@@ -17,7 +18,8 @@ impl Turn {
         }
     }
 
-    /// The copies of long polling take up to half of each worker's budget.
+    /// Drops connections if the queued output exceeds the budget, after subtracting the copies of output that long
+    /// polling makes. These copies reduce each worker's budget by at most half.
     #[cold]
     fn check_budget(&mut self) {
         let copies_bytes = self.workers.budgets().copies.used_bytes() / self.workers.len();
@@ -35,10 +37,11 @@ impl Turn {
         stalled.retain(|index| slots.get(*index as usize).is_some_and(|slot| slot.connection.output.is_blocked));
     }
 
-    /// Drops first the connections whose peers have read nothing for the longest time, and among equals those with the
-    /// most output. A Close would have to wait behind that output, so they get none.
+    /// Drops connections until the queued output is well below `max_bytes`. It begins with the peers that have read
+    /// nothing for the longest time, and among equals with the largest output. They get no Close, which would have to
+    /// wait behind that output.
     ///
-    /// The last connection stays: its own limits allow one message of any size.
+    /// The last connection with queued output is never dropped, because its own limits allow one message of any size.
     fn drop_furthest_behind(&mut self, max_bytes: usize) {
         self.prune_stalled();
         let mut ranking: BinaryHeap<_> = self.state.stalled.iter().filter_map(|index| self.rank(*index)).collect();
@@ -50,7 +53,8 @@ impl Turn {
             && let Some((Reverse(progressed_at), _, index)) = ranking.pop()
         {
             let Some(mut connection) = self.connection(index) else { continue };
-            // The system reports a slow reader only after many seconds.
+            // Try a write before dropping the connection: the operating system reports the progress of a slow reader
+            // only after many seconds.
             if progressed_at < now && connection.probe_progress() {
                 ranking.extend(self.rank(index));
                 continue;
@@ -61,7 +65,8 @@ impl Turn {
         }
     }
 
-    /// The greatest rank is furthest behind. `None` if no output of the connection is stored.
+    /// A sort key that is greatest for the connection that is furthest behind. `None` if the connection has no stored
+    /// output.
     fn rank(&self, index: u32) -> Option<(Reverse<u32>, usize, u32)> {
         let output = &self.slots[index as usize].connection.output;
         Some((Reverse(output.progressed_at()?), output.held(), index))

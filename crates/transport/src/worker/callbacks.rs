@@ -39,7 +39,7 @@ impl Turn {
         !state.touched.is_empty() || !state.postponed.is_empty() || !state.unread.is_empty() || self.has_pending()
     }
 
-    /// Executes what is pending: commands first, then callbacks.
+    /// Executes the pending commands first, and then the pending callbacks.
     #[inline]
     pub(crate) fn carry_out(&mut self) {
         if self.has_pending() {
@@ -72,11 +72,13 @@ impl Turn {
                 cx.end(End::Lose);
             }
         }
-        // Later commands from the inbox must not overtake those of the last callbacks.
+        // Execute the commands that the last callbacks have posted, so that later commands from the inbox cannot
+        // overtake them.
         self.apply_commands();
     }
 
-    /// Executes the commands that were posted in this turn. Those that call handlers are postponed.
+    /// Executes the commands that were posted in this turn. Commands that call handlers are deferred until the current
+    /// callback has returned.
     #[inline]
     pub(crate) fn apply_commands(&mut self) {
         while let Some(command) = take_command() {
@@ -126,7 +128,8 @@ impl Turn {
         }
     }
 
-    /// Commands of the job are executed before those that were posted after the job.
+    /// Runs `job`, and then the commands that it has posted. Commands that were already queued behind the job are
+    /// executed after these.
     fn run_job(&mut self, job: Job) {
         let later = take_commands();
         self.watchdog.note(Activity::Job, 0);
@@ -137,7 +140,7 @@ impl Turn {
         put_back_commands(later);
     }
 
-    /// The connection `id`, to call its handler; `None` if it is gone.
+    /// The context for calling the handler of the connection `id`; `None` if the connection is gone.
     pub(crate) fn context_of(&mut self, id: ConnectionId) -> Option<Context<'_>> {
         self.find(id)?;
         self.context(id.index)
@@ -173,7 +176,7 @@ impl Context<'_> {
         let index = self.index as usize;
         let mut handler = self.turn.slots.get_mut(index)?.handler.take()?;
         let outcome = catch_unwind(AssertUnwindSafe(|| callback(&mut *handler, self)));
-        // Connections leave the slab only between callbacks, so it is still the same one.
+        // Connections leave the slab only between callbacks, so `index` still names the same connection.
         self.turn.slots[index].handler = Some(handler);
         Some(outcome.map_err(|_| Panicked))
     }
@@ -208,15 +211,15 @@ impl Context<'_> {
         self.finish(closed);
     }
 
-    /// Tells the handler that the connection has ended. The output is still written, then a FIN.
+    /// Calls the handler's `handle_close`. The queued output is still written, and then a FIN.
     pub(crate) fn finish(&mut self, closed: Closed) {
         if self.connection().linger() {
             self.tell_closed(closed);
         }
     }
 
-    /// Tells the handler that the connection has ended, and drops the handler. The peer's reason is not logged, because
-    /// it can contain anything.
+    /// Calls the handler's `handle_close`, and drops the handler. The peer's close reason is not logged, because it can
+    /// contain anything.
     fn tell_closed(&mut self, closed: Closed) {
         let id = self.id();
         if self.turn.slots[self.index as usize].handler.is_some() {

@@ -1,5 +1,5 @@
-//! Names the client in the log lines about a connection. Only the handler knows the socket id, and it is out of reach
-//! during its callbacks. So the line about a limit waits until the batch or the connection ends.
+//! Names the client in the log lines about a connection. Only the handler has the socket id, and the handler is
+//! borrowed during its callbacks. So a line about a reached limit waits until the turn or the connection ends.
 
 use std::net::{IpAddr, SocketAddr};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,8 +10,8 @@ use crate::id::ConnectionId;
 use crate::observer::limits::{ReachedLimit, log_limit};
 use crate::worker::turn::Turn;
 
-/// The span of the lines about a client. It has the lowest usual level that the subscriber shows: some subscribers write
-/// a line for each span, which must not look like an error.
+/// The span for the log lines about a client. Its level is INFO if the subscriber shows that, else WARN. It is never
+/// ERROR, because some subscribers write a line for each span, which must not look like an error.
 pub(crate) fn client_span(peer: Option<IpAddr>, socket_id: Option<&str>) -> Span {
     let peer = peer.map(|peer| tracing::field::display(peer.to_canonical()));
     if tracing::enabled!(Level::INFO) {
@@ -24,7 +24,7 @@ pub(crate) fn client_span(peer: Option<IpAddr>, socket_id: Option<&str>) -> Span
 }
 
 impl Turn {
-    /// Writes the lines that wait. Call this between callbacks.
+    /// Writes the pending log lines about limits that clients have reached. Call this between callbacks.
     #[inline]
     pub(crate) fn log_limits(&mut self) {
         if !self.state.reached_limits.is_empty() {
@@ -44,10 +44,10 @@ impl Turn {
         client_span(peer.map(|peer| peer.ip()), self.socket_id(id))
     }
 
-    /// The socket id of a connection, if its handler is there.
+    /// The socket id of a connection; `None` if its handler has none, is gone, or is in a callback.
     pub(crate) fn socket_id(&self, id: ConnectionId) -> Option<&str> {
         let slot = self.slots.get(id.index as usize).filter(|slot| slot.connection.generation == id.generation);
-        // The handler may have panicked before, and left its state incomplete.
+        // `socket_id` may panic, because an earlier panic may have left the handler's state inconsistent.
         catch_unwind(AssertUnwindSafe(|| slot?.handler.as_ref()?.socket_id())).ok().flatten()
     }
 }

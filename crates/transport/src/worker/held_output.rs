@@ -2,7 +2,7 @@
 //!
 //! A write costs several times as much as a message. If tasks answer a peer's messages one after another, each answer
 //! comes in a turn of its own, and would need its own write. So a handler can hold its output until the tasks that are
-//! ready have run. Every hold ends by itself, and waits for no timer and no socket.
+//! ready have run. Such a *hold* always ends after those tasks, and never waits for a timer or a socket.
 
 use std::cell::RefCell;
 
@@ -10,29 +10,30 @@ use crate::connection::{ConnectionMut, Phase};
 use crate::context::Context;
 use crate::worker::turn::Turn;
 
-/// How often the ready tasks run again before a hold ends. A task that asks another one needs two more passes: one for
-/// the other task, and one to take the answer.
+/// How often the runtime runs its ready tasks again before held output is written. A task that sends a request to
+/// another task needs two more passes: one for the other task, and one to receive the answer.
 const MORE_PASSES: usize = 2;
 
-/// At most this many turns share a write. So a peer gets answers even if it never stops asking.
+/// At most this many turns share a write. So a peer gets its answers even if it never stops sending requests.
 const HOLDS_PER_WRITE: u8 = 32;
 
-/// Output of more bytes than this is worth a write of its own.
+/// Output of more bytes than this is not held, because it is worth a write of its own.
 const MAX_HELD_BYTES: usize = 16 << 10;
 
-/// The holds of one worker. Connections are named by their index in the slab. If a new connection has taken the index,
-/// the worst result is an early write.
+/// Tracks the connections of one worker whose output is held back for a later write. Connections are named by their
+/// index in the slab. If a new connection has taken the index, the worst result is an early write.
 #[derive(Default)]
 pub(crate) struct Holds {
     /// How often each connection's output was held. A count wraps around, and identifies the newest hold.
     counts: RefCell<Vec<u8>>,
-    /// The holds of this turn, each with its count.
+    /// The connections whose output was held in this turn: the index of each, and its value in `counts`.
     new: RefCell<Vec<(u32, u8)>>,
 }
 
 impl Context<'_> {
-    /// For `wingbeat-channels`: a task that the handler has just started may soon cause more output. The present output
-    /// is written with the next output that is not held, at the latest when the ready tasks have run.
+    /// For `wingbeat-channels`: holds back the queued output, because a task that the handler has just started may soon
+    /// add more. The output is written with the next output that is not held, at the latest when the ready tasks have
+    /// run.
     #[doc(hidden)]
     pub fn hold_output(&mut self) {
         let holds = self.turn().local::<Holds>();
@@ -41,10 +42,12 @@ impl Context<'_> {
 }
 
 impl Holds {
-    /// Call this at the end of a turn. It ends the holds of this turn after the ready tasks have run.
+    /// Spawns a task that releases the output held in this turn, after the ready tasks have run. Call this at the end
+    /// of a turn.
     ///
-    /// Tokio runs tasks in the order in which they became ready, so the new task comes after those of the turn, however
-    /// many they are. Its job follows their commands in the inbox. Another order would only cost writes.
+    /// Tokio runs tasks in the order in which they became ready, so the new task runs after all tasks that this turn
+    /// has started. Its job therefore enters the inbox after their commands. A different order would only cost extra
+    /// writes.
     #[inline]
     pub(crate) fn release_later(&self, turn: &Turn) {
         if self.new.borrow().is_empty() {
@@ -70,14 +73,15 @@ impl Holds {
         if count.is_multiple_of(HOLDS_PER_WRITE) {
             return ConnectionMut { connection, turn, index }.touch();
         }
-        // The cork is cleared at the end of the turn.
+        // Copy the output, because the shared cork buffer is cleared at the end of the turn.
         connection.output.copy_from_cork(&turn.cork, &mut turn.store);
         connection.touched = false;
         self.new.borrow_mut().push((index, count));
     }
 
-    /// Counts a hold, and returns the new count. The first hold after a write skips to the next multiple of
-    /// [`HOLDS_PER_WRITE`], because a count that began at 0 again would name two holds.
+    /// Counts that a connection's output is held once more, and returns the new count. After a write, the count
+    /// continues from the next multiple of [`HOLDS_PER_WRITE`]. If it began at 0 again, a pending release could take
+    /// the new hold for its own.
     fn count(&self, index: usize, is_first: bool) -> u8 {
         let mut counts = self.counts.borrow_mut();
         if counts.len() <= index {
@@ -91,7 +95,8 @@ impl Holds {
         *count
     }
 
-    /// Writes the output at the end of this turn, unless a later hold has replaced the one in `held`.
+    /// Makes the worker write the output of the connections in `held` at the end of this turn, unless their output was
+    /// held again since.
     fn release(&self, held: &[(u32, u8)], turn: &mut Turn) {
         let counts = self.counts.borrow();
         for &(index, count) in held {

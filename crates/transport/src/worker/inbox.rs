@@ -1,11 +1,12 @@
-//! The commands to a worker, and their way to it.
+//! The commands to a worker, and the queues that carry them.
 //!
 //! A command from a callback of the same worker goes to the queue of the current turn. This needs neither a lock nor a
 //! wake-up, and the command is executed at the latest right after the callback. All other commands go to the inbox, a
-//! lock-free queue that wakes the worker once per batch. In both cases, the commands of one thread keep their order.
+//! lock-free queue that wakes the worker once for many commands. In both cases, the commands of one thread keep their
+//! order.
 //!
-//! So a worker's own commands overtake its inbox. For a job that must not, the worker puts a mark into the inbox, and
-//! catches up to this mark before it runs the job.
+//! So a worker's own commands overtake the commands in its inbox. For a job that must not overtake them, the worker
+//! posts a [`Command::Mark`] to its inbox, and executes all commands before that marker first.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -31,14 +32,14 @@ use crate::worker::task_guard::{TaskGuard, Tasks};
 use crate::worker::turn::Turn;
 use crate::worker::watchdog::Observed;
 
-/// The number of commands in a batch.
+/// The maximum number of commands that a worker takes from its inbox at once.
 const COMMANDS_PER_BATCH: usize = 1024;
 
 /// A function that runs in a turn of a worker.
 pub(crate) type Job = Box<dyn FnOnce(&mut Turn) + Send>;
 
 pub(crate) enum Command {
-    /// `written` gets the result once there is space for another message.
+    /// Sends `message`. `written` gets the result once there is space for another message.
     Send {
         to: ConnectionId,
         message: EncodedMessage,
@@ -63,18 +64,18 @@ pub(crate) enum Command {
     Run(Job),
     /// A job that calls handlers, so it must wait until the current callback has returned.
     RunLater(Job),
-    /// The worker catches up to here.
+    /// A marker in the inbox. `catch_up` executes all commands before it, and then stops.
     Mark,
 }
 
 /// Every message between threads is a command, so it must be small.
 const _: () = assert!(size_of::<Command>() <= 40);
 
-/// The waker of a polled stream. It tells the worker of the connection that the stream is ready.
+/// The waker of a polled stream. It posts a command to the connection's worker when the stream is ready.
 pub(crate) struct StreamWaker {
     pub(crate) to: ConnectionId,
     inbox: Inbox,
-    /// A command is already in the inbox. One is enough.
+    /// Whether a `Wake` command for this stream is already in the inbox, so that no second one is needed.
     is_queued: AtomicBool,
 }
 
@@ -83,7 +84,7 @@ impl StreamWaker {
         Arc::new(Self { to, inbox, is_queued: AtomicBool::new(false) })
     }
 
-    /// The worker has received the command. The next wake-up needs a new one.
+    /// Records that the worker has received the `Wake` command, so that the next wake-up posts a new command.
     pub(crate) fn reset(&self) {
         self.is_queued.store(false, Ordering::Release);
     }
@@ -104,17 +105,19 @@ impl Wake for StreamWaker {
 thread_local! {
     /// Commands that were posted during the current turn of this thread's worker.
     static COMMANDS: RefCell<VecDeque<Command>> = const { RefCell::new(VecDeque::new()) };
-    /// Whether `COMMANDS` contains any. This is checked once or twice per message, so a separate variable is worth it.
+    /// Whether `COMMANDS` is not empty. The worker checks this once or twice per message, and a flag is cheaper to read
+    /// than the queue.
     static HAS_COMMANDS: Cell<bool> = const { Cell::new(false) };
-    /// Identifies the inbox of the worker that has its turn on this thread; 0 outside of a turn.
+    /// Identifies the inbox of the worker that is in a turn on this thread; 0 outside of a turn.
     static CURRENT_INBOX: Cell<usize> = const { Cell::new(0) };
     /// Whether the worker has taken commands from its inbox that it has not executed yet.
     static HAS_TAKEN: Cell<bool> = const { Cell::new(false) };
-    /// Whether the worker is catching up with its inbox.
+    /// Whether the worker is in `catch_up`, where it executes the commands of its inbox ahead of a job.
     static IS_CATCHING_UP: Cell<bool> = const { Cell::new(false) };
 }
 
-/// While this exists, commands from this thread to its own worker go to the queue of the turn.
+/// While this guard exists, commands from this thread to its own worker bypass the inbox, and go to the queue of the
+/// turn.
 pub(crate) struct InTurn;
 
 impl InTurn {
@@ -262,12 +265,14 @@ impl Inbox {
         self.post_always(command)
     }
 
-    /// As [`post`](Self::post), but in a turn of the same worker, `job` does not overtake the inbox.
+    /// As [`post`](Self::post), but even in a turn of the same worker, `job` runs after the commands that are already
+    /// in the inbox.
     fn post_in_order(&self, job: Job) -> Result<(), SendError> {
         if !self.is_current() {
             return self.post(Command::Run(job));
         }
-        // A job from the inbox posts this. Catching up again would nest once for each such job.
+        // The caller is a job that `catch_up` is running. Append the new job to the inbox, because another `catch_up`
+        // would nest once for each such job.
         if IS_CATCHING_UP.get() {
             return self.post_always(Command::Run(job));
         }
@@ -313,7 +318,7 @@ impl InboxReceiver {
         Some(command)
     }
 
-    /// Removes the next command, even if it is not of the current batch.
+    /// Removes the next command: from the commands that `poll_batch` has taken, or else directly from the inbox.
     fn take(&mut self) -> Option<Command> {
         self.take_of_batch().or_else(|| {
             let command = self.receiver.try_recv().ok()?;
@@ -323,7 +328,7 @@ impl InboxReceiver {
     }
 }
 
-/// Executes the commands in the inbox up to the next mark.
+/// Executes the commands in the inbox, up to the next [`Command::Mark`].
 fn catch_up(turn: &mut Turn) {
     IS_CATCHING_UP.set(true);
     while let Some(command) = turn.inbox.take().filter(|command| !matches!(command, Command::Mark)) {
@@ -338,7 +343,8 @@ pub struct Workers {
     inboxes: Arc<[Inbox]>,
     quota: Arc<ConnectionQuota>,
     budgets: Arc<Budgets>,
-    /// With tokio's feature `parking_lot`, the sender alone would keep `Workers` out of `catch_unwind`.
+    /// With tokio's feature `parking_lot`, the sender is not unwind-safe. `AssertUnwindSafe` keeps `Workers` usable in
+    /// `catch_unwind`.
     closing: Arc<AssertUnwindSafe<watch::Sender<Closing>>>,
 }
 
@@ -387,8 +393,8 @@ impl Workers {
         sum
     }
 
-    /// Whether a callback or a task has blocked a worker for 5 s, and still does. All clients of that worker wait. Let
-    /// a probe for liveness fail then, because only a restart ends a deadlock.
+    /// Whether a callback or a task has blocked a worker for 5 s, and still does. All clients of that worker wait. A
+    /// liveness probe should fail in this case, because only a restart ends a deadlock.
     #[must_use]
     pub fn is_any_stuck(&self) -> bool {
         self.inboxes.iter().any(|inbox| inbox.observed().is_stuck())
@@ -436,7 +442,7 @@ impl Workers {
         self.closing.borrow().by.is_some_and(|by| by.saturating_duration_since(crate::clock::now()) < time)
     }
 
-    /// A drain or shutdown begins, which must end `by` then.
+    /// Records that a drain or shutdown begins, with the deadline `by`.
     pub(crate) fn note_deadline(&self, by: std::time::Instant) {
         self.closing.send_modify(|closing| closing.by = Some(by));
     }

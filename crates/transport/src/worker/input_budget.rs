@@ -1,4 +1,5 @@
-//! Counts the input of a connection in the server's budget, and ends the connection if the budget asks for that.
+//! Counts the input of a connection in the server's budget, and ends the connection if the budget is exceeded and the
+//! connection holds too much of it.
 
 use crate::budget::{Budget, Claim};
 use crate::connection::Phase;
@@ -27,14 +28,15 @@ impl Context<'_> {
         }
     }
 
-    /// Call this before a message of `bytes` is delivered. Returns `false` if the message must be dropped, together with all
-    /// later ones. An inflated message has not counted so far, and its handler may keep it.
+    /// Checks the input budget before a message of `bytes` is delivered. Returns `false` if this message and all later
+    /// ones must be dropped. A decompressed message is counted for a moment, because it has not counted so far and its
+    /// handler may keep it.
     #[inline]
     pub(crate) fn admit(&mut self, bytes: usize) -> bool {
         bytes <= Claim::UNCOUNTED_BYTES || (!self.is_compressed() || self.count(bytes)) && self.count(0)
     }
 
-    /// Returns `false` if the budget has ended the connection.
+    /// Counts `bytes` as the connection's input. Returns `false` if the budget has ended the connection.
     fn count(&mut self, bytes: usize) -> bool {
         let mut claim = self.take_claim();
         let may_stay = Budget::count(&mut claim, bytes, || self.add_holder());

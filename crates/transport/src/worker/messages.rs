@@ -1,5 +1,6 @@
-//! Decodes the input of an open connection, and delivers each message to its handler. Answers may refer to payloads in
-//! the input until `end_answers` is called, so this must happen before the input changes, even after a panic.
+//! Decodes the input of an open connection, and delivers each message to its handler. The handler's answers may refer
+//! to payloads in the input until `end_answers` is called, so that call must happen before the input changes, even
+//! after a panic.
 
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -13,7 +14,7 @@ use crate::worker::callbacks::Panicked;
 use crate::worker::inbox::has_commands;
 use crate::worker::watchdog::Activity;
 
-/// Why a run of messages ended.
+/// Why the worker has stopped delivering the messages of the current input.
 enum Run {
     /// No further message can be delivered now.
     Over,
@@ -27,7 +28,7 @@ enum Run {
 enum Step {
     /// The next frame is incomplete, or not a complete message.
     NotWhole,
-    /// The handler has done more than answer, or there are enough answers for a write.
+    /// The handler has done something other than send an answer, or its answers are large enough for a write.
     Interrupted,
     Failed(ProtocolError),
 }
@@ -109,12 +110,12 @@ impl Context<'_> {
     /// As [`take_messages`](Self::take_messages), but only for the next frame, which is first reported to the observer.
     #[cold]
     fn take_watched(&mut self, input: &mut [u8]) -> Option<usize> {
-        // This may write, and find that the socket accepts no more data. Then the connection stops receiving messages,
-        // and the observer must not see a frame yet. There is no test for this: it would need a cork of 1 MiB, and a
-        // socket that becomes full between two frames of one read.
+        // Empty the cork buffer before the observer sees the frame. That may write and find the socket full. The
+        // connection then stops receiving messages, and the observer must not see the frame yet. No test covers this:
+        // it would need 1 MiB in the buffer, and a socket that becomes full between two frames of one read.
         self.turn.relieve_cork();
         let index = self.index;
-        // Otherwise the frame is not decoded now, and comes again.
+        // Report the frame only if it is decoded now. Otherwise it stays in the input, and is reported in a later call.
         let is_taken = self.slot().is_some_and(|slot| slot.connection.receives_messages() && slot.handler.is_some());
         let end = if is_taken { self.turn.state.watcher.find_received(index, input) } else { input.len() };
         let taken = self.take_messages(&mut input[..end]);
@@ -207,7 +208,7 @@ impl Context<'_> {
             Err(error) => return Some(Run::Failed(error)),
         };
         *used += step;
-        // A Pong, or the answer to a Close.
+        // Add the protocol's own output, if there is any: a Pong, or the answer to a Close.
         self.connection().take_corked(start, 0);
         match received {
             Some(Received::Close(frame)) => return Some(Run::Closed(frame)),
@@ -233,7 +234,7 @@ impl Context<'_> {
         self.turn.state.large_buffers.give(buffer);
     }
 
-    /// Delivers one message. Its payload takes the place of the input, so that the handler can send it back without a
+    /// Delivers one message. Its payload becomes the context's `input`, so that the handler can send it back without a
     /// copy.
     fn deliver_gathered(&mut self, handler: &mut dyn Handler, message: Message<'_>) {
         let input = message.as_bytes();
@@ -264,7 +265,7 @@ impl Context<'_> {
     }
 }
 
-/// Messages that the protocol does not collect and check: parts as they arrive, and unchecked text.
+/// Methods for connections that get the parts of a message as they arrive, or text without the UTF-8 check.
 impl Context<'_> {
     /// As [`deliver_messages`](Self::deliver_messages), for connections whose options ask for fragments or unchecked
     /// text.

@@ -15,7 +15,7 @@ pub struct TaskGuard(Arc<Counted>);
 #[derive(Debug)]
 struct Counted(Arc<Tasks>);
 
-/// The tasks of one worker. Both counts only grow, and wrap around.
+/// How many tasks of one worker have begun and ended. Both counts only grow, and wrap around.
 #[derive(Debug, Default)]
 pub(crate) struct Tasks {
     begun: AtomicUsize,
@@ -43,7 +43,7 @@ impl TaskGuard {
         }
         tokio::spawn(async move {
             let mut task = pin!(task);
-            // A worker that ends drops the tasks of its own runtime, but not those of others.
+            // Check for cancellation at each poll, because a worker that ends drops only the tasks of its own runtime.
             poll_fn(|cx| if !is_late && self.is_cancelled() { Poll::Ready(()) } else { task.as_mut().poll(cx) }).await;
         });
     }
@@ -60,8 +60,8 @@ impl Drop for Counted {
 }
 
 impl Tasks {
-    /// The number of unfinished tasks of several workers. It is 0 only if there was a moment without any, even if tasks
-    /// start others meanwhile, because all ends are read before all beginnings.
+    /// The number of unfinished tasks of several workers. The result is 0 only if there was a moment without any task,
+    /// even if tasks start new tasks meanwhile, because all `ended` counts are read before all `begun` counts.
     pub(crate) fn unfinished<W>(workers: &[W], tasks: fn(&W) -> &Self) -> usize {
         let sum = |count: fn(&Self) -> &AtomicUsize| {
             workers.iter().map(|worker| count(tasks(worker)).load(Ordering::SeqCst)).fold(0, usize::wrapping_add)
@@ -70,7 +70,7 @@ impl Tasks {
         sum(|tasks| &tasks.begun).wrapping_sub(ended)
     }
 
-    /// The worker ends. Returns the number of unfinished tasks.
+    /// Cancels the tasks, because their worker ends. Returns the number of unfinished tasks.
     pub(crate) fn cancel(&self) -> usize {
         self.are_cancelled.store(true, Ordering::Relaxed);
         Self::unfinished(std::slice::from_ref(self), |tasks| tasks)

@@ -32,11 +32,12 @@ use crate::system::Poller;
 use crate::worker::inbox::{Command, InboxReceiver, StreamWaker, Workers};
 use crate::worker::watchdog::Watchdog;
 
-/// If the cork is larger than this, it is emptied, even in the middle of a turn.
+/// If the cork, the turn's shared write buffer, is larger than this, the worker writes all output and empties it, even
+/// in the middle of a turn.
 const MAX_CORK_BYTES: usize = 1 << 20;
 
-/// The number of connections that are accessed before the first of them is written. So the processor loads them from
-/// memory in parallel. It cannot do that across a system call.
+/// How many connections the worker accesses before it writes the first of them. The processor then loads these
+/// connections from memory in parallel, which it cannot do across a system call.
 const WRITES_PER_GROUP: usize = 16;
 
 /// A worker during a turn, in which it handles input, commands and deadlines.
@@ -47,7 +48,7 @@ pub struct Turn {
     pub(crate) poller: Poller,
     pub(crate) workers: Workers,
     pub(crate) inbox: InboxReceiver,
-    /// Publish metrics of the application when the worker publishes its statistics.
+    /// Callbacks that publish the application's metrics whenever the worker publishes its statistics.
     pub(crate) publish_listeners: Vec<Box<dyn FnMut()>>,
     pub(crate) watchdog: Watchdog,
     /// Commands that wait until the current callback has returned.
@@ -164,9 +165,9 @@ impl Turn {
         sent
     }
 
-    /// As [`send_many`](Self::send_many), but `shedding` decides what happens if a peer does not read. It is called at
-    /// most once, and only if there is such a peer. `to` contains each connection with the group of the message there,
-    /// which must be above 0.
+    /// As [`send_many`](Self::send_many), but `shedding` decides what happens if a peer does not read. `shedding` is
+    /// called at most once, and only if there is such a peer or the frame has 16 KiB or more. `to` lists each
+    /// connection with the group that the message has on that connection. A group's number must be above 0.
     pub fn send_many_shed(
         &mut self,
         to: impl IntoIterator<Item = (ConnectionId, u32)>,
@@ -286,7 +287,7 @@ impl Turn {
         Some(ConnectionMut { connection, turn: &mut self.state, index })
     }
 
-    /// As [`connection`](Self::connection), to call its handler.
+    /// As [`connection`](Self::connection), but returns the context for calling the connection's handler.
     #[inline]
     pub(crate) fn context(&mut self, index: u32) -> Option<Context<'_>> {
         self.slots.contains(index as usize).then_some(Context { turn: self, index, input: &[] })
@@ -296,14 +297,15 @@ impl Turn {
         (0..self.slots.capacity() as u32).for_each(|index| self.context(index).into_iter().for_each(&mut each));
     }
 
-    /// Call this before something is sent. It executes earlier commands, and makes space in the cork.
+    /// Executes earlier commands, and makes space in the cork buffer. Call this before sending anything.
     #[inline]
     pub(crate) fn prepare(&mut self) {
         self.apply_commands();
         self.relieve_cork();
     }
 
-    /// Empties the cork if it is too large. Never call this while a range of the cork is not yet added to an output.
+    /// If the cork buffer is too large, writes all output and empties the buffer. Never call this while the buffer has
+    /// bytes that are not yet part of a connection's output.
     #[inline]
     pub(crate) fn relieve_cork(&mut self) {
         if self.state.cork.len() > MAX_CORK_BYTES {
@@ -311,7 +313,8 @@ impl Turn {
         }
     }
 
-    /// Writes the output of at most `most` touched connections, or postpones it. Clears the cork once none is left.
+    /// Writes or postpones the output of at most `most` connections in the `touched` list. Clears the cork buffer once
+    /// that list is empty.
     pub(crate) fn flush(&mut self, most: usize) {
         debug_assert!(self.state.answers.are_settled(), "the cork holds answers that no output knows of");
         let mut left = most;
@@ -354,7 +357,8 @@ impl Turn {
         }
     }
 
-    /// Writes the output of a connection at the end of its own turn. Usually it is the last of the touched connections.
+    /// Writes the output of one connection right after its input was handled. The connection is then usually the last
+    /// in the `touched` list.
     pub(crate) fn flush_one(&mut self, index: u32) {
         let Some(mut connection) = self.connection(index) else { return };
         if std::mem::take(&mut connection.touched) {

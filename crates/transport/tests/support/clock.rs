@@ -14,10 +14,11 @@ use tokio::task::yield_now;
 use wingbeat_testkit::PATIENCE;
 use wingbeat_transport::Workers;
 
-/// The clock advances in steps. A worker would take a jump for a pause of the process, and postpone its timeouts.
+/// The step by which the clock advances. A worker would mistake a large jump for a pause of the process, and postpone
+/// its timeouts.
 pub(crate) const STEP: Duration = Duration::from_millis(10);
 
-/// A deadline of a worker is over this long after its time at the latest.
+/// The longest delay with which a worker handles an expired deadline.
 pub(crate) const PRECISION: Duration = Duration::from_millis(50);
 
 /// The clocks of all workers of a server.
@@ -25,13 +26,14 @@ pub(crate) const PRECISION: Duration = Duration::from_millis(50);
 pub(crate) struct Clock(Vec<Handle>);
 
 impl Clock {
-    /// Workers publish their statistics on a timer, so from now on these change only when the clock advances.
+    /// Pauses the clocks of all workers. Workers publish their statistics on a timer, so from now on the statistics
+    /// change only when the clock advances.
     pub(crate) fn pause(workers: &Workers) -> Self {
         let (paused, runtimes) = channel();
         let job = move |_: &mut _| {
             tokio::time::pause();
-            // tokio advances a paused clock whenever it has nothing to do, unless a blocking task runs. This one runs
-            // until the runtime drops its other tasks.
+            // tokio advances a paused clock whenever it has nothing to do, unless a blocking task runs. So start a
+            // blocking task that runs until the runtime drops its other tasks.
             let (alive, ended) = channel::<()>();
             tokio::task::spawn_blocking(move || ended.recv());
             tokio::spawn(async move {
@@ -82,7 +84,7 @@ impl Clock {
     }
 }
 
-/// Lets the tasks that are ready run, and those that they wake.
+/// Lets all ready tasks run, and also the tasks that they wake.
 async fn settle() {
     for _ in 0..20 {
         yield_now().await;

@@ -22,8 +22,8 @@ use wingbeat_websocket::CloseCode;
 
 use self::clock::{Clock, STEP};
 
-/// The bound for what must not wait for a timeout of the server: those that the tests set, and the default for a
-/// handshake, are no shorter.
+/// The time limit for events that must happen without a timeout of the server. The timeouts that such tests set, and
+/// the default handshake timeout, are at least this long.
 pub(crate) const PROMPTLY: Duration = Duration::from_secs(10);
 
 /// One worker, on a port that the system chooses.
@@ -135,14 +135,15 @@ impl Clock {
         self.advance_until("input", || peer.has_input())
     }
 
-    /// Begins a shutdown or a drain, so that its time counts from what this clock shows.
+    /// Polls the future of a shutdown or a drain once, so that its deadline is computed from this paused clock.
     pub(crate) fn begin<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
         let _runtime = self.enter();
         begin(future)
     }
 }
 
-/// Polls a future once, and returns the rest of it. A shutdown or a drain has then given its order to the workers.
+/// Polls `future` once, and returns a future that finishes it. After that first poll, a shutdown or a drain has sent
+/// its order to the workers.
 pub(crate) fn begin<F: Future>(future: F) -> impl Future<Output = F::Output> {
     let mut future = Box::pin(future);
     let output = future.as_mut().now_or_never();

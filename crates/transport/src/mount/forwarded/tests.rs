@@ -63,10 +63,10 @@ fn ws_sec_forwarded_spoofed_entries_are_left_of_the_truth() {
     check(trust, &[("x-forwarded-for", "10.0.0.5, 192.0.2.7")], "192.0.2.7:0", "http", "inner:4000");
     // All entries are trusted, so the leftmost one is the client.
     check(trust, &[("x-forwarded-for", "10.1.1.1, 10.2.2.2")], "10.1.1.1:0", "http", "inner:4000");
-    // The entries to the left of one that is not an address do not count.
+    // If an entry is not an address, the entries to its left do not count.
     check(trust, &[("x-forwarded-for", "1.2.3.4, unknown, 10.2.2.2")], "10.2.2.2:0", "http", "inner:4000");
     check(trust, &[("x-forwarded-for", "1.2.3.4, unknown")], PROXY, "http", "inner:4000");
-    // Each hop has appended one entry. The entries that the client has sent are to the left of those.
+    // Each proxy has appended one entry. The entries that the client has sent are to the left of the proxies' entries.
     let fields = [("x-forwarded-for", "9.9.9.9, 192.0.2.7"), ("x-forwarded-proto", "https, http")];
     check(trust, &fields, "192.0.2.7:0", "http", "inner:4000");
     let fields = [("x-forwarded-for", "192.0.2.7, 10.2.2.2"), ("x-forwarded-proto", "https, http")];
@@ -150,7 +150,7 @@ proptest! {
         prop_assert_eq!(address.as_deref(), Some("192.0.2.7:0"));
     }
 
-    /// The same for RFC 7239. There, a client can make the field unreadable, but cannot choose its own address.
+    /// With RFC 7239, a client can make the field unreadable, but still cannot choose its own address.
     #[test]
     fn ws_sec_forwarded_no_quote_swallows_what_the_proxy_says(
         sent in r#"(for=1\.2\.3\.4|[";=,\\ a-f]|x=){0,8}"#,

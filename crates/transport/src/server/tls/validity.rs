@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
 use der::{DateTime, Decode as _, Reader as _, SliceReader, Tag, Tagged as _};
 
-/// See the [module](self).
+/// The first and the last time at which a certificate is valid.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Validity {
     pub(super) not_before: DateTime,
@@ -16,13 +16,13 @@ impl Validity {
     /// Reads the dates of a certificate in DER (RFC 5280 §4.1). Returns `None` if they are malformed, or before 1970.
     pub(super) fn of(certificate: &[u8]) -> Option<Self> {
         let signed = parts(AnyRef::from_der(certificate).ok()?).next()?;
-        // The algorithm and the issuer are the only sequences before the dates.
+        // The dates are the third sequence, after the signature algorithm and the issuer.
         let validity = parts(signed).filter(|part| part.tag() == Tag::Sequence).nth(2)?;
         let mut dates = parts(validity).map(date);
         Some(Self { not_before: dates.next()??, not_after: dates.next()?? })
     }
 
-    /// Says why clients refuse the certificate at `now`, if they do.
+    /// Returns why clients refuse the certificate at `now`; `None` if its dates are valid.
     pub(super) fn fault(self, now: SystemTime) -> Option<String> {
         if now > self.not_after.to_system_time() {
             Some(format!("expired at {}", self.not_after))

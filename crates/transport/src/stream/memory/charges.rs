@@ -1,15 +1,15 @@
 //! Counts the memory of a long-poll session in the budgets of its server.
 //!
 //! Each session has its own copy of a broadcast. If the copies take much memory, messages are copied only for a poll
-//! that waits for them, and large ones for one poll after another. Until then they stay in the worker's store, where all
-//! sessions share them.
+//! that waits for them, and large messages are copied for one poll at a time. Until then the messages stay in the
+//! worker's store, where all sessions share them.
 
 use std::sync::Arc;
 use std::task::Waker;
 
 use crate::budget::{Budget, Budgets, Claim};
 
-/// Ends the session. It gets the name of the limit.
+/// A function that ends the long-poll session. Its argument is the name of the exceeded limit.
 pub(crate) type EndSession = Arc<dyn Fn(&'static str) + Send + Sync>;
 
 pub(super) struct Charges {
@@ -17,13 +17,13 @@ pub(super) struct Charges {
     end: EndSession,
     input: Option<Claim>,
     output: Option<Claim>,
-    /// The size of the message that is being copied, once it is admitted.
+    /// The size of the message that is being copied, once the budget has allowed the copy; otherwise 0.
     pub(super) copying_bytes: usize,
     /// The size of the messages that the client has received and still keeps.
     pub(super) kept_bytes: usize,
-    /// The message that the worker writes waits for memory.
+    /// Whether the worker's next write waits for memory in the budget.
     pub(super) is_waiting: bool,
-    /// The message that the worker writes waits until the client [needs](Self::is_needed) it.
+    /// Whether the worker's next write waits until the client [asks for more messages](Self::is_needed).
     pub(super) is_held: bool,
     /// The client has a poll open.
     pub(super) is_polling: bool,
@@ -50,7 +50,8 @@ impl Charges {
         let (budgets, end) = (&self.budgets, &self.end);
         Budget::count(&mut self.input, unread_bytes, || add_holder(&budgets.input, end, "input_budget"));
         let output_bytes = self.copying_bytes + waiting_bytes + self.kept_bytes;
-        // Without its holder, the session would lose its place among those that wait.
+        // `Budget::count` drops a small claim. A session that waits for memory must keep its claim, or it would lose
+        // its place in the budget's queue.
         if output_bytes > Claim::UNCOUNTED_BYTES || !self.is_waiting {
             Budget::count(&mut self.output, output_bytes, || add_holder(&budgets.copies, end, "output_budget"));
         } else {
@@ -63,9 +64,9 @@ impl Charges {
         self.is_polling && waiting_bytes + self.kept_bytes == 0
     }
 
-    /// Whether the next `bytes` must wait until the client needs them. Otherwise clients that have left would take the
-    /// turns of the others, and a burst of small messages would fill the budget with copies that nobody reads yet. A
-    /// control frame does not wait, because a drain waits for the answer to its Close.
+    /// Whether the worker's next `bytes` must wait until the client asks for them. Otherwise clients that have left
+    /// would get memory before active clients, and a burst of small messages would fill the budget with copies that
+    /// nobody reads yet. A control frame does not wait, because a drain waits for the answer to its Close.
     pub(super) fn holds_back(&mut self, bytes: usize, is_control: bool, waiting_bytes: usize) -> bool {
         let is_answered_now = self.is_polling && self.kept_bytes == 0 && !self.budgets.copies.is_short();
         self.is_held = self.copying_bytes == 0
@@ -80,7 +81,8 @@ impl Charges {
         self.is_held
     }
 
-    /// Whether the worker may go on to write an incomplete message of `bytes`. If not, `worker` is called later.
+    /// Whether the budget allows the worker to write more of an incomplete message whose size is `bytes`. If not, the
+    /// waker `worker` is called when memory is free.
     pub(super) fn admits(&mut self, bytes: usize, worker: &Waker) -> bool {
         let is_new = self.copying_bytes == 0;
         if is_new && bytes <= Claim::UNCOUNTED_BYTES {

@@ -52,7 +52,7 @@ impl MemoryClient {
     }
 
     /// Sends a Ping, and returns its number for [`poll_pong`](Self::poll_pong). When the Pong arrives, the worker has
-    /// handled everything that was sent before, and its answers to that are here.
+    /// handled everything that was sent before, and the client has its answers.
     ///
     /// If an earlier Ping is unanswered and nothing was sent after it, this only returns the number of that one. So
     /// Pings do not pile up while the worker does not read.
@@ -114,7 +114,8 @@ impl MemoryClient {
                 return Poll::Ready(message);
             }
             woken.receiver = wait_in(&mut state.receiver, cx);
-            // The worker asks the budget again, which ends the holders that keep this client waiting.
+            // Wake the worker, so that it asks the budget for memory again. That call ends the stalled holders that
+            // keep this client waiting.
             if state.waits_for_budget() {
                 woken.worker = state.worker.take();
             }
@@ -160,19 +161,21 @@ impl MemoryClient {
     }
 }
 
-/// For long polling and server-sent events.
+/// Methods for long polling and server-sent events.
 #[doc(hidden)]
 impl MemoryClient {
     pub(crate) fn set_budgets(&self, budgets: Budgets, end: EndSession) {
         self.0.lock().charges = Some(Box::new(Charges::new(budgets, end)));
     }
 
-    /// Received messages count in the budget until this says that only `bytes` of them are still kept.
+    /// Sets how many bytes of its received messages the client still keeps. Received messages count in the budget until
+    /// this call releases them.
     pub fn set_kept_bytes(&self, bytes: usize) {
         change(&self.0, |state, _| state.charges.iter_mut().for_each(|charges| charges.kept_bytes = bytes));
     }
 
-    /// Says whether the client has a poll open. If the budget is tight, only such a client gets copies of messages.
+    /// Sets whether the client has a poll open. If the budget is nearly used up, only a client with an open poll gets
+    /// copies of messages.
     pub fn set_polling(&self, is_polling: bool) {
         change(&self.0, |state, _| state.charges.iter_mut().for_each(|charges| charges.is_polling = is_polling));
     }
@@ -187,14 +190,14 @@ impl MemoryClient {
         });
     }
 
-    /// Call this before the connection opens. The client then receives what the worker writes as it comes, in binary
-    /// pieces, with a line break after each message. So it never holds a whole copy of a large message.
+    /// Makes the client receive the payloads of messages as they are written, in binary pieces, with a line break after
+    /// each message. So the client never holds a whole copy of a large message. Call this before the connection opens.
     pub fn receive_as_lines(&self) {
         self.0.lock().takes_lines = true;
     }
 
-    /// Waits until nothing more will come from the server, even if the client is dropped meanwhile. It takes the place
-    /// of the task that waits for space or a Pong.
+    /// Waits until the server sends nothing more, even if the client is dropped meanwhile. The future uses the same
+    /// waker slot as a task that waits for space or a Pong, and replaces that task.
     pub fn until_closed(&self) -> impl Future<Output = ()> + Send + use<> {
         let shared = self.0.clone();
         std::future::poll_fn(move |cx| {
@@ -214,8 +217,8 @@ impl MemoryClient {
         Some(self.0.lock().charges.as_mut()?.output().sibling())
     }
 
-    /// The messages that were received last are on their way to a peer, which may take `time`. Meanwhile, the worker
-    /// treats the client like one that reads slowly: it is neither silent nor stuck. `None` ends the transfer.
+    /// Records that the last received messages are being passed on to a remote peer, which may take `time`. Meanwhile,
+    /// the worker treats the client as a slow reader, not as silent or stuck. `None` ends the transfer.
     pub fn set_transfer(&self, time: Option<Duration>) {
         self.0.lock().transfer = time.map(|time| Transfer { until: clock::now() + time, has_urgent_input: false });
     }

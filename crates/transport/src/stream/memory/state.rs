@@ -1,4 +1,4 @@
-//! What the two ends of an in-memory connection share.
+//! The state that the two ends of an in-memory connection share.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -22,7 +22,7 @@ const LIMITS: Limits =
 pub(super) struct State {
     pub(super) limits: MemoryLimits,
     pub(super) protocol: websocket::Connection,
-    /// What the client has sent. The worker has already read the first `read` bytes.
+    /// The bytes that the client has sent. The worker has already read the first `read` of them.
     pub(super) unread: Vec<u8>,
     pub(super) read: usize,
     /// The beginning of an incomplete frame from the worker.
@@ -42,23 +42,24 @@ pub(super) struct State {
     /// The worker has dropped its end.
     pub(super) is_over: bool,
     pub(super) transfer: Option<Transfer>,
-    /// Set for long polling.
+    /// Counts the connection's memory in the server's budgets. Only long polling sets this.
     pub(super) charges: Option<Box<Charges>>,
     pub(super) worker: Option<Waker>,
     pub(super) receiver: Option<Waker>,
     pub(super) sender: Option<Waker>,
 }
 
-/// The client passes on its messages over a link whose progress the server cannot see, as long polling does.
+/// A period in which the client passes its messages on to a remote peer, as long polling does with a response. The
+/// server cannot see the progress of that transfer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Transfer {
     /// The time by which the peer must have received the messages.
     pub(super) until: Instant,
-    /// The client's own messages cannot wait for the end of the transfer.
+    /// Whether the worker must read the client's own messages during the transfer, even if much output is queued.
     pub(crate) has_urgent_input: bool,
 }
 
-/// The tasks to wake after a change. They are woken when this is dropped.
+/// The tasks to wake after a change of the state. Dropping this value wakes them.
 #[derive(Default)]
 pub(super) struct Woken {
     pub(super) receiver: Option<Waker>,
@@ -87,8 +88,8 @@ pub(super) fn change<R>(shared: &Mutex<State>, change: impl FnOnce(&mut State, &
     result
 }
 
-/// Makes the current task wait in `place`. Returns the waker of the task that waited there before: it will not be woken
-/// from `place` any more.
+/// Stores the current task's waker in `place`. Returns the previous waker if it belongs to another task, which will not
+/// be woken through `place` any more.
 pub(super) fn wait_in(place: &mut Option<Waker>, cx: &Context<'_>) -> Option<Waker> {
     place.replace(cx.waker().clone()).filter(|other| !other.will_wake(cx.waker()))
 }

@@ -17,8 +17,8 @@ use crate::clock;
 pub struct MemoryStream(pub(super) Arc<Mutex<State>>);
 
 impl MemoryStream {
-    /// The client's transfer, while it may still be under way. A wait for the budget counts as one, because the client
-    /// is not to blame for it.
+    /// The transfer of the client's last messages to its remote peer, unless its time is over. A wait for memory in the
+    /// budget also counts as a transfer, because the delay is not the client's fault.
     pub(crate) fn transfer(&self) -> Option<Transfer> {
         let state = self.0.lock();
         if state.waits_for_budget() {
@@ -72,7 +72,7 @@ impl AsyncWrite for MemoryStream {
             if state.pongs > pongs || state.closed.is_some() {
                 woken.sender = state.sender.take();
             }
-            // The worker has to read the client's answers.
+            // Wake the worker if it has input to read, such as the client's answer to a Ping or a Close.
             if state.unread_bytes() > 0 {
                 woken.worker = state.worker.take();
             }

@@ -46,7 +46,7 @@ fn connected() -> (TlsStream, Client) {
     }
     client.pump();
     assert!(would_block(stream.read(&mut [0; 100])));
-    // Session tickets.
+    // The client receives the session tickets.
     client.pump();
     (stream, client)
 }
@@ -56,7 +56,8 @@ fn would_block<T>(result: io::Result<T>) -> bool {
 }
 
 impl Client {
-    /// Sends and receives what it can. Returns whether the server's close_notify or FIN has arrived.
+    /// Sends and receives as much as the socket allows now. Returns whether the server's close_notify or FIN has
+    /// arrived.
     fn pump(&mut self) -> bool {
         while self.session.wants_write() && self.session.write_tls(&mut self.socket).is_ok() {}
         loop {
@@ -152,7 +153,8 @@ fn input_may_come_in_pieces_of_any_size_and_be_asked_for_so() {
     }
 }
 
-/// The readiness for the second message is reported while the first is read, and not again.
+/// The socket reports the second message only once, while the first is still being read. So a read of buffered input
+/// must not claim that the socket is empty.
 #[test]
 fn a_read_of_held_input_does_not_drain_the_stream() {
     for first in [&["one record"][..], &["two r", "ecords"]] {
@@ -252,7 +254,7 @@ fn what_came_before_a_broken_record_is_still_told() {
     assert_eq!(stream.read(&mut buffer).expect_err("the second").kind(), ErrorKind::InvalidData);
 }
 
-/// Before it writes, the session must see incomplete handshake messages again.
+/// Before each write, the stream must pass the incomplete handshake message to rustls again.
 #[test]
 fn writing_between_the_halves_of_anything_does_no_harm() {
     let (mut stream, mut client) = connected();

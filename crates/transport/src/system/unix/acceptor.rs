@@ -17,7 +17,7 @@ use crate::system::BACKLOG;
 /// Sets the options of a TCP listener before it is bound.
 pub(crate) fn prepare_listener(socket: &RawSocket, address: SocketAddr, is_shared: bool) -> io::Result<()> {
     if address.is_ipv6() && !super::is_linux() {
-        // `[::]` accepts IPv4, too, as on Linux. OpenBSD refuses this.
+        // Make `[::]` accept IPv4, too, as on Linux. OpenBSD refuses the option, so ignore errors.
         let _ = socket.set_only_v6(false);
     }
     socket.set_reuse_address(true)?;
@@ -100,8 +100,8 @@ impl Acceptor {
 pub(crate) struct SocketFile {
     path: PathBuf,
     identity: (u64, u64),
-    /// A link to the socket that had the path before. It gets the path back if its process still listens, so a new
-    /// server that fails does not cut off the old one.
+    /// A hard link to the socket that had the path before. When this file is dropped, the old socket gets the path back
+    /// if its process still listens. So a new server that fails does not cut off the old server.
     previous: Option<Box<Self>>,
 }
 
@@ -116,7 +116,7 @@ impl SocketFile {
         if link.symlink_metadata().is_ok_and(|file| file.file_type().is_socket()) {
             std::fs::remove_file(&link)?;
         }
-        // Not every file system can link to a socket.
+        // Ignore errors, because not every file system supports hard links to a socket.
         self.previous = std::fs::hard_link(path, &link).and_then(|()| Self::at(link)).ok().map(Box::new);
         std::fs::rename(&self.path, path)?;
         self.path = path.to_owned();

@@ -29,7 +29,8 @@ pub(crate) fn open_files_limit() -> u64 {
     rustix::process::getrlimit(rustix::process::Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// Whether to use what only Linux has. Tests set the variable to run the code for macOS and the BSDs on Linux.
+/// Whether to use the features that only Linux has. Tests set `TEST_WINGBEAT_AS_BSD` to run the code for macOS and the
+/// BSDs on Linux.
 fn is_linux() -> bool {
     let acts_as_bsd = cfg!(feature = "testing") && std::env::var_os("TEST_WINGBEAT_AS_BSD").is_some();
     cfg!(target_os = "linux") && !acts_as_bsd

@@ -15,7 +15,7 @@ use crate::system::Event;
 
 /// The sockets of one worker.
 pub(crate) struct Poller {
-    /// This comes first, so that it is dropped before the descriptor that it watches.
+    /// This field comes first, so that it is dropped before the descriptor that it watches.
     watch: Option<AsyncFd<RawFd>>,
     poll: mio::Poll,
 }
@@ -49,7 +49,7 @@ impl Poller {
         self.poll.registry().deregister(&mut SourceFd(&socket.as_fd().as_raw_fd()))
     }
 
-    /// Whether [`take_ready`](Self::take_ready) may find events. If not, the task is woken when it may.
+    /// Whether [`take_ready`](Self::take_ready) may find events. If not, the task of `cx` is woken when events arrive.
     #[inline]
     pub(crate) fn is_ready(&self, cx: &mut Context<'_>) -> bool {
         self.watch.as_ref().is_some_and(|watch| watch.poll_read_ready(cx).is_ready())
@@ -109,7 +109,7 @@ impl Events {
     }
 }
 
-/// Wakes a task when a socket outside of a worker is ready. Drop this before the socket.
+/// Wakes a task when a socket that no worker polls becomes ready. Drop this value before the socket.
 pub(crate) struct Readiness(AsyncFd<RawFd>);
 
 impl Readiness {
@@ -118,13 +118,15 @@ impl Readiness {
         watch(socket.as_fd().as_raw_fd(), interest).map(Self)
     }
 
-    /// Call this after a read has drained the socket. If it is ready, read again.
+    /// Waits until the socket is readable. Call this after a read has emptied the socket, and read again when it
+    /// returns `Ready`.
     pub(crate) fn poll_readable(&self, _: &Socket, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.0.poll_read_ready(cx))?.clear_ready();
         Poll::Ready(Ok(()))
     }
 
-    /// Call this after a write has filled the socket. If it is ready, write again.
+    /// Waits until the socket is writable. Call this after a write has filled the socket, and write again when it
+    /// returns `Ready`.
     pub(crate) fn poll_writable(&self, _: &Socket, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.0.poll_write_ready(cx))?.clear_ready();
         Poll::Ready(Ok(()))

@@ -10,12 +10,12 @@ use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, 
 
 use crate::system::Delivery;
 
-/// Both addresses together identify the connection.
+/// Asks the kernel how much output the peer has acknowledged. `local` and `peer` together identify the TCP connection.
 pub(super) fn delivery(local: SocketAddr, peer: SocketAddr) -> Option<Delivery> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, Some(netlink::SOCK_DIAG)).ok()?;
     send(&socket, &request(local, peer), SendFlags::empty()).ok()?;
-    // The kernel has answered before `send` returns.
+    // The kernel answers before `send` returns, so a non-blocking `recv` finds the answer.
     let mut answer = [0; 1024];
     let (count, _) = recv(&socket, &mut answer, RecvFlags::empty()).ok()?;
     parse(answer.get(..count)?)
@@ -48,7 +48,7 @@ fn request(local: SocketAddr, peer: SocketAddr) -> [u8; HEADER_BYTES + REQUEST_B
     put(&[0; 8]);
     let family = if local.is_ipv4() { AF_INET } else { AF_INET6 };
     put(&[family, IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 0]);
-    // In any TCP state.
+    // Match the connection in any TCP state.
     put(&u32::MAX.to_ne_bytes());
     put(&local.port().to_be_bytes());
     put(&peer.port().to_be_bytes());

@@ -46,8 +46,8 @@ impl Socket {
         if self.is_tcp { Ok(self.fd.into()) } else { Err(self) }
     }
 
-    /// Reads without the C library. With threads, the library makes each call a cancellation point, which costs four
-    /// atomic operations a turn.
+    /// Reads with a direct system call, without the C library. In a process with threads, that library makes each call
+    /// a cancellation point, which costs atomic operations.
     #[inline]
     pub(crate) fn recv(&self, buffer: &mut [u8]) -> io::Result<Input> {
         let asked = buffer.len();
@@ -56,7 +56,8 @@ impl Socket {
         Ok(Input { count, is_drained: count < asked })
     }
 
-    /// After a short write, an event reports when the socket accepts more.
+    /// Writes as much as the socket accepts. After a short write, a readiness event reports when the socket accepts
+    /// more.
     #[inline]
     pub(crate) fn send(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let count = rustix::net::send(&self.fd, bytes, SEND_FLAGS)?;

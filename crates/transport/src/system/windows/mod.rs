@@ -1,4 +1,4 @@
-//! Windows. tokio cannot watch a poll of mio here, so tokio itself watches each socket.
+//! The code for Windows. There, tokio cannot watch a poll of mio, so tokio itself watches each socket.
 
 mod poller;
 mod socket;
@@ -50,7 +50,8 @@ impl Acceptor {
 
     pub(crate) fn accept(&self) -> io::Result<(Socket, Option<SocketAddr>)> {
         let (stream, peer) = self.0.accept()?;
-        // mio relies on the stream to inherit this from the listener.
+        // Make the stream non-blocking explicitly. mio does not, but relies on the stream to inherit that mode from the
+        // listener.
         let stream = std::net::TcpStream::from(stream);
         stream.set_nonblocking(true)?;
         let _ = stream.set_nodelay(true);
@@ -66,7 +67,7 @@ impl Acceptor {
     }
 }
 
-/// An event of the console.
+/// A source of console events, which take the place of Unix signals on Windows.
 pub(super) enum SignalSource {
     CtrlC(CtrlC),
     CtrlBreak(CtrlBreak),

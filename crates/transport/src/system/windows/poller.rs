@@ -15,7 +15,8 @@ use crate::system::Event;
 /// The sockets of one worker. Its methods are those of the poller for Unix.
 pub(crate) struct Poller(Arc<Mutex<Queue>>);
 
-/// A socket waits only after the worker has found it empty or full, so it has few events here at a time.
+/// The events for a worker. A socket waits for an event only after the worker has found it empty or full, so the queue
+/// has few events of each socket at a time.
 #[derive(Default)]
 struct Queue {
     events: VecDeque<Event>,
@@ -45,7 +46,8 @@ impl Poller {
         let event = |is_readable, is_writable| Event { token, is_readable, is_writable, has_ended: false };
         let waker = |event| Waker::from(Arc::new(EventWaker { event, queue: self.0.clone() }));
         socket.watch(Some([waker(event(true, false)), waker(event(false, true))]))?;
-        // The socket starts to wait when the worker has tried it.
+        // Report the new socket as ready. Its wakers are registered only after a read or write has failed with
+        // `WouldBlock`.
         push(&self.0, event(true, true));
         Ok(())
     }
@@ -90,7 +92,8 @@ impl Events {
     }
 }
 
-/// Queues its event. If another connection has the token by then, that one only tries a read or a write in vain.
+/// A waker that queues `event` for the worker. If a new connection has the event's token by then, the worker only tries
+/// a needless read or write on it.
 struct EventWaker {
     event: Event,
     queue: Arc<Mutex<Queue>>,
@@ -111,7 +114,7 @@ fn push(queue: &Mutex<Queue>, event: Event) {
     worker.into_iter().for_each(Waker::wake);
 }
 
-/// Wakes a task when a socket outside of a worker is ready.
+/// Wakes a task when a socket that no worker polls becomes ready.
 pub(crate) struct Readiness(());
 
 impl Readiness {

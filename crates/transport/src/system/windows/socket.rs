@@ -1,7 +1,7 @@
 //! A connected TCP socket.
 //!
 //! Windows reports readiness again only after a call has failed with `WouldBlock` inside of mio; a short read or write
-//! is not enough. So reads and writes go on until such a failure, and then tell mio about it.
+//! is not enough. So reads and writes go on until such a failure, and then report the failure to mio.
 
 use std::io::{self, ErrorKind, IoSlice, Read};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -31,7 +31,8 @@ enum State {
 /// A stream that the runtime of this thread watches.
 struct Watched {
     stream: tokio::net::TcpStream,
-    /// Report events to a worker: one for reading and one for writing. A task polls for readiness itself.
+    /// The wakers that report events to a worker: one for reading and one for writing. `None` if a task polls for
+    /// readiness itself.
     wakers: Option<[Waker; 2]>,
 }
 
@@ -46,15 +47,16 @@ impl Socket {
         stream.into_std().map(Self::tcp)
     }
 
-    /// The TCP stream, or the socket itself while it is watched.
+    /// Returns the TCP stream. While tokio watches the socket, the socket is returned as the error.
     pub(crate) fn into_tcp(self) -> Result<TcpStream, Self> {
         if let State::Free(stream) = self.0 { Ok(stream) } else { Err(self) }
     }
 
-    /// Windows has no such limit, but its send buffers are small.
+    /// Does nothing: Windows cannot limit the unsent bytes of a socket, but its send buffers are small.
     pub(crate) fn limit_unsent(&self, _bytes: u32) {}
 
-    /// Windows has `TCP_MAXRT` for this, but socket2 does not offer it.
+    /// Does nothing: Windows has `TCP_MAXRT` to limit the time for an acknowledgement, but socket2 does not offer that
+    /// option.
     pub(crate) fn limit_unacknowledged(&self, _time: std::time::Duration) {}
 
     pub(crate) fn recv(&self, buffer: &mut [u8]) -> io::Result<Input> {
@@ -75,7 +77,8 @@ impl Socket {
         Ok(Input { count, is_drained: false })
     }
 
-    /// After a short write, an event reports when the socket accepts more.
+    /// Writes as much as the socket accepts. After a short write, a readiness event reports when the socket accepts
+    /// more.
     pub(crate) fn send(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.send_vectored(&[IoSlice::new(bytes)])
     }
@@ -112,7 +115,7 @@ impl Socket {
         let _ = self.socket().and_then(|socket| socket.shutdown(Shutdown::Write));
     }
 
-    /// Sockets are no file descriptors here.
+    /// Always `None`, because Windows sockets are not file descriptors.
     pub(crate) fn descriptor(&self) -> Option<u64> {
         None
     }
@@ -157,8 +160,8 @@ impl Socket {
         }
     }
 
-    /// Call this after `WouldBlock`. No event is lost in between, because Windows reports a socket that is ready
-    /// already.
+    /// Asks for an event when the socket is ready for `interest`. Call this after `WouldBlock`. No event is lost
+    /// between that failure and this call, because Windows also reports a socket that is ready already.
     fn wait_for(&self, interest: Interest) {
         let State::Watched(watched) = &self.0 else { return };
         let _ = watched.stream.try_io(interest, || Err::<(), _>(ErrorKind::WouldBlock.into()));
@@ -194,7 +197,7 @@ impl Socket {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a loopback port");
         let theirs = TcpStream::connect(listener.local_addr().expect("bound")).expect("it listens");
         let (ours, _) = listener.accept().expect("one");
-        // As small as that of a Unix socket, so that tests can fill it.
+        // Make the send buffer as small as that of a Unix socket, so that tests can fill it.
         SockRef::from(&ours).set_send_buffer_size(64 << 10).expect("an option");
         for stream in [&ours, &theirs] {
             stream.set_nonblocking(true).and_then(|()| stream.set_nodelay(true)).expect("options");

@@ -4,7 +4,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Activity {
-    /// The worker's own work in a batch, such as TLS and writing.
+    /// The worker's own work in a turn, such as TLS and writing.
     Other,
     /// A mount answers a request.
     Request,
@@ -15,14 +15,14 @@ pub(crate) enum Activity {
     Close,
     /// A job from `Workers::run`.
     Job,
-    /// A task continues a callback that has waited.
+    /// A task continues a callback after an `await`.
     AfterAwait,
     /// Any other task runs, for example that of an HTTP request.
     Task,
 }
 
 impl Activity {
-    /// In the order of their numbers, because [`Doing::unpack`] uses these as indices.
+    /// All activities, in the order of their discriminants, because [`Doing::unpack`] uses a discriminant as the index.
     const ALL: [Self; 10] = [
         Self::Other,
         Self::Request,
@@ -67,7 +67,7 @@ pub(super) struct Doing {
 }
 
 impl Doing {
-    /// One number, so that one store can publish it.
+    /// Packs both fields into one number, so that one atomic store can publish them.
     #[inline]
     pub(super) fn pack(self) -> u64 {
         (self.activity as u64) << 32 | u64::from(self.index)
@@ -78,7 +78,8 @@ impl Doing {
     }
 }
 
-/// The name of each connection's handler. The handlers themselves are out of reach while their worker is stuck.
+/// The name of each connection's handler. The watchdog thread needs this copy, because it cannot access the handlers of
+/// a stuck worker.
 #[derive(Debug, Default)]
 pub(super) struct HandlerNames {
     names: Vec<&'static str>,

@@ -19,8 +19,8 @@ const BLOCKING_CHECKS: u32 = 3;
 /// A worker is stuck if it stays in one activity for this time. The messages of one read are one activity.
 const STUCK: Duration = Duration::from_secs(5);
 
-/// Starts the thread, and returns an end for each of the `workers`. If the thread cannot start, the code that blocks a
-/// worker is not found.
+/// Starts the watchdog thread, and returns a [`Watchdog`] for each of the `workers`. If the thread cannot start, the
+/// server runs on, but does not report the code that blocks a worker.
 pub(crate) fn start(workers: &Workers) -> Vec<Watchdog> {
     let shared = Arc::new(WatchdogThread::default());
     let (own, watched) = (shared.clone(), workers.clone());
@@ -59,8 +59,9 @@ impl WatchdogThread {
         }
     }
 
-    /// Sleeps until a worker wakes or ends. A worker stores its change and then reads `sleeps`, and this thread does
-    /// the reverse. With `SeqCst`, at least one of them sees the other.
+    /// Parks the watchdog thread until a worker wakes or ends. A worker stores its change and then reads `sleeps`. This
+    /// thread stores `sleeps` and then reads the workers' state. With `SeqCst`, at least one side sees the other's
+    /// store, so no wake-up is lost.
     fn sleep(&self, workers: &Workers, watched: &[(WorkerId, Seen)]) {
         self.sleeps.store(true, Ordering::SeqCst);
         let sleeps =
@@ -77,10 +78,11 @@ impl WatchdogThread {
 enum Finding {
     Idle,
     Working,
-    /// The worker runs tasks, and has begun no batch since the last check. Either one task blocks it, or many short ones
-    /// follow each other.
+    /// The worker runs tasks, and has begun no turn since the last check. Either one task blocks it, or many short
+    /// tasks follow each other.
     InTasks,
-    /// The worker goes on after a task has blocked it for this time. A worker measures its batches itself.
+    /// The worker continues after a task has blocked it for this time. Slow turns are not reported in this way, because
+    /// a worker measures them itself.
     TaskWasSlow(Doing, Duration),
     Stuck(Doing),
     StillStuck,
@@ -90,7 +92,8 @@ fn report(finding: Finding, workers: &Workers, id: WorkerId) {
     let observed = workers.inbox(id).observed();
     match finding {
         Finding::Idle | Finding::Working | Finding::StillStuck => {}
-        // Between short tasks, the worker begins a batch for this job, which counts as progress.
+        // Post an empty job. If the tasks are short, the worker runs the job between them, and that turn counts as
+        // progress.
         Finding::InTasks => drop(workers.run_always(id, |_| {})),
         Finding::TaskWasSlow(doing, spent) => {
             let _ = workers.run_always(id, move |turn| turn.note_slow(Some(Suspect { doing, blocks: true }), spent));
@@ -134,11 +137,12 @@ struct Seen {
     batch: u64,
     wakes: u64,
     doing: Option<Doing>,
-    /// The time in which the worker has been awake, and has neither begun nor ended a batch.
+    /// How long the worker has been awake without beginning or ending a turn.
     standing: Duration,
     /// The number of checks in a row with the same activity.
     times: u32,
-    /// The activity with the most `times` since the last progress, and that number.
+    /// The activity that was seen at the most checks in a row since the worker's last progress, and the number of those
+    /// checks.
     longest: Option<(Doing, u32)>,
 }
 
@@ -165,10 +169,11 @@ impl Seen {
         }
     }
 
-    /// Counts the present activity, and returns it.
+    /// Reads the worker's current activity, updates `times` and `longest`, and returns the activity.
     fn sample(&mut self, observed: &Observed, is_in_batch: bool) -> Doing {
         let mut doing = Doing::unpack(observed.doing.load(Ordering::Relaxed));
-        // Other tasks note nothing, so this is still the last activity of the batch before.
+        // Ordinary tasks record no activity. So outside of a turn, the stored activity is left over from the last turn,
+        // unless it is `AfterAwait`.
         if !is_in_batch && doing.activity != Activity::AfterAwait {
             doing = Doing { activity: Activity::Task, index: 0 };
         }
@@ -188,7 +193,8 @@ impl Seen {
 mod tests {
     use super::*;
 
-    /// A worker that is awake, and a function that checks it `count` times. That returns the findings without repetitions.
+    /// Returns a worker that is awake, and a function that checks it `count` times and returns the findings without
+    /// repetitions.
     fn awake() -> (Watchdog, impl FnMut(u32) -> Vec<Finding>) {
         let watchdog = Watchdog::default();
         let (observed, mut seen) = (watchdog.observed.clone(), Seen::default());

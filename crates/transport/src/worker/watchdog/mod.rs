@@ -1,8 +1,8 @@
 //! Finds the code that blocks a worker. A separate thread observes all workers for this, because a worker that is stuck
 //! cannot report anything.
 //!
-//! Before each run of callbacks, a worker stores what it is about to do. This is a store and needs no clock. The thread
-//! checks 50 times a second what each worker is doing, and sleeps while all workers do.
+//! Before each run of callbacks, a worker records what it is about to do. That takes one atomic store, and no clock.
+//! The thread checks 50 times a second what each worker is doing, and sleeps while all workers sleep.
 
 mod activity;
 pub(crate) mod checks;
@@ -17,21 +17,22 @@ use parking_lot::Mutex;
 pub(crate) use activity::Activity;
 use activity::{Doing, HandlerNames};
 
-/// If a batch or a task takes longer than this, the worker logs a warning.
+/// If a turn or a task takes longer than this, the worker logs a warning.
 pub(crate) const SLOW: Duration = Duration::from_millis(100);
 
 /// The state of a worker that other threads can see.
 #[derive(Debug, Default)]
 pub(crate) struct Observed {
-    /// Odd while the worker handles a batch.
+    /// A counter that grows at the beginning and at the end of each turn, so it is odd during a turn.
     batch: AtomicU64,
-    /// Odd while the worker's thread is awake.
+    /// A counter that grows whenever the worker's thread wakes or goes to sleep, so it is odd while the thread is
+    /// awake.
     wakes: AtomicU64,
     doing: AtomicU64,
-    /// The activity that the thread has seen for the longest time in `suspect_batch`.
+    /// The activity that the watchdog thread has seen for the longest time in the turn with the number `suspect_batch`.
     suspect: AtomicU64,
     suspect_batch: AtomicU64,
-    /// The thread has seen `suspect` at several checks in a row.
+    /// Whether the watchdog thread has seen `suspect` at several checks in a row.
     suspect_blocks: AtomicBool,
     handlers: Mutex<HandlerNames>,
     is_stuck: AtomicBool,
@@ -58,11 +59,12 @@ impl Observed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Suspect {
     doing: Doing,
-    /// `false` if it may just as well be one of many short activities.
+    /// Whether the activity was seen long enough to count as blocking. If not, it may be just one of many short
+    /// activities.
     blocks: bool,
 }
 
-/// The worker's end. By default, no thread observes it.
+/// The handle through which a worker reports its activity to the watchdog thread. No thread observes the default value.
 #[derive(Debug, Default)]
 pub(crate) struct Watchdog {
     observed: Arc<Observed>,
@@ -71,8 +73,8 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Makes the worker's runtime report when it sleeps and wakes. Tasks run outside of batches, so the thread could not
-    /// otherwise tell a blocked task from an idle worker.
+    /// Makes the worker's runtime report when it sleeps and wakes. Tasks run outside of turns, so the watchdog thread
+    /// could not otherwise distinguish a blocked task from an idle worker.
     pub(crate) fn observe(&self, runtime: &mut tokio::runtime::Builder) {
         let (observed, thread) = (self.observed.clone(), self.thread.clone());
         let count = move || {
@@ -109,7 +111,7 @@ impl Watchdog {
         self.observed.handlers.lock().set(index, name);
     }
 
-    /// The longest activity of the current batch, if the thread has seen one.
+    /// The longest activity of the current turn, if the watchdog thread has seen one.
     pub(crate) fn suspect(&self) -> Option<Suspect> {
         let is_of_this_batch = self.observed.suspect_batch.load(Ordering::Acquire) == self.batch;
         let doing = Doing::unpack(self.observed.suspect.load(Ordering::Relaxed));
@@ -119,13 +121,13 @@ impl Watchdog {
 
 impl Drop for Watchdog {
     fn drop(&mut self) {
-        // The thread must notice when the last worker ends, because it ends, too.
+        // Wake the watchdog thread, so that it can end when the last worker has ended.
         self.observed.has_ended.store(true, Ordering::SeqCst);
         self.thread.wake_if_asleep();
     }
 }
 
-/// The thread, as the workers see it.
+/// The workers' handle to the watchdog thread, with which they wake it.
 #[derive(Debug, Default)]
 struct WatchdogThread {
     sleeps: AtomicBool,
